@@ -1,139 +1,72 @@
-//! The web interface in Chromium: deploy, scale, a failed node, logs, a terminal, and the past.
+//! The web interface in Chromium: the overview, navigation, nodes, accessibility, and the loss of managers.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
+use std::process::Command;
 
-use serde_json::json;
-
-use crate::support::{BackgroundProcess, Browser, Client, Lab, Service, eventually};
-
-/// Prints lines with markup, and each fifth one to standard error.
-const LOGGER: &str = "'i=0; while true; do i=$((i+1)); echo \"<b>request</b> $i\"; [ $((i%5)) = 0 ] && echo \"Failure $i\" >&2; sleep 0.2; done'";
-
-/// Runs `drover ui`, and returns its link.
-fn forward(lab: &Lab, socket: &Path, output: &Path) -> (BackgroundProcess, String) {
-    let mut command = lab.client(socket);
-    let process =
-        BackgroundProcess::start_redirected(command.arg("ui").stdout(File::create(output).unwrap()));
-    let link = || {
-        let text = std::fs::read_to_string(output).unwrap();
-        text.lines().next().map(str::to_owned).ok_or_else(|| "no link".to_owned())
-    };
-    (process, eventually(20, "drover ui prints a link", link).0)
-}
+use crate::support::{BackgroundProcess, Browser, Lab, Service, drover, eventually};
 
 #[test]
 fn cluster_is_operated_from_a_browser() {
     let lab = Lab::start("web-ui", 1, 2);
-    for host in lab.hosts() {
-        Client { lab: &lab, host, program: "drover" }.load("busybox");
-    }
-    Service::create(&lab, "m1", "logger", &format!("--replicas 3 busybox sh -c {LOGGER}"))
-        .wait_until_running(3);
-    let dir = tempfile::tempdir().unwrap();
-    let (_ui, link) = forward(&lab, &lab.socket("m1"), &dir.path().join("link"));
+    let (_ui, link) = lab.open_ui(&lab.socket("m1"));
     let browser = Browser::start();
     browser.open(&link);
+    shows(&browser, ".verdict", "No problems");
+    browser.audit("overview-empty");
+    let flags = "--replicas 3 --label com.docker.stack.namespace=shop drover/whoami";
+    Service::create(&lab, "m1", "web", flags).wait_until_running(3);
 
-    deploy_and_scale(&browser);
-    search_the_log(&browser);
-    use_the_terminal(&browser);
-    preview_a_drain(&browser);
+    find_a_node(&browser);
+    drain_and_activate(&browser);
     lose_a_node(&lab, &browser);
     look_at_the_past(&browser);
-    use_a_phone(&browser);
+    audit_all_sections(&browser);
+    remove_nodes(&browser);
     reload_and_visit_another_port(&browser, &link);
-    look_without_permission_to_change(&lab, &browser, dir.path());
+    look_without_permission_to_change(&lab, &browser);
 }
 
-fn deploy_and_scale(browser: &Browser) {
-    let serving = |count: &str| {
-        let condition = format!("{count} replicas serve");
-        browser.wait_for("[data-phase=serving] strong", &condition, |text| text == count);
-    };
-    browser.wait_for_text("3 nodes · 1 service");
-    browser.click("Services");
-    browser.click("Deploy a service");
-    browser.type_into("input[name=name]", "web");
-    browser.type_into("input[name=image]", "drover/whoami");
-    browser.type_into("input[name=target]", "8080");
-    browser.wait_for(".preview", "names a node", |text| text.contains("1 task on "));
-    browser.save_screenshot("deploy");
-    browser.click("Deploy");
-    serving("1");
-
-    browser.click("Scale");
-    browser.type_into("input[name=replicas]", "\u{e000}\u{e003}6");
-    browser.wait_for(".preview", "shows six tasks", |text| text.matches("2 tasks on ").count() == 3);
-    browser.save_screenshot("scale");
-    browser.run("document.querySelector('dialog form').requestSubmit()", &[]);
-    serving("6");
-    browser.save_screenshot("service");
+#[track_caller]
+fn shows(browser: &Browser, css: &str, expected: &str) -> String {
+    browser.wait_for(css, &format!("contains {expected:?}"), |text| text.contains(expected))
 }
 
-fn search_the_log(browser: &Browser) {
-    browser.click("Services");
-    browser.click("logger");
-    browser.click("Log");
-    browser.wait_for(".log", "shows markup as text", |text| text.contains("<b>request</b>"));
-    browser.type_into("input[name=search]", "failure");
-    browser.wait_for(".log", "has only lines that match, of all replicas", |text| {
-        ["logger.1", "logger.2", "logger.3"].iter().all(|replica| text.contains(replica))
-            && !text.contains("request")
-    });
-    browser.save_screenshot("log");
-    assert_eq!(browser.run("return document.querySelectorAll('.log b').length", &[]), json!(0));
+fn count(browser: &Browser, css: &str) -> u64 {
+    browser.run("return document.querySelectorAll(arguments[0]).length", &[css.into()]).as_u64().unwrap()
 }
 
-fn use_the_terminal(browser: &Browser) {
-    let open = |task| {
-        browser.click("Replicas");
-        browser.click(task);
-        browser.click("Terminal");
-    };
-    // Each is on another node.
-    for task in ["logger.1", "logger.2", "logger.3"] {
-        open(task);
-        browser.wait_for(".terminal", "has a prompt", |text| text.contains('#'));
-        browser.type_into(".terminal", "echo result-$((6*7))\n");
-        browser.wait_for(".terminal", "has the output", |text| text.contains("result-42"));
-        browser.save_screenshot("terminal");
-        browser.click("Close");
-        browser.click("Service");
-    }
-    browser.click("Services");
-    browser.click("web");
-    for task in ["web.1", "web.2", "web.3"] {
-        open(task);
-        browser.wait_for(".terminal", "explains that there is no shell", |text| {
-            text.contains("executable file not found")
-        });
-        browser.click("Close");
-        browser.click("Service");
-    }
+fn find_a_node(browser: &Browser) {
+    const CONTROL_K: &str = "\u{e009}k";
+    browser.type_into("body", CONTROL_K);
+    browser.audit("search");
+    browser.type_into("input[name=find]", "w1\n");
+    shows(browser, ".facts", " free of ");
+    assert_eq!(browser.run("return location.hash", &[]), "#/nodes/w1");
+    assert!(browser.run("return document.title", &[]).as_str().unwrap().ends_with("w1 · Nodes · Drover"));
+    browser.audit("node");
 }
 
-fn preview_a_drain(browser: &Browser) {
-    browser.click("Cluster");
-    browser.click("w1");
+fn drain_and_activate(browser: &Browser) {
     browser.click("Drain");
-    browser.wait_for(".preview", "has the other nodes", |text| {
-        text.contains("web: ") && text.contains(" tasks on w2") && !text.contains("on w1")
-    });
-    browser.save_screenshot("drain");
-    browser.click("Cancel");
+    assert!(!shows(browser, ".preview", "web: ").contains("on w1"));
+    shows(browser, "dialog .command", "drover node update --availability drain w1");
+    browser.audit("drain");
+    browser.click("Drain");
+    shows(browser, ".title", "drain");
+    browser.click("Activate");
+    browser.click("Activate");
+    shows(browser, ".actions", "Drain");
 }
 
 fn lose_a_node(lab: &Lab, browser: &Browser) {
-    browser.click("Cluster");
     lab.run_lab("kill", &["w2"]).success();
-    browser.wait_for("[data-node=w2]", "is down without tasks", |text| {
-        text.contains("down") && text.contains("no tasks")
-    });
-    browser.wait_for_text("9 of 9 tasks running");
-    browser.save_screenshot("cluster");
+    browser.go("");
+    shows(browser, "[data-problem^=node-down]", "w2");
+    shows(browser, ".figures", "3 of 3");
+    browser.click("Nodes");
+    assert!(shows(browser, "[data-node=w2]", "no tasks").contains("down"));
 }
 
 fn look_at_the_past(browser: &Browser) {
@@ -154,23 +87,36 @@ fn look_at_the_past(browser: &Browser) {
     browser.wait_for("[data-node=w2]", "is down", |text| text.contains("down"));
 }
 
-fn use_a_phone(browser: &Browser) {
-    browser.resize(400, 800);
-    for page in ["Services", "Cluster"] {
-        browser.click(page);
-        let fits = "return document.documentElement.scrollWidth <= window.innerWidth";
-        assert_eq!(browser.run(fits, &[]), json!(true), "{page} is too wide");
-        browser.save_screenshot(&format!("phone-{}", page.to_lowercase()));
+fn audit_all_sections(browser: &Browser) {
+    let paths =
+        browser.run("return [...document.querySelectorAll('#header nav a')].map(a => a.hash.slice(2))", &[]);
+    let paths: Vec<String> = serde_json::from_value(paths).unwrap();
+    assert!(paths.len() >= 10, "{paths:?}");
+    for path in &paths {
+        browser.go(path);
+        browser.audit(if path.is_empty() { "overview" } else { path });
     }
-    browser.resize(1280, 800);
+}
+
+fn remove_nodes(browser: &Browser) {
+    let remove = |page| {
+        browser.go(page);
+        browser.click("Remove");
+        browser.click("Remove");
+    };
+    remove("nodes/w1");
+    assert!(!shows(browser, "dialog .notice", "is not down").contains("rpc error"));
+    browser.click("Cancel");
+    remove("nodes/w2");
+    shows(browser, ".summary", "2 nodes");
 }
 
 fn reload_and_visit_another_port(browser: &Browser, link: &str) {
-    browser.click("Services");
+    browser.type_into("input[name=filter]", "worker");
     let page = browser.run("return location.href", &[]);
     browser.open("about:blank");
     browser.open(page.as_str().unwrap());
-    browser.wait_for_text("logger");
+    assert!(!shows(browser, ".nodes", "w1").contains("m1"));
     let other = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", other.local_addr().unwrap());
     let (sender, requests) = std::sync::mpsc::channel();
@@ -195,43 +141,96 @@ fn reload_and_visit_another_port(browser: &Browser, link: &str) {
     assert!(!received.to_lowercase().contains("cookie"), "{received}");
 }
 
-fn look_without_permission_to_change(lab: &Lab, browser: &Browser, dir: &Path) {
-    let socket = lab.host_dir("m1").join("drover-read.sock");
-    let (_ui, link) = forward(lab, &socket, &dir.join("read-only"));
+fn look_without_permission_to_change(lab: &Lab, browser: &Browser) {
+    let (_ui, link) = lab.open_ui(&lab.host_dir("m1").join("drover-read.sock"));
     browser.open(&link);
-    browser.click("Services");
-    browser.click("web");
-    browser.wait_for_text("serving");
-    let buttons = "return [...document.querySelectorAll('button')].map(button => button.innerText).join()";
-    assert_eq!(browser.run(buttons, &[]), json!(""));
+    for (page, title) in [("nodes/w1", "w1"), ("services/web", "web")] {
+        browser.go(page);
+        shows(browser, "h1", title);
+        assert_eq!(count(browser, "[data-action]"), 0, "{page}");
+    }
+}
+
+/// Runs `drover ui` as a new user, and returns its link.
+fn open_ui_over_tls(lab: &Lab, host: &str, dir: &Path) -> (BackgroundProcess, String) {
+    let (certificates, output) = (dir.join("me"), dir.join("link"));
+    lab.drover(host, &format!("user create me --role admin --output {}", certificates.display())).success();
+    let process = BackgroundProcess::start_redirected(
+        Command::new(drover())
+            .args(["-H", &format!("tcp://{}:2376", lab.address(host)), "ui"])
+            .env("DOCKER_TLS_VERIFY", "1")
+            .env("DOCKER_CERT_PATH", certificates)
+            .stdout(std::fs::File::create(&output).unwrap()),
+    );
+    let link = || {
+        let text = std::fs::read_to_string(&output).unwrap();
+        text.lines().next().map(str::to_owned).ok_or_else(|| "none".to_owned())
+    };
+    (process, eventually(20, "there is a link", link).0)
+}
+
+/// Waits until the page is live on another manager than this one, and returns its name.
+fn live_manager_except(browser: &Browser, lost: &str) -> String {
+    let find = || {
+        let header = browser.run("return document.querySelector('header').innerText", &[]);
+        let header = header.as_str().unwrap();
+        let manager = header.lines().find_map(|line| line.strip_prefix("Manager "));
+        manager
+            .filter(|name| *name != lost && header.ends_with("live"))
+            .map(str::to_owned)
+            .ok_or(header.to_owned())
+    };
+    let (manager, time) = eventually(60, "another manager answers", find);
+    println!("live on {manager} after {time:.1?}");
+    manager
 }
 
 #[test]
 fn interface_survives_the_loss_of_a_manager() {
-    let lab = Lab::start("web-ui-managers", 3, 1);
+    let lab = Lab::start("web-ui-managers", 3, 0);
     let dir = tempfile::tempdir().unwrap();
-    let certificates = dir.path().join("me").display().to_string();
-    lab.drover("m1", &format!("user create me --role view --output {certificates}")).success();
-    let address = lab.address("m2");
-    let output = dir.path().join("link");
-    let script = format!(
-        "DROVER_HOST=tcp://{address}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={certificates} \
-         exec drover ui --port 4000 > {}",
-        output.display()
-    );
-    let _ui = BackgroundProcess::start(lab.command_on("w1", &["sh", "-c", &script]));
-    let link = eventually(20, "there is a link", || {
-        let text = std::fs::read_to_string(&output).unwrap_or_default();
-        text.lines().next().map(str::to_owned).ok_or_else(|| "none".to_owned())
-    });
-    let get = |url: &str| lab.sh("w1", &format!("curl -sS -m 10 -f '{url}'"));
-    get(&link.0).prints(&["<title>Drover</title>"]);
+    let (_ui, link) = open_ui_over_tls(&lab, "m1", dir.path());
+    let browser = Browser::start();
+    browser.open(&link);
+    shows(&browser, ".session", "User me (admin)");
 
-    lab.run_lab("kill", &["m2"]).success();
+    // A paused host closes no connection, like one without power.
+    lab.run_lab("pause", &["m1"]).success();
+    let second = live_manager_except(&browser, "m1");
+    lab.run_lab("resume", &["m1"]).success();
+    shows(&browser, ".verdict", "No problems");
+    lab.run_lab("partition", &[&second]).success();
+    let third = live_manager_except(&browser, &second);
+    lab.run_lab("kill", &[&third]).success();
 
-    eventually(60, "another manager answers", || {
-        let nodes = get(&link.0.replace("/ui/", "/nodes")).into_result()?;
-        if nodes.contains("\"down\"") { Ok(()) } else { Err(nodes) }
-    });
-    lab.sh("w1", "curl -sS -f http://127.0.0.1:4000/nodes").fails_with(&["403"]);
+    shows(&browser, ".banner", "No quorum");
+    shows(&browser, "[data-problem^=quorum-lost]", "Remedy");
+}
+
+#[test]
+fn old_state_is_never_shown_as_live() {
+    let lab = Lab::start("web-ui-stale", 2, 0);
+    let (_ui, link) = lab.open_ui(&lab.socket("m1"));
+    let browser = Browser::start();
+    browser.open(&link);
+
+    for (host, reason) in [("m2", "No quorum: m2"), ("m1", "Disconnected")] {
+        shows(&browser, ".connection", "live");
+        browser.go("nodes/m1");
+        browser.click("Pause");
+        shows(&browser, "dialog .primary:enabled", "Pause");
+
+        lab.run_lab("pause", &[host]).success();
+
+        let paused_at = std::time::Instant::now();
+        assert!(shows(&browser, ".banner", reason).contains("This is the state of"));
+        println!("{reason} after {:.1?}", paused_at.elapsed());
+        assert_eq!(count(&browser, ":is([data-action], dialog .primary):enabled"), 0);
+        browser.click("Cancel");
+        browser.go("");
+        assert_eq!(count(&browser, ".stale .verdict:not(.good)"), 1);
+        browser.save_screenshot(&format!("without-{host}"));
+        lab.run_lab("resume", &[host]).success();
+    }
+    shows(&browser, ".verdict", "No problems");
 }
