@@ -29,7 +29,13 @@ impl NodeClient {
             }
         };
         let path = format!("/drover/usage/node{parameters}");
-        let reports = join_all(nodes.iter().map(|node| self.get(*node, &path, USAGE_TIMEOUT))).await;
+        let reports = join_all(nodes.iter().map(|node| self.read_usage(*node, &path))).await;
         nodes.iter().copied().zip(reports).collect()
+    }
+
+    async fn read_usage(&self, node: NodeId, path: &str) -> Result<UsageReport, Error> {
+        // The decoder of the Engine API supports neither enums nor numbers as keys.
+        serde_json::from_slice(&self.get_bytes(node, path, USAGE_TIMEOUT).await?)
+            .map_err(|error| Error::InvalidResponse { reason: error.to_string() })
     }
 }
