@@ -15,7 +15,7 @@ import { groupBy } from "../core/state.js";
 
 /** Up to this many tasks of a service on a node are drawn one by one. */
 const SQUARES_MAX = 16;
-const SERVICES_MAX = 12;
+const SERVICES_MAX = 8;
 
 /**
  * @param {ClusterNode} node

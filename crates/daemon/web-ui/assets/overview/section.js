@@ -6,6 +6,7 @@ import { emptyState, pageHead, section } from "../components/page.js";
 import { filterField, matching, pageOf, pager } from "../components/paging.js";
 import { problemList } from "../components/problems.js";
 import { element } from "../core/dom.js";
+import { href } from "../core/router.js";
 import { stackTable } from "../stacks/stack_table.js";
 import { figures } from "./figures.js";
 import { verdict } from "./verdict.js";
@@ -24,7 +25,7 @@ function render(app) {
   const { problemList: list, status } = app.connection;
   const { meaning, title, detail } = verdict(list, status);
   return [
-    pageHead("Overview"),
+    pageHead("Overview", { actions: app.role !== "view" && element("a", { class: "button", href: href("deploy") }, "Deploy a stack") }),
     element("div", { class: `verdict ${meaning}`, role: "status" }, icon(meaning), element("div", {}, element("strong", {}, title), element("p", {}, detail))),
     figures(app),
     list && list.Problems.length > 0 && problems(app, list.Problems),
