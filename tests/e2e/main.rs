@@ -99,5 +99,6 @@ mod volume_placement;
 mod volume_writers;
 mod waiting;
 mod web_interface;
+mod web_services;
 mod worker_failure;
 mod zero_downtime;

@@ -1,0 +1,269 @@
+//! Services, jobs and stacks in the web interface, with all their actions.
+
+use serde_json::{Value, json};
+
+use crate::support::{BackgroundProcess, Browser, Client, Lab, eventually};
+
+const SHOP: &str = "
+services:
+  web:
+    image: drover/whoami
+    environment: ['RELEASE=${RELEASE}', 'CLIENT=${PATH:-unset}']
+    secrets: [key]
+    deploy: {labels: ['drover.route=http://shop.test'], update_config: {monitor: 100ms}}
+secrets:
+  key: {file: ./key.bin}
+";
+const ENVIRONMENT: &str = ".Spec.TaskTemplate.ContainerSpec.Env";
+
+/// A browser on the interface of a cluster with one manager.
+struct Session {
+    browser: Browser,
+    _ui: BackgroundProcess,
+    lab: Lab,
+}
+
+impl Session {
+    fn start(name: &str) -> Self {
+        let lab = Lab::start(name, 1, 0);
+        let (ui, link) = lab.open_ui(&lab.socket("m1"));
+        let browser = Browser::start();
+        browser.open(&link);
+        Self { browser, _ui: ui, lab }
+    }
+
+    fn drover(&self, args: &str) {
+        self.lab.drover("m1", args).success();
+    }
+
+    #[track_caller]
+    fn has_field(&self, service: &str, field: &str, text: &str) {
+        self.lab
+            .sh("m1", &format!("drover service inspect -f '{{{{json {field}}}}}' {service}"))
+            .prints(&[text]);
+    }
+
+    #[track_caller]
+    fn shows(&self, css: &str, parts: &[&str]) -> String {
+        self.browser
+            .wait_for(css, &format!("has {parts:?}"), |text| parts.iter().all(|part| text.contains(part)))
+    }
+
+    /// Replaces the text of the last field with a name, as by pasting.
+    #[track_caller]
+    fn fill(&self, name: &str, text: &str) {
+        let script = "const field = [...document.getElementsByName(arguments[0])].at(-1);
+            if (field) field.value = arguments[1];
+            return field?.dispatchEvent(new Event('input', { bubbles: true }))";
+        let fill = || self.browser.run(script, &[name.into(), text.into()]).as_bool().ok_or_else(String::new);
+        eventually(30, &format!("there is a field {name}"), fill);
+    }
+
+    /// Confirms a dialog that has some texts, and waits for the change.
+    #[track_caller]
+    fn confirm(&self, button: &str, parts: &[&str]) {
+        self.shows("dialog", parts);
+        self.browser.click(button);
+        self.browser.wait_for("dialog", "is closed", str::is_empty);
+    }
+
+    /// Sends a command to `drover ui` as a script of the page could, and returns the status and the body.
+    fn post(&self, command: Value, padded_bytes: usize) -> String {
+        let script = "const body = JSON.stringify(arguments[0]).padEnd(arguments[1]);
+            return fetch('../client/stack', { method: 'POST', body }).then(async it => `${it.status} ${await it.text()}`)";
+        self.browser.run(script, &[command, padded_bytes.into()]).as_str().unwrap().to_owned()
+    }
+}
+
+#[test]
+fn services_and_jobs_are_operated_from_a_browser() {
+    let page = Session::start("web-services");
+    Client { lab: &page.lab, host: "m1", program: "drover" }.load("busybox");
+    let job = "service create -d --no-resolve-image --mode replicated-job --restart-condition none";
+    page.drover(&format!("{job} --name good busybox true"));
+    page.drover(&format!("{job} --name bad busybox false"));
+    page.drover(&format!("{job} --name report --schedule @yearly busybox true"));
+    page.drover("service create -d --no-resolve-image --name crash --restart-delay 1s busybox false");
+    page.drover(
+        "service create -d --name idle -p 8081:8080 --autoscale 0..1 --autoscale-down-delay 1s drover/whoami",
+    );
+
+    create_and_scale(&page);
+    remove_a_crashing_service(&page);
+    change_the_environment_beside_another_client(&page);
+    change_the_image_and_go_back(&page);
+    run_and_pause_a_job(&page);
+
+    page.browser.go("services/idle/timeline");
+    page.shows("main", &["from 1 to 0 replicas: ", "revision 1: create"]);
+    page.browser.audit("service-timeline");
+    page.browser.go("services/idle/charts");
+    page.shows(".marks", &["deployment", "scaling"]);
+}
+
+fn create_and_scale(page: &Session) {
+    page.browser.go("services");
+    page.browser.click("Deploy a service");
+    page.fill("name", "web");
+    page.fill("image", "drover/whoami");
+    page.confirm("Deploy", &["1 task on m1", "drover service create --name web --replicas 1 drover/whoami"]);
+    page.browser.click("Scale");
+    page.fill("replicas", "2");
+    page.confirm("Scale", &["2 tasks on m1", "drover service scale web=2"]);
+    page.shows(".page-head", &["healthy", "2 of 2 replicas"]);
+}
+
+fn remove_a_crashing_service(page: &Session) {
+    page.browser.go("services/crash");
+    page.shows("main", &["crashing", " restarts", "Remedy", "Earlier tasks"]);
+    page.browser.audit("service-crashing");
+    page.browser.click("Remove");
+    page.confirm("Remove", &["drover service rm crash"]);
+    page.browser
+        .wait_for("table", "lacks the service", |text| text.contains("web") && !text.contains("crash"));
+}
+
+fn change_the_environment_beside_another_client(page: &Session) {
+    page.browser.go("services/web/specification");
+    page.browser.click("Change environment");
+    page.browser.click("Add a variable");
+    page.fill("name", "GREETING");
+    page.fill("value", "<b>it's $5</b>");
+    page.shows(".diff", &["GREETING=<b>it's $5</b>"]);
+    let command = page.shows("dialog .command code", &["--env-add"]);
+    page.browser.audit("service-environment");
+
+    page.drover("service update -d --env-add OTHER=1 web");
+    page.browser.click("Update");
+    page.shows("dialog", &["update out of sequence"]);
+    page.browser.click("Preview again");
+    page.confirm("Update", &[]);
+
+    page.shows(".specification", &["OTHER", "<b>it's $5</b>"]);
+    page.browser.audit("service-specification");
+    page.drover("service update -d --env-rm GREETING web");
+    page.lab.sh("m1", &format!("{command} -d")).success();
+    page.has_field("web", ENVIRONMENT, "it's $5");
+}
+
+fn change_the_image_and_go_back(page: &Session) {
+    let image = ".Spec.TaskTemplate.ContainerSpec.Image";
+    page.browser.click("Change image");
+    page.fill("image", "127.0.0.1:1/missing");
+    page.browser.click("Update");
+    page.shows("dialog", &["127.0.0.1:1/missing cannot be resolved"]);
+    page.has_field("web", image, "drover/whoami");
+    page.fill("image", "busybox");
+    page.confirm("Update", &["drover service update --image busybox web"]);
+    page.has_field("web", image, "busybox@sha256:");
+
+    page.browser.click("Roll back");
+    page.confirm("Roll back", &["drover/whoami", "drover service rollback web"]);
+    page.has_field("web", image, "drover/whoami");
+
+    page.browser.go("services/web/revisions?sort=Revision");
+    page.browser.click("Restore");
+    page.confirm("Roll back", &["drover service rollback --to 1 web"]);
+    page.has_field("web", ENVIRONMENT, "null");
+
+    page.browser.click("Restart");
+    page.confirm("Restart", &["drover service update --force web"]);
+    page.has_field("web", ".Spec.TaskTemplate.ForceUpdate", "1");
+}
+
+fn run_and_pause_a_job(page: &Session) {
+    page.browser.go("jobs");
+    page.shows("table", &["good\tcompleted", "bad\tfailed", "report\tscheduled", "@yearly"]);
+    page.browser.click("report");
+    page.browser.click("Run now");
+    page.confirm("Run", &["drover service run report"]);
+    page.shows("table", &["(manual)\tcompleted"]);
+    page.browser.audit("job");
+    for (verb, state) in [("Pause", "paused"), ("Resume", "scheduled")] {
+        page.browser.click(verb);
+        page.confirm(verb, &["--schedule-paused"]);
+        page.shows(".page-head .tag", &[state]);
+    }
+}
+
+#[test]
+fn stack_is_deployed_through_its_plan() {
+    let page = Session::start("web-stacks");
+    let dir = tempfile::tempdir().unwrap();
+    let key = dir.path().join("key.bin").display().to_string();
+    std::fs::write(&key, [0xff, 0, 0xfe]).unwrap();
+    let plan = |release: &str| {
+        page.fill("compose", SHOP);
+        page.fill("variables", &format!("RELEASE={release}"));
+        page.browser.type_into("input[type=file]", &key);
+        page.shows(".attachment", &["3 B"]);
+        page.browser.click("Show the plan");
+    };
+    page.browser.go("deploy/shop");
+    refuse_invalid_projects(&page, &key);
+
+    plan("first");
+    page.confirm("Deploy", &["network shop_default", "secret shop_key", "1 task on m1", "--check-index="]);
+    page.shows(".page-head", &["http://shop.test", "1 of 1 replica"]);
+    page.has_field("shop_web", ENVIRONMENT, r#"["CLIENT=unset","RELEASE=first"]"#);
+    page.browser.audit("stack");
+
+    page.browser.click("Deploy a compose file");
+    plan("second");
+    page.shows("dialog", &["RELEASE=second", "restarts 1 task"]);
+    page.browser.audit("stack-plan");
+    page.drover("service scale -d shop_web=2");
+    page.browser.click("Deploy");
+    page.shows("dialog", &["has changed since it was planned"]);
+    page.has_field("shop_web", ENVIRONMENT, "RELEASE=first");
+    page.browser.click("Preview again");
+    page.confirm("Deploy", &[]);
+    page.has_field("shop_web", ENVIRONMENT, "RELEASE=second");
+
+    page.browser.click("Revisions");
+    page.browser.click("Restore");
+    page.confirm("Roll back", &["drover stack rollback --to 1 shop"]);
+    page.has_field("shop_web", ENVIRONMENT, "RELEASE=first");
+
+    look_without_permission_to_change(&page);
+    page.browser.click("Remove");
+    page.confirm("Remove", &["service shop_web", "secret shop_key", "drover stack rm shop"]);
+    page.shows("main", &["There are no stacks"]);
+}
+
+fn refuse_invalid_projects(page: &Session, file_of_client: &str) {
+    page.browser.audit("stack-deploy");
+    for (text, error) in [
+        (SHOP.replace("./key.bin", file_of_client), "add a file with this path"),
+        ("services: {web: {imag: a}}".to_owned(), "compose.yaml:1:"),
+        ("services: {web: {image: drover/whoami, volumes: ['../data:/data']}}".to_owned(), "absolute"),
+    ] {
+        page.fill("compose", &text);
+        page.browser.click("Show the plan");
+        page.shows("dialog .notice.bad", &[error]);
+        page.browser.click("Cancel");
+    }
+    let response = page.post(json!({}), (8 << 20) + 1);
+    assert!(response.starts_with("413 "), "{response}");
+}
+
+fn look_without_permission_to_change(page: &Session) {
+    let before = page.browser.run("return location.href", &[]);
+    let (_ui, link) = page.lab.open_ui(&page.lab.host_dir("m1").join("drover-read.sock"));
+    page.browser.open(&link);
+    for (path, text) in [
+        ("services/shop_web", "shop_web.1"),
+        ("services/shop_web/specification", "***"),
+        ("stacks/shop/revisions", "rollback to 1"),
+    ] {
+        page.browser.go(path);
+        assert!(!page.shows("main", &[text]).contains("first"));
+        assert_eq!(page.browser.run("return document.querySelectorAll('[data-action]').length", &[]), 0);
+    }
+    page.browser.click("Changes");
+    page.shows("dialog", &["No visible field differs"]);
+    let response = page.post(json!({"Command": "rm", "Stack": "shop"}), 0);
+    assert!(response.starts_with("422 "), "{response}");
+    page.drover("service inspect shop_web");
+    page.browser.open(before.as_str().unwrap());
+}
