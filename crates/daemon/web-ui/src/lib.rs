@@ -105,6 +105,9 @@ const FILES: &[(&str, &[u8])] = files![
     "styles/components.css",
     "styles/controls.css",
     "styles/theme.css",
+    "terminal/keys.js",
+    "terminal/screen.js",
+    "terminal/terminal.css",
     "terminal/terminal_view.js",
 ];
 
