@@ -1,0 +1,74 @@
+// The copies of volumes on all nodes.
+
+import { emptyState, link, loaded, pageHead, tag } from "../components/page.js";
+import { problemsOf } from "../components/problems.js";
+import { table } from "../components/table.js";
+import { element } from "../core/dom.js";
+import { href } from "../core/router.js";
+import { usedByColumn } from "./cells.js";
+
+/**
+ * @typedef {import("../core/app.js").App} App
+ * @typedef {{ Name: string, ID: string, Node: string, NodeID: string, NodeState: string, Status: string, Replicas: string[] }} Copy
+ * @typedef {[meaning: import("../components/page.js").Meaning, explanation: string]} Description
+ */
+
+/** @type {Record<string, Description>} */
+const STATUSES = {
+  bound: ["good", "its replicas run on this node"],
+  pending: ["progress", "the node has not reported it yet"],
+  lost: ["bad", "the node no longer has it"],
+  unbound: ["idle", "has files, and no replica is bound to it"],
+  empty: ["idle", "has no files"],
+  "unfinished move": ["progress", "a move has left it behind"],
+  "mount options": ["idle", "its files are on another file system"],
+};
+
+/** @type {(app: App) => import("../core/resources.js").Resource<{ Volumes: Copy[] }>} */
+const list = (app) => app.resource("/drover/volumes");
+
+/** @type {import("../core/app.js").Section} */
+export const volumes = {
+  path: "volumes",
+  label: "Volumes",
+  open: (app) => ({
+    render: () => [
+      pageHead("Volumes", { summary: "Each copy, as its node has last reported it" }),
+      problemsOf(app, "volume"),
+      loaded(list(app), ({ Volumes }) => volumeTable(app, Volumes)),
+    ],
+  }),
+  names: (app) => [...new Set(list(app).value?.Volumes.map(({ Name }) => Name))].map((name) => ({ name, href: href("volumes", "", "", { q: name }) })),
+};
+
+/** @param {Copy} copy */
+export function status({ Status, NodeState }) {
+  /** @type {Description} */
+  const [meaning, explanation] = NodeState === "ready" ? STATUSES[Status] ?? ["idle", ""] : ["bad", `last reported as ${Status}`];
+  return { text: NodeState === "ready" ? Status : `node ${NodeState}`, meaning, explanation };
+}
+
+/**
+ * @param {App} app
+ * @param {Copy[]} rows
+ */
+function volumeTable(app, rows) {
+  const nodeLink = (/** @type {Copy} */ { Node, NodeID }) => link("nodes", app.state.node(Node)?.ID === NodeID ? Node : NodeID, Node);
+  const statusCell = (/** @type {Copy} */ copy) => {
+    const { text, meaning, explanation } = status(copy);
+    return [tag(text, meaning), element("span", { class: "muted hide-small" }, ` ${explanation}`)];
+  };
+  return table(app, {
+    label: "Volumes",
+    rows,
+    key: ({ Name, NodeID, ID }) => `${Name} ${NodeID} ${ID}`,
+    columns: [
+      { title: "Name", class: "wide", value: ({ Name }) => Name },
+      { title: "Node", value: ({ Node }) => Node, cell: nodeLink },
+      { title: "Status", value: (copy) => status(copy).text, cell: statusCell },
+      usedByColumn(({ Replicas }) => Replicas, (replica) => replica.split(".")[0]),
+    ],
+    empty: emptyState("No node has a volume.", "drover service create --name cache --mount source=data,target=/data redis"),
+    sort: "Name",
+  });
+}
