@@ -20,6 +20,9 @@ macro_rules! files {
 }
 
 const FILES: &[(&str, &[u8])] = files![
+    "activity/change.js",
+    "activity/recent.js",
+    "activity/section.js",
     "charts/chart.js",
     "charts/charts.css",
     "charts/charts_view.js",
