@@ -4,4 +4,5 @@ mod cluster;
 mod healthy;
 mod networks;
 mod notifications;
+mod services;
 mod table;

@@ -39,7 +39,8 @@ fn problems(view: &View, reports: &Reports) -> Vec<Problem> {
 fn check(cases: &[(&str, &str)]) {
     for (service, expected) in cases {
         let view = cluster(&format!("node a cpu=2 | node b drain | node c down | {service}"));
-        let found = problems(&view, &Reports::new());
+        let mut found = problems(&view, &Reports::new());
+        found.retain(|problem| problem.object.name == "web");
 
         let state = Summary::of(&view, web(&view), &Vec::from_iter(&found)).state.as_str().to_owned();
 
@@ -87,7 +88,10 @@ fn one_cause_is_one_problem() {
         ("web : 1 new err=no_free_address", "pending, critical unschedulable"),
         ("web global where=node.labels.a==b", "pending, warning unschedulable"),
         ("web : 1→a preparing 601s", "pending, critical start-stalled"),
-        ("web after=db : 1→a ready to-ready", "pending, critical dependency-blocked"),
+        (
+            "db job=1/1 restart=none : 0→a failed to-shutdown | web after=db:service_completed_successfully",
+            "pending, critical dependency-blocked",
+        ),
         ("node d port-in-use=81 | web has=81:80 : 1→a running", "degraded, warning port-unavailable"),
     ]);
 }
