@@ -99,6 +99,8 @@ mod volume_placement;
 mod volume_writers;
 mod waiting;
 mod web_interface;
+mod web_logs;
+mod web_resources;
 mod web_services;
 mod worker_failure;
 mod zero_downtime;

@@ -39,10 +39,14 @@ impl Browser {
         self.emulate("clearDeviceMetricsOverride", &json!({}));
     }
 
-    /// Sends a command of the DevTools protocol, since WebDriver has neither themes nor narrow windows.
     fn emulate(&self, command: &str, parameters: &Value) {
+        self.devtools(&format!("Emulation.{command}"), parameters);
+    }
+
+    /// Sends a command of the DevTools protocol, since WebDriver has no themes, narrow windows or input methods.
+    pub fn devtools(&self, command: &str, parameters: &Value) {
         let session = self.runtime.block_on(self.client.session_id()).unwrap().unwrap();
-        let body = json!({ "cmd": format!("Emulation.{command}"), "params": parameters }).to_string();
+        let body = json!({ "cmd": command, "params": parameters }).to_string();
         let url = format!("{}/session/{session}/goog/cdp/execute", self.driver_url);
         run(Command::new("curl").args([
             "--silent",
