@@ -147,6 +147,15 @@ class Services(TestCase):
             self.assertEqual([step["Action"] for step in plan["Steps"]], ["update"])
             self.assertEqual(revisions[-1]["Spec"], revisions[number - 1]["Spec"])
 
+    def test_stack_has_a_log_and_activity(self) -> None:
+        service = self.create_service("talk", "echo hello; sleep 1000", labels={"com.docker.stack.namespace": "talk"})
+
+        eventually("it logs", lambda: b"hello\n" in send(manager, "GET", "/drover/stacks/talk/logs?stdout=1").content)
+
+        events = [event for event in send(manager, "GET", "/drover/activity").json() if event["Actor"]["ID"] == service.id]
+        self.assertEqual(events[0]["Actor"]["Attributes"]["revision"], "1")
+        self.assertEqual(len(send(manager, "GET", "/drover/audit?limit=1").json()), 1)
+
     def test_drain_forecast_names_unavailable_services(self) -> None:
         service = self.create_service("pinned", constraints=["node.hostname==w1"])
         eventually("the task has a node", lambda: [task for task in service.tasks() if task.get("NodeID")])

@@ -283,3 +283,19 @@ fn encode_line(line: &LogLine, origin: &str, line_format: LineFormat) -> Bytes {
     };
     json::Frame { channel, payload: &text }.encode().into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_that_cannot_search_causes_a_warning() {
+        for (format, expected) in [(1, true), (2, false)] {
+            let view = testkit::notation::parse(&format!("node a format={format} | web : 1→a running"));
+
+            let warning = unfiltered_warning(&view, &view.tasks().collect::<Vec<_>>());
+
+            assert_eq!(warning.is_some(), expected);
+        }
+    }
+}

@@ -124,3 +124,19 @@ async fn invalid_parameters_are_refused() {
     }
     assert_eq!(host.get("/services/nope/logs?stdout=1").await.error().0, 404);
 }
+
+#[tokio::test]
+async fn stack_log_covers_the_tasks_of_its_own_services() {
+    let (host, _) = running().await;
+    for name in ["api", "db"] {
+        let mut spec = spec(name);
+        spec["Labels"] = json!({ "com.docker.stack.namespace": "shop" });
+        host.create(&spec).await;
+        host.cluster().put_task(name, 1, TaskState::Running, TaskState::Running).await;
+    }
+
+    host.get("/drover/stacks/shop/logs?stdout=1&tail=5").await;
+
+    assert_eq!(host.engine.calls(), ["logs of 2 tasks, tail Some(5)"]);
+    assert_eq!(host.get("/drover/stacks/web/logs?stdout=1").await.error().0, 404);
+}
