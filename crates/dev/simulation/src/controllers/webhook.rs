@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use problem_notification::{DeliveryError, Notifier, Transport};
+use tonic::async_trait;
 
 use crate::cluster::Cluster;
 use crate::convergence::{self, require};
@@ -34,7 +34,11 @@ pub fn notifier() -> Notifier {
 pub fn check_notification(cluster: &mut Cluster) {
     cluster.on_manager(|control| async move {
         let mut spec = testkit::notation::service(&format!("{SERVICE} x1")).spec;
-        spec.task.placement.constraints.push("node.labels.absent==1".parse().expect("it is a constraint"));
+        spec.task
+            .placement
+            .get_or_insert_default()
+            .constraints
+            .push("node.labels.absent==1".parse().expect("it is a constraint"));
         control.create_service(spec).await.expect("a service can be created");
         let current = control.view().cluster().cloned().expect("the cluster exists");
         let mut spec = current.spec.clone();
