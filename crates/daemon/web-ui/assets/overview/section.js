@@ -2,7 +2,7 @@
 
 import { recentChanges } from "../activity/recent.js";
 import { icon } from "../components/icon.js";
-import { emptyState, pageHead, section } from "../components/page.js";
+import { actionButton, emptyState, pageHead, section } from "../components/page.js";
 import { filterField, matching, pageOf, pager } from "../components/paging.js";
 import { problemList } from "../components/problems.js";
 import { element } from "../core/dom.js";
@@ -25,7 +25,7 @@ function render(app) {
   const { problemList: list, status } = app.connection;
   const { meaning, title, detail } = verdict(list, status);
   return [
-    pageHead("Overview", { actions: app.role !== "view" && element("a", { class: "button", href: href("deploy") }, "Deploy a stack") }),
+    pageHead("Overview", { actions: app.role !== "view" && actionButton(app, "Deploy a compose file", () => location.assign(href("deploy"))) }),
     element("div", { class: `verdict ${meaning}`, role: "status" }, icon(meaning), element("div", {}, element("strong", {}, title), element("p", {}, detail))),
     figures(app),
     list && list.Problems.length > 0 && problems(app, list.Problems),
