@@ -102,7 +102,7 @@ fn users_learn_only_of_the_lost_quorum(lab: &Lab, docker: Docker<'_>, certificat
     });
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     docker("root", "volume create late").fails_with(&["the user cannot be verified"]);
-    assert!(!why("quorum-lost").contains("misplaced"));
+    assert!(!why("quorum-lost").0.contains("misplaced"));
     assert!(lab.drover("m1", "why").stdout.contains("misplaced"));
 }
 

@@ -89,7 +89,7 @@ fn problem_keeps_its_start_on_all_managers_across_elections_and_restarts() {
     };
     check(&lab.hosts());
 
-    let leader = eventually(30, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually(30, "there is a leader", || lab.leader("m1"));
     lab.run_lab("kill", &["--daemon", &leader]).success();
     let others = lab.hosts_except(&[&leader]);
     eventually(60, "the former leader is down", || {
@@ -118,6 +118,7 @@ fn start_of_backup_problem(lab: &Lab, host: &str) -> i64 {
             .and_then(|problem| problem["Since"].as_i64())
             .ok_or(output.stdout)
     })
+    .0
 }
 
 fn write_passphrase(lab: &Lab) {
