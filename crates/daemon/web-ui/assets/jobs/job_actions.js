@@ -12,6 +12,7 @@ import { openUpdateDialog } from "../services/update_dialog.js";
  */
 
 const PAUSED_LABEL = "drover.schedule.paused";
+const SOURCE_LABEL = "drover.schedule.source";
 
 /**
  * @param {App} app
@@ -41,7 +42,11 @@ export function openScheduleDialog(app, job, verb) {
     title: `${verb} the schedule of ${job.Name}`,
     confirm: verb,
     effect: "Runs that are due during a pause are not made up.",
-    edit: (spec) => (spec.Labels = { ...spec.Labels, [PAUSED_LABEL]: String(isPaused) }),
+    edit: (spec) => {
+      spec.Labels = { ...spec.Labels, [PAUSED_LABEL]: String(isPaused) };
+      // Without the label, `swarm.cronjob.enable=false` would keep a converted job paused.
+      if (!isPaused && !spec.Labels[SOURCE_LABEL]) delete spec.Labels[PAUSED_LABEL];
+    },
     command: () => commandLine("service", "update", `--schedule-paused=${isPaused}`, job.Name),
   });
 }
