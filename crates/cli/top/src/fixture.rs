@@ -35,7 +35,7 @@ pub(crate) fn state() -> TopState {
         }]},
     });
     let mut state = TopState::default();
-    state.cluster.apply(serde_json::from_value(event).unwrap());
+    state.cluster.apply(engine_json::decode(event.to_string().as_bytes()).unwrap());
     for id in ["t1", "t2"] {
         let usage = UsagePoint { cpu: 0.25, memory_bytes: 281 << 19, received: 0, sent: 1500 };
         state.cluster.usage.insert(id.into(), usage);
