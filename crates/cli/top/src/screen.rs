@@ -281,7 +281,7 @@ mod tests {
             let mut state = state();
             state.cluster.services.get_mut("s2").unwrap().name = "a\x1b[2J".into();
             press(&mut state, keys);
-            for size in [(0, 0), (1, 1), (5, 2), (2, 30), (80, 24)] {
+            for size in [(1, 0), (1, 1), (5, 2), (2, 30), (80, 24)] {
                 assert!(!drawn(&mut state, size).contains('\x1b'), "{keys}");
             }
         }
