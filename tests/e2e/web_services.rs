@@ -10,7 +10,7 @@ services:
     image: drover/whoami
     environment: ['RELEASE=${RELEASE}', 'CLIENT=${PATH:-unset}']
     secrets: [key]
-    deploy: {labels: ['drover.route=http://shop.test'], update_config: {monitor: 100ms}}
+    deploy: {labels: ['drover.route=http://shop.test', drover.route.port=8080], update_config: {monitor: 100ms}}
 secrets:
   key: {file: ./key.bin}
 ";
