@@ -94,12 +94,7 @@ fn prometheus_finds_and_reads_all_nodes() {
     let containers =
         query(&lab, "container_memory_usage_bytes{container_label_com_docker_swarm_service_name=\"web\"}");
     assert_eq!(containers.unwrap().len(), 3);
-    for name in [
-        "container_fs_usage_bytes",
-        "container_oom_events_total",
-        "machine_cpu_cores",
-        "node_network_speed_bytes",
-    ] {
+    for name in ["container_fs_usage_bytes", "container_oom_events_total", "machine_cpu_cores"] {
         eventually(60, "public dashboards have data", || query(&lab, name));
     }
     for expression in dashboard_queries() {

@@ -19,7 +19,9 @@ pub(crate) fn write(encoder: &mut Encoder) {
     write_stat(encoder, &procfs::Stat::parse(&read("/proc/stat")));
     write_load(encoder, &read("/proc/loadavg"));
     write_memory(encoder, &read("/proc/meminfo"));
-    write_network(encoder, &read("/proc/net/dev"));
+    let devices = read("/proc/net/dev");
+    write_network(encoder, &devices);
+    write_link_speeds(encoder, procfs::interfaces(&devices).iter().map(|(device, _)| *device), read);
     write_disks(encoder, &read("/proc/diskstats"));
     write_file_systems(encoder, &read("/proc/mounts"));
     kernel_metrics::write(encoder, read);
@@ -94,11 +96,15 @@ fn write_memory(encoder: &mut Encoder, text: &str) {
 }
 
 /// Writes the speeds of links that have one. Each read locks the kernel's table of links, so those of containers are omitted.
-fn write_link_speeds<'d>(encoder: &mut Encoder, devices: impl Iterator<Item = &'d str>) {
+fn write_link_speeds<'d>(
+    encoder: &mut Encoder,
+    devices: impl Iterator<Item = &'d str>,
+    read: impl Fn(&str) -> String,
+) {
     let mut family =
         encoder.family("node_network_speed_bytes", MetricType::Gauge, "Bytes per second of a link.");
     for device in devices.filter(|device| !INNER_INTERFACES.iter().any(|prefix| device.starts_with(prefix))) {
-        let text = fs::read_to_string(format!("/sys/class/net/{device}/speed")).unwrap_or_default();
+        let text = read(&format!("/sys/class/net/{device}/speed"));
         if let Ok(megabits) = text.trim().parse::<u32>() {
             family.sample_with(&LabelSet::default(), &[("device", device)], u64::from(megabits) * 125_000);
         }
@@ -107,7 +113,6 @@ fn write_link_speeds<'d>(encoder: &mut Encoder, devices: impl Iterator<Item = &'
 
 fn write_network(encoder: &mut Encoder, text: &str) {
     let interfaces = procfs::interfaces(text);
-    write_link_speeds(encoder, interfaces.iter().map(|(device, _)| *device));
     for (index, name, help) in [
         (0, "node_network_receive_bytes_total", "Bytes received."),
         (1, "node_network_receive_packets_total", "Packets received."),
@@ -179,6 +184,17 @@ fn write_file_systems(encoder: &mut Encoder, text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_outer_links_with_a_known_speed_have_one() {
+        let read =
+            |path: &str| if path == "/sys/class/net/eth1/speed" { "-1\n" } else { "1000\n" }.to_owned();
+        let mut encoder = Encoder::default();
+
+        write_link_speeds(&mut encoder, ["eth0", "eth1", "veth0"].into_iter(), read);
+
+        assert!(encoder.finish().ends_with("gauge\nnode_network_speed_bytes{device=\"eth0\"} 125000000\n"));
+    }
 
     #[test]
     fn metrics_have_the_names_of_node_exporter() {
