@@ -6,6 +6,8 @@ import { markMatches, parseAnsi, plainText } from "./ansi.js";
 
 /** Longer lines are folded. */
 const UNFOLDED_CHARACTERS_MAX = 300;
+/** A folded line begins shortly before its match. */
+const CHARACTERS_BEFORE_MATCH = 30;
 /** The rest of a line has neither colors nor marks, since each is an element. */
 const SPANS_MAX = 100;
 const JSON_DEPTH_MAX = 12;
@@ -16,18 +18,26 @@ const JSON_DEPTH_MAX = 12;
  */
 export function logLine({ time, text, isError }, { key, source, search, contextHref, isAnchor }) {
   const localTime = dateTime(Date.parse(time)) + time.slice(19, 23);
-  const content = styled(text, search);
-  const json = indentJson(plainText(text));
-  const isFolded = json !== undefined || plainText(text).length > UNFOLDED_CHARACTERS_MAX;
   return element(
     "div",
     { key, class: isError ? "line stderr" : "line", "aria-current": isAnchor && "true" },
     element("a", { href: contextHref, title: "Show the lines around this one" }, element("time", { datetime: time }, localTime)),
     source && element("span", { class: "source" }, source),
-    isFolded
-      ? element("details", { class: json ? "text json" : "text" }, element("summary", {}, content), json && styled(json, search))
-      : element("span", { class: "text" }, content),
+    content(text, search),
   );
+}
+
+/**
+ * @param {string} line
+ * @param {string} search
+ */
+function content(line, search) {
+  const text = plainText(line);
+  const json = indentJson(text);
+  if (!json && text.length <= UNFOLDED_CHARACTERS_MAX) return element("span", { class: "text" }, styled(line, search));
+  const start = text.toLowerCase().indexOf(search.toLowerCase()) - CHARACTERS_BEFORE_MATCH;
+  const summary = start > 0 ? `…${text.slice(start, start + UNFOLDED_CHARACTERS_MAX)}` : line;
+  return element("details", { class: "text" }, element("summary", {}, styled(summary, search)), styled(json ?? line, search));
 }
 
 /**

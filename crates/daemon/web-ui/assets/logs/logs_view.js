@@ -153,7 +153,7 @@ export class LogsView {
     const width = Math.min(SOURCE_WIDTH_MAX, Math.max(0, ...names.map((name) => name.length)));
     const onscroll = (/** @type {{ currentTarget: Element }} */ { currentTarget: frame }) => {
       const isAtEnd = frame.scrollTop + frame.clientHeight >= frame.scrollHeight - END_DISTANCE_PIXELS;
-      if (frame.scrollTop !== this.scrollTop) this.setPaused(!isAtEnd);
+      if (this.isPaused || frame.scrollTop !== this.scrollTop) this.setPaused(!isAtEnd);
     };
     const onpointerdown = () => lines.length > 0 && this.setPaused(true);
     return element(
