@@ -3,7 +3,7 @@
 import { commandBlock, loaded, notice, pageHead, tabs, tag } from "../components/page.js";
 import { table } from "../components/table.js";
 import { element } from "../core/dom.js";
-import { count, timeZone } from "../core/format.js";
+import { count } from "../core/format.js";
 import { href } from "../core/router.js";
 import { result } from "./change.js";
 import { changeTable, timeCell } from "./recent.js";
@@ -25,9 +25,9 @@ export const activity = { path: "activity", label: "Activity", open: (app) => ({
 function render(app) {
   const isAudit = app.route.name === "audit";
   const manager = app.state.problemList?.Manager ?? "this manager";
-  const scope = isAudit ? `Requests to ${manager}; through drover-cluster.sock, to all nodes` : `Revisions, and events since ${manager} started`;
+  const scope = isAudit ? `requests to ${manager}; through drover-cluster.sock, to all nodes` : `changes: revisions, and events since ${manager} started`;
   return [
-    pageHead("Activity", { summary: `${scope}. The last ${count(ENTRIES_MAX)}, with times in ${timeZone()}` }),
+    pageHead("Activity", { summary: `The last ${count(ENTRIES_MAX)} ${scope}` }),
     app.role === "admin" &&
       tabs("Activity", [
         ["Changes", href("activity"), !isAudit],

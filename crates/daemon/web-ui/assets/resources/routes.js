@@ -39,7 +39,7 @@ function content(app, rows) {
   /** @type {import("../components/table.js").Column<Route>[]} */
   const columns = [
     { title: "URL", class: "wide", value: ({ URL }) => URL, cell: ({ URL }) => externalLink(URL) },
-    { title: "Status", value: (route) => status(app, route).text, cell: (route) => statusCell(app, route) },
+    { title: "Status", class: "wide", value: (route) => status(app, route).text, cell: (route) => statusCell(app, route) },
     { title: "Service", value: ({ ServiceName }) => ServiceName, cell: ({ ServiceName }) => link("services", ServiceName) },
     { title: "Port", class: "number hide-small", value: ({ TargetPort }) => TargetPort },
     { title: "Weight", class: "number hide-small", value: ({ Weight }) => Weight },

@@ -15,7 +15,7 @@ import { usedByColumn } from "./cells.js";
 
 /** @type {Record<string, Description>} */
 const STATUSES = {
-  bound: ["good", "its replicas run on this node"],
+  bound: ["good", "keeps its replicas on this node"],
   pending: ["progress", "the node has not reported it yet"],
   lost: ["bad", "the node no longer has it"],
   unbound: ["idle", "has files, and no replica is bound to it"],
