@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{Browser, Client, Lab, Service};
+use crate::support::{Browser, Client, Lab, Service, eventually};
 
 const IN_STACK: &str = "--label com.docker.stack.namespace=shop";
 /// The numbers are written at once, so that many lines have the same time.
@@ -86,14 +86,21 @@ fn search_and_show_context(browser: &Browser) {
 
 fn download(browser: &Browser) {
     browser.go("services/app/logs");
-    let intercept = "window.file = new Promise(done => URL.createObjectURL = done);
+    let intercept = "URL.createObjectURL = blob => window.file = blob;
         HTMLAnchorElement.prototype.click = () => {}";
     browser.run(intercept, &[]);
 
-    browser.click("Download");
+    // Chromium cancels requests when other tests change an address of the host.
+    let (file, _) = eventually(60, "the log is saved", || {
+        browser.click("Download");
+        browser
+            .run("return window.file?.text()", &[])
+            .as_str()
+            .map(str::to_owned)
+            .ok_or_else(|| "no file".to_owned())
+    });
 
-    let file = browser.run("return window.file.then(blob => blob.text())", &[]);
-    let lines: Vec<&str> = file.as_str().unwrap().lines().collect();
+    let lines: Vec<&str> = file.lines().collect();
     assert_eq!(lines.len(), 2501);
     assert!(lines[0].ends_with("Z app.1 INFO server <b>up</b>"), "{}", lines[0]);
 }
