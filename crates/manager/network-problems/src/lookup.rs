@@ -10,8 +10,8 @@ use store::View;
 
 use crate::topology::{NodeReports, find_network};
 
-/// The services of a stack are created one after the other, and a name may yet resolve with a search domain.
-const DELAY: Duration = Duration::from_secs(4);
+/// The services of a stack are created one after the other.
+const DELAY: Duration = Duration::from_secs(2);
 const NAMES_PER_SERVICE_MAX: usize = 4;
 /// The number of names for which a similar one is searched among those of all services.
 const SUGGESTIONS_MAX: usize = 32;
