@@ -14,7 +14,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("configs/absent", &["There is no config"]),
     ("images", &["drover/whoami", "shop-api"]),
     ("images/stored", &["drover/whoami", "Size"]),
-    ("activity?q=shop-api", &["created", "root"]),
+    ("activity?q=shop-api", &["created\troot", "revision 2\troot"]),
 ];
 
 #[test]
@@ -27,6 +27,7 @@ fn pages_of_resources_show_their_services_and_respect_roles() {
     let flags = "--route http://shop.test --label drover.route.port=8080 --network backend --secret password \
                  --config settings --mount source=uploads,target=/data --env KEY=confidential drover/whoami";
     Service::create(&lab, "m1", "shop-api", flags).wait_until_running(1);
+    lab.drover("m1", "service update -d --label-add tier=front shop-api").success();
     let browser = Browser::start();
     let show = |page: &str, expected: &[&str]| {
         browser.go(page);

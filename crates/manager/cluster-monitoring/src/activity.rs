@@ -6,17 +6,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine_json::{Actor, Event};
-use model::{Revision, RevisionAction};
+use model::{Revision, RevisionId, Service, Timestamp};
+use store::View;
 
 /// Returns the last `limit` changes, oldest first. A revision completes the event of its change, or stands in for it.
-pub fn activity<'a>(
-    events: &[Arc<Event>],
-    revisions: impl Iterator<Item = &'a Arc<Revision>>,
-    limit: usize,
-) -> Vec<Event> {
-    let mut revisions: Vec<_> = revisions.filter(|revision| !revision.user.is_empty()).collect();
-    revisions.sort_by_key(|revision| revision.meta.created_at);
-    merge(events, revisions.iter().rev().take(limit).map(|revision| revision_event(revision)), limit)
+pub fn activity(events: &[Arc<Event>], view: &View, limit: usize) -> Vec<Event> {
+    // A first revision may be stored long after its change, so the service stands for it.
+    let revisions =
+        view.revisions().filter(|revision| revision.id.number > 1).map(|it| Change::of_revision(it));
+    let creations = view.services().map(|service| Change::of_creation(service));
+    let mut changes: Vec<_> = creations.chain(revisions).filter(|change| !change.user.is_empty()).collect();
+    changes.sort_by_key(|change| change.at);
+    merge(events, changes.iter().rev().take(limit).map(Change::to_event), limit)
 }
 
 fn merge(events: &[Arc<Event>], revisions: impl Iterator<Item = Event>, limit: usize) -> Vec<Event> {
@@ -34,26 +35,52 @@ fn merge(events: &[Arc<Event>], revisions: impl Iterator<Item = Event>, limit: u
     all.split_off(all.len().saturating_sub(limit))
 }
 
-fn revision_event(revision: &Revision) -> Event {
-    let action = match revision.action {
-        RevisionAction::Create => "create",
-        RevisionAction::Update | RevisionAction::Rollback | RevisionAction::AutomaticRollback => "update",
-        RevisionAction::Remove | RevisionAction::Prune => "remove",
-    };
-    let attributes = [
-        ("name".to_owned(), revision.spec.name.clone()),
-        ("user".to_owned(), revision.user.clone()),
-        ("revision".to_owned(), revision.id.number.to_string()),
-    ];
-    let time_nano = revision.meta.created_at.0;
-    Event {
-        kind: "service".into(),
-        action: action.into(),
-        actor: Actor { id: revision.id.service.to_string(), attributes: attributes.into() },
-        scope: "swarm".into(),
-        time: time_nano.div_euclid(1_000_000_000),
-        time_nano,
-        ..Event::default()
+/// The change that led to a revision.
+struct Change<'a> {
+    id: RevisionId,
+    name: &'a str,
+    user: &'a str,
+    action: &'static str,
+    /// The time of its log entry, which its event has too.
+    at: Timestamp,
+}
+
+impl<'a> Change<'a> {
+    fn of_creation(service: &'a Service) -> Self {
+        let id = RevisionId { service: service.id, number: 1 };
+        Self {
+            id,
+            name: &service.spec.name,
+            user: &service.created_by,
+            action: "create",
+            at: service.meta.created_at,
+        }
+    }
+
+    fn of_revision(revision: &'a Revision) -> Self {
+        let action = if revision.action.is_removal() { "remove" } else { "update" };
+        Self {
+            id: revision.id,
+            name: &revision.spec.name,
+            user: &revision.user,
+            action,
+            at: revision.meta.created_at,
+        }
+    }
+
+    fn to_event(&self) -> Event {
+        let number = self.id.number.to_string();
+        let attributes = [("name", self.name), ("user", self.user), ("revision", &number)]
+            .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Event {
+            kind: "service".into(),
+            action: self.action.into(),
+            actor: Actor { id: self.id.service.to_string(), attributes: attributes.into() },
+            scope: "swarm".into(),
+            time: self.at.0.div_euclid(1_000_000_000),
+            time_nano: self.at.0,
+            ..Event::default()
+        }
     }
 }
 

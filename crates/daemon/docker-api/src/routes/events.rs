@@ -53,7 +53,7 @@ async fn activity(app: App, query: Query) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let (events, _following) =
         cluster_events::subscribe(&*app.backend, Some(json::Time::from_nanoseconds(1)));
-    Ok(respond::ok(&cluster_monitoring::activity(&events, view.revisions(), limit)))
+    Ok(respond::ok(&cluster_monitoring::activity(&events, &view, limit)))
 }
 
 async fn events(app: App, query: Query, Version(version): Version) -> RouteResult {
