@@ -1,6 +1,6 @@
 // Dialogs.
 
-import { message } from "../core/api.js";
+import { ApiError, message } from "../core/api.js";
 import { element, render, visible } from "../core/dom.js";
 import { commandBlock, notice } from "./page.js";
 
@@ -25,6 +25,7 @@ import { commandBlock, notice } from "./page.js";
 
 /** The pause in typing after which the preview is requested. */
 const PREVIEW_DELAY_MS = 150;
+const PREVIEW_RETRY_MS = 2000;
 
 /** @type {Set<Dialog>} */
 const openDialogs = new Set();
@@ -117,6 +118,8 @@ class ChangeDialog {
       if (round !== this.round) return;
       this.effects = [];
       this.enter("refused", message(reason));
+      const isTemporary = reason instanceof ApiError && [0, 502, 503].includes(reason.status);
+      if (isTemporary) setTimeout(() => round === this.round && openDialogs.has(this.dialog) && this.preview(round), PREVIEW_RETRY_MS);
     }
   }
 

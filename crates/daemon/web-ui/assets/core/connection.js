@@ -10,7 +10,9 @@ const SILENCE_MS = 4500;
 const LEGACY_RENEWAL_MS = 2500;
 /** The time limit for the start of a stream, which includes the snapshot of a large cluster. */
 const CONNECT_MS = 15000;
-const RETRY_MS = 500;
+/** The pause before the next attempt grows with the time without a message, between these bounds. */
+const RETRY_MIN_MS = 500;
+const RETRY_MAX_MS = 3000;
 
 export class Connection {
   /** @type {import("./access.js").Access} */
@@ -62,7 +64,8 @@ export class Connection {
       await this.#readStream();
       this.onChange();
       if (this.error) void this.#askForQuorum();
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      const pause = Math.min(RETRY_MAX_MS, Math.max(RETRY_MIN_MS, (Date.now() - this.heardAt) / 20));
+      await new Promise((resolve) => setTimeout(resolve, pause));
     }
   }
 
