@@ -62,7 +62,7 @@ pub enum Command {
     /// Manage users of the API, who authenticate with certificates
     #[command(subcommand, arg_required_else_help = true)]
     User(user::Command),
-    /// List what is wrong in the cluster, with causes and remedies; exit with 1 if anything is
+    /// List the problems of the cluster with their remedies; exit with 1 if there are any
     Why(problem_cli::why::Arguments),
     /// Show which changes were requested, by whom
     Audit(audit::Arguments),
