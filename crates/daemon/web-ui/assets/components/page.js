@@ -142,7 +142,8 @@ export function commandBlock(text) {
   return element(
     "div",
     { class: "command" },
-    element("code", {}, text),
+    // Lines would otherwise break after the dashes of a flag.
+    element("code", {}, text.split(/(--[a-z-]{1,24})/).map((part, index) => (index % 2 ? element("span", {}, part) : part))),
     // Browsers have no clipboard for plain HTTP from another computer.
     globalThis.isSecureContext && element("button", { type: "button", class: "small copy", onclick: copy }, "Copy"),
   );
