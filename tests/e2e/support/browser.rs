@@ -56,14 +56,14 @@ impl Browser {
         self.runtime.block_on(self.client.set_window_size(width, height)).unwrap();
     }
 
-    /// Opens a page, and loads it again if a request for one of its scripts got no response.
+    /// Opens a page, and loads it again if a request for a script or style got no response.
     ///
     /// Chromium cancels its requests when an address of the host changes, which other tests cause.
     #[track_caller]
     pub fn open(&self, url: &str) {
         self.runtime.block_on(self.client.goto(url)).unwrap();
         let unanswered = "return performance.getEntriesByType('resource')
-            .filter(entry => entry.name.endsWith('.js') && entry.responseStatus === 0)
+            .filter(entry => /[.](js|css)$/.test(entry.name) && entry.responseStatus === 0)
             .map(entry => entry.name)";
         eventually(SECONDS_MAX, "the scripts of the page are loaded", || {
             let scripts = self.run(unanswered, &[]);
