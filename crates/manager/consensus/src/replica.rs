@@ -221,7 +221,10 @@ impl<S: StateMachine> Replica<S> {
         if message.msg_type == MessageType::MsgPropose || self.membership.removed.contains(&message.from) {
             return;
         }
-        self.last_contact.insert(message.from, self.ticks);
+        // A member that campaigns does not hear the leader, as behind a firewall that blocks one direction.
+        if !self.is_leader() || message.msg_type != MessageType::MsgRequestPreVote {
+            self.last_contact.insert(message.from, self.ticks);
+        }
         let last = self.node.raft.raft_log.last_index();
         // The commit index in a leader's heartbeat never exceeds what the receiver has confirmed.
         let is_current = message.term >= self.node.raft.term;
