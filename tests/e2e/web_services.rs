@@ -68,10 +68,10 @@ impl Session {
     }
 
     /// Sends a command to `drover ui` as a script of the page could, and returns the status and the body.
-    fn post(&self, command: Value, padded_bytes: usize) -> String {
-        let script = "const body = JSON.stringify(arguments[0]).padEnd(arguments[1]);
+    fn post(&self, command: Value) -> String {
+        let script = "const body = JSON.stringify(arguments[0]);
             return fetch('../client/stack', { method: 'POST', body }).then(async it => `${it.status} ${await it.text()}`)";
-        self.browser.run(script, &[command, padded_bytes.into()]).as_str().unwrap().to_owned()
+        self.browser.run(script, &[command]).as_str().unwrap().to_owned()
     }
 }
 
@@ -151,11 +151,11 @@ fn change_the_image_and_go_back(page: &Session) {
     page.browser.click("Change image");
     page.fill("image", "127.0.0.1:1/missing");
     page.browser.click("Update");
-    page.shows("dialog", &["127.0.0.1:1/missing cannot be resolved"]);
+    page.shows("dialog", &["127.0.0.1:1/missing:latest cannot be resolved"]);
     page.has_field("web", image, "drover/whoami");
     page.fill("image", "busybox");
     page.confirm("Update", &["drover service update --image busybox web"]);
-    page.has_field("web", image, "busybox@sha256:");
+    page.has_field("web", image, "busybox:latest@sha256:");
 
     page.browser.click("Roll back");
     page.confirm("Roll back", &["drover/whoami", "drover service rollback web"]);
@@ -243,8 +243,6 @@ fn refuse_invalid_projects(page: &Session, file_of_client: &str) {
         page.shows("dialog .notice.bad", &[error]);
         page.browser.click("Cancel");
     }
-    let response = page.post(json!({}), (8 << 20) + 1);
-    assert!(response.starts_with("413 "), "{response}");
 }
 
 fn look_without_permission_to_change(page: &Session) {
@@ -262,7 +260,7 @@ fn look_without_permission_to_change(page: &Session) {
     }
     page.browser.click("Changes");
     page.shows("dialog", &["No visible field differs"]);
-    let response = page.post(json!({"Command": "rm", "Stack": "shop"}), 0);
+    let response = page.post(json!({"Command": "rm", "Stack": "shop"}));
     assert!(response.starts_with("422 "), "{response}");
     page.drover("service inspect shop_web");
     page.browser.open(before.as_str().unwrap());

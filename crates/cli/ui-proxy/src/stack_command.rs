@@ -9,7 +9,7 @@ use std::time::Duration;
 use client::{Console, Context, DaemonHost, EngineClient};
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use serde_json::json;
 use service_cli::stack::WebCommand;
 use tokio::sync::Semaphore;
@@ -28,7 +28,10 @@ pub(crate) fn is_requested(request: &Request<Incoming>) -> bool {
     request.method() == Method::POST && request.uri().path() == PATH
 }
 
-pub(crate) async fn respond(request: Request<Incoming>, host: DaemonHost) -> Response<ProxyBody> {
+pub(crate) async fn respond<B>(request: Request<B>, host: DaemonHost) -> Response<ProxyBody>
+where
+    B: Body<Error: std::error::Error + Send + Sync + 'static>,
+{
     let Ok(permit) = PERMITS.try_acquire() else {
         return text(
             StatusCode::TOO_MANY_REQUESTS,
@@ -89,5 +92,24 @@ impl Write for SharedBuffer {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn large_and_unknown_commands_are_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        for (body, status) in [
+            (" ".repeat((REQUEST_MEBIBYTES_MAX << 20) + 1), StatusCode::PAYLOAD_TOO_LARGE),
+            (json!({"Command": "config", "Stack": "shop"}).to_string(), StatusCode::BAD_REQUEST),
+            (json!({"Command": "rm", "Stack": "shop", "Flags": []}).to_string(), StatusCode::BAD_REQUEST),
+        ] {
+            let response = respond(Request::new(body), DaemonHost::Unix(dir.path().join("socket"))).await;
+
+            assert_eq!(response.status(), status);
+        }
     }
 }
