@@ -7,6 +7,7 @@ import { commandLine } from "../core/command.js";
 import { element } from "../core/dom.js";
 import { href } from "../core/router.js";
 import { forecast, withDigest } from "./service_api.js";
+import { withTag } from "./spec_edits.js";
 import { NoInput } from "./update_dialog.js";
 
 /** @param {import("../core/app.js").App} app */
@@ -17,7 +18,7 @@ export function openDeployDialog(app) {
   const isComplete = () => values.name && values.image && values.replicas;
   const spec = () => ({
     Name: values.name,
-    TaskTemplate: { ContainerSpec: { Image: values.image.trim() } },
+    TaskTemplate: { ContainerSpec: { Image: withTag(values.image.trim()) } },
     Mode: { Replicated: { Replicas: Number(values.replicas) } },
     EndpointSpec: { Ports: values.target ? [{ TargetPort: Number(values.target), PublishedPort: Number(values.published), Protocol: "tcp" }] : [] },
   });

@@ -12,7 +12,7 @@ import { href } from "../core/router.js";
 import { openRunDialog, openScheduleDialog } from "../jobs/job_actions.js";
 import { forecast, inspect, readService, withDigest } from "./service_api.js";
 import { activeTasks, isJob, sectionOf } from "./service_state.js";
-import { changeEnvironment, environmentChange, parseVariable } from "./spec_edits.js";
+import { changeEnvironment, environmentChange, parseVariable, withTag } from "./spec_edits.js";
 import { NoInput, openUpdateDialog } from "./update_dialog.js";
 
 /**
@@ -106,7 +106,7 @@ async function changeImage(app, service) {
     fields: () => [field("Image", bind(values, "image")), checkbox("Pin to a digest", options, "pin")],
     edit: (spec) => {
       if (!values.image.trim()) throw new NoInput();
-      spec.TaskTemplate.ContainerSpec.Image = values.image.trim();
+      spec.TaskTemplate.ContainerSpec.Image = withTag(values.image.trim());
     },
     // Not in the preview, which would ask registries for each half-typed name.
     finish: async (spec) => (options.pin ? withDigest(spec) : spec),

@@ -2,9 +2,9 @@
 
 import { ChartsView } from "../charts/charts_view.js";
 import { notice, pageHead, section } from "../components/page.js";
-import { problemsOf } from "../components/problems.js";
+import { concerns, problemsOf } from "../components/problems.js";
 import { element } from "../core/dom.js";
-import { ago, image, plural } from "../core/format.js";
+import { ago, count, image, plural } from "../core/format.js";
 import { href } from "../core/router.js";
 import { ROLLOUT_PHASES, groupBy, meaning } from "../core/state.js";
 import { runs } from "../jobs/runs.js";
@@ -25,6 +25,8 @@ import { readTimeline, timeline } from "./timeline.js";
  * @typedef {import("../core/router.js").Route} Route
  * @typedef {import("../core/state.js").Service} Service
  */
+
+const REASONS_MAX = 3;
 
 /**
  * @param {App} app
@@ -52,7 +54,7 @@ function head(app, service) {
   const { Name, Stack, Restarts, FinishedAt } = service;
   const { running, desired } = countReplicas([service], app.state);
   const summary = [
-    isJob(service) ? FinishedAt && `finished ${ago(FinishedAt, app.state.now)}` : `${running} of ${plural(desired, "replica")}`,
+    isJob(service) ? FinishedAt && `finished ${ago(FinishedAt, app.state.now)}` : `${count(running)} of ${plural(desired, "replica")}`,
     Restarts && plural(Restarts, "restart"),
     image(service.Image),
   ];
@@ -65,7 +67,22 @@ function head(app, service) {
     }),
     problemsOf(app, "service", service.ID),
     rollout(app, service),
+    element("div", { class: "notices", key: "waiting" }, waitReasons(app, service)),
   ];
+}
+
+/**
+ * Says what replicas wait for, as long as that is no problem.
+ *
+ * @param {App} app
+ * @param {Service} service
+ */
+function waitReasons(app, service) {
+  const { running, desired } = countReplicas([service], app.state);
+  if (running >= desired || app.state.problems.some((problem) => concerns(problem, "service", service.ID))) return [];
+  /** @type {{ Reason: string }[]} */
+  const findings = app.resource(`/drover/services/${service.ID}/why`).value?.Findings ?? [];
+  return [...new Set(findings.map(({ Reason }) => Reason))].slice(0, REASONS_MAX).map((reason) => notice(`Not ready: ${reason}`));
 }
 
 /**
@@ -82,8 +99,8 @@ function rollout(app, service) {
   const current = activeTasks(service, app.state).filter((task) => task.SpecVersion === service.SpecVersion);
   const byPhase = groupBy(current, (task) => app.state.phase(task));
   const counters = ROLLOUT_PHASES.map((phase) => {
-    const count = byPhase.get(phase)?.length ?? 0;
-    return element("li", { class: count > 0 && meaning(phase), "data-phase": phase }, element("strong", {}, count), phase);
+    const size = byPhase.get(phase)?.length ?? 0;
+    return element("li", { class: size > 0 && meaning(phase), "data-phase": phase }, element("strong", {}, count(size)), phase);
   });
   return element("ol", { class: "phases", key: "phases", "aria-label": "Replicas of the new version" }, counters);
 }
@@ -112,8 +129,8 @@ function openCharts(app, service) {
   const render = () => {
     const { NanoCPUs = 0, MemoryBytes = 0 } = inspect(app, service).value?.Spec.TaskTemplate.Resources?.Limits ?? {};
     // The charts show the sum over all tasks.
-    const count = activeTasks(service, app.state).filter((task) => task.State === "running").length;
-    charts.limits = { cpus: (count * NanoCPUs) / 1e9, memoryBytes: count * MemoryBytes };
+    const running = activeTasks(service, app.state).filter((task) => task.State === "running").length;
+    charts.limits = { cpus: (running * NanoCPUs) / 1e9, memoryBytes: running * MemoryBytes };
     return [charts.render(readTimeline(app, service).entries)];
   };
   return { render, close: charts.close };

@@ -52,3 +52,12 @@ export function hasRoundedNumber(value) {
   if (typeof value === "number") return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   return typeof value === "object" && Object.values(value ?? {}).some(hasRoundedNumber);
 }
+
+/**
+ * Adds the default tag to an image that has neither a tag nor a digest, as the command line does.
+ *
+ * @param {string} image
+ */
+export function withTag(image) {
+  return /:[^/]*$/.test(image) ? image : `${image}:latest`;
+}

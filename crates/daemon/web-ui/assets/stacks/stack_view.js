@@ -2,7 +2,7 @@
 
 import { actionButton, pageHead, section } from "../components/page.js";
 import { problemList } from "../components/problems.js";
-import { plural } from "../core/format.js";
+import { count, plural } from "../core/format.js";
 import { href } from "../core/router.js";
 import { jobTable } from "../jobs/job_table.js";
 import { LogsView } from "../logs/logs_view.js";
@@ -46,7 +46,7 @@ function head(app, name, services) {
     pageHead(name, {
       parent: ["Stacks", href("stacks")],
       tags: stateTag(worstState(services)),
-      summary: [`${plural(services.length, "service")} · ${running} of ${plural(desired, "replica")}`, addresses(app, services)],
+      summary: [`${plural(services.length, "service")} · ${count(running)} of ${plural(desired, "replica")}`, addresses(app, services)],
       actions: app.canChange(name) && [
         actionButton(app, "Deploy a compose file", () => location.assign(href("deploy", name))),
         actionButton(app, "Roll back", () => openRestoreDialog(app, "stack", name)),
