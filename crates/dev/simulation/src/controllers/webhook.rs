@@ -48,7 +48,7 @@ pub fn check_notification(cluster: &mut Cluster) {
             .await
             .expect("nothing else changes the cluster");
     });
-    convergence::wait(cluster, super::RECOVERY_LIMIT, |_| {
+    cluster.run_until(super::RECOVERY_LIMIT, |_| {
         require!(notification_count() > 0, "the webhook has no notification of {SERVICE}");
         Ok(())
     });
