@@ -19,7 +19,7 @@ const TIME_CHANGES: &str = r##"
     const [name, count, done] = arguments;
     (async () => {
         location.hash = "#/services";
-        const row = () => [...document.querySelectorAll("tr")].find((row) => row.innerText.startsWith(name));
+        const row = () => [...document.querySelectorAll("tr")].find((row) => row.innerText.trim().startsWith(name));
         const shows = (text) => new Promise((resolve) => {
             const check = () => row()?.innerText.includes(text) && (observer.disconnect(), resolve());
             const observer = new MutationObserver(check);
@@ -29,13 +29,13 @@ const TIME_CHANGES: &str = r##"
         await shows("0/1");
         const times = [];
         for (let change = 0; change < count; change += 1) {
-            const service = await (await fetch(`/services/${name}`)).json();
+            const service = await (await fetch(`../services/${name}`)).json();
             const replicas = change % 2 === 0 ? 2 : 1;
             service.Spec.Mode.Replicated.Replicas = replicas;
             const body = JSON.stringify(service.Spec);
             const headers = { "Content-Type": "application/json" };
             const began = performance.now();
-            fetch(`/services/${name}/update?version=${service.Version.Index}`, { method: "POST", headers, body });
+            fetch(`../services/${name}/update?version=${service.Version.Index}`, { method: "POST", headers, body });
             await shows(`0/${replicas}`);
             times.push(performance.now() - began);
             await new Promise((resolve) => setTimeout(resolve, 150));
