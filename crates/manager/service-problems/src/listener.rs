@@ -77,7 +77,8 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
         let first = refusing.first()?;
         let tasks: Vec<&Task> = refusing.iter().map(|it| it.task).collect();
         let (sockets, remedy) = explain(replicas, first, port, &targets, is_served);
-        let severity = if is_served { Severity::Warning } else { Severity::Critical };
+        let has_clients = is_served || first.open().iter().any(|open| targets.contains(&open));
+        let severity = if has_clients { Severity::Warning } else { Severity::Critical };
         let problem = replicas.problem(
             kind::NOT_LISTENING,
             severity,
@@ -142,9 +143,11 @@ fn explain(
         return ("they listen on no TCP port".to_owned(), Remedy::new(text, REPLACES_TASKS));
     }
     let unused: Vec<u16> = open.iter().filter(|port| !targets.contains(port)).collect();
+    // Beside a port that works, a further one is more likely internal, as for metrics, than the one that was meant.
+    let may_be_internal = !unused.is_empty() && unused.len() < open.iter().count();
     let candidates = if unused.is_empty() { open.iter().collect() } else { unused };
     let remedy = match candidates[..] {
-        [actual] if !is_served => retarget(replicas, port, actual),
+        [actual] if !is_served && !may_be_internal => retarget(replicas, port, actual),
         _ => None,
     };
     (format!("they listen on {open}"), remedy.unwrap_or_else(|| Remedy::new(advice, REPLACES_TASKS)))

@@ -201,3 +201,10 @@ fn command_corrects_only_the_wrong_port_and_drops_no_option() {
         assert_eq!(remedy.command.trim_start_matches("drover service update --detach "), expected);
     }
 }
+
+#[test]
+fn no_command_publishes_a_further_port_of_a_service_that_works() {
+    let problem = listening("publish=1:80 publish=2:443 : 1→a running", &[80, 9113], None).unwrap();
+
+    assert_eq!((problem.severity.as_str(), problem.remedy.command.as_str()), ("warning", ""));
+}
