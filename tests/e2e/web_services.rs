@@ -202,28 +202,28 @@ fn stack_is_deployed_through_its_plan() {
     page.browser.go("deploy/shop");
     refuse_invalid_projects(&page, &key);
 
-    plan("first");
+    plan("alpha");
     page.confirm("Deploy", &["network shop_default", "secret shop_key", "1 task on m1", "--check-index="]);
     page.shows(".page-head", &["http://shop.test", "1 of 1 replica"]);
-    page.has_field("shop_web", ENVIRONMENT, r#"["CLIENT=unset","RELEASE=first"]"#);
+    page.has_field("shop_web", ENVIRONMENT, r#"["CLIENT=unset","RELEASE=alpha"]"#);
     page.browser.audit("stack");
 
     page.browser.click("Deploy a compose file");
-    plan("second");
-    page.shows("dialog", &["RELEASE=second", "restarts 1 task"]);
+    plan("beta");
+    page.shows("dialog", &["RELEASE=beta", "restarts 1 task"]);
     page.browser.audit("stack-plan");
     page.drover("service scale -d shop_web=2");
     page.browser.click("Deploy");
     page.shows("dialog", &["has changed since it was planned"]);
-    page.has_field("shop_web", ENVIRONMENT, "RELEASE=first");
+    page.has_field("shop_web", ENVIRONMENT, "RELEASE=alpha");
     page.browser.click("Preview again");
     page.confirm("Deploy", &[]);
-    page.has_field("shop_web", ENVIRONMENT, "RELEASE=second");
+    page.has_field("shop_web", ENVIRONMENT, "RELEASE=beta");
 
     page.browser.click("Revisions");
     page.browser.click("Restore");
     page.confirm("Roll back", &["drover stack rollback --to 1 shop"]);
-    page.has_field("shop_web", ENVIRONMENT, "RELEASE=first");
+    page.has_field("shop_web", ENVIRONMENT, "RELEASE=alpha");
 
     look_without_permission_to_change(&page);
     page.browser.click("Remove");
@@ -255,7 +255,7 @@ fn look_without_permission_to_change(page: &Session) {
         ("stacks/shop/revisions", "rollback to 1"),
     ] {
         page.browser.go(path);
-        assert!(!page.shows("main", &[text]).contains("first"));
+        assert!(!page.shows("main", &[text]).contains("alpha"));
         assert_eq!(page.browser.run("return document.querySelectorAll('[data-action]').length", &[]), 0);
     }
     page.browser.click("Changes");
