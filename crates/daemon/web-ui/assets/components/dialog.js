@@ -18,7 +18,8 @@ import { commandBlock, notice } from "./page.js";
  * @property {boolean} [isDangerous]
  * @property {string} [className]
  * @property {(update: () => void) => Child[]} [fields] `update` repeats the preview, as each input event does.
- * @property {() => Promise<Effect[]>} preview Returns what would happen. If it fails, the change cannot be confirmed.
+ * @property {() => Promise<Effect[]>} preview Returns what would happen. If it fails, the change cannot be confirmed;
+ *   an error without a message means that input is missing.
  * @property {() => string} command The same change on the command line.
  * @property {() => Promise<unknown>} apply
  */
@@ -157,7 +158,7 @@ class ChangeDialog {
         { class: "buttons", key: "buttons" },
         element("button", { type: "button", onclick: close }, isApplying ? "Close" : "Cancel"),
         this.error && element("button", { type: "button", onclick: update }, "Preview again"),
-        element("button", { key: "confirm", class: isDangerous ? "primary danger" : "primary", disabled: !this.canConfirm }, confirm),
+        element("button", { key: "confirm", class: isDangerous ? "primary danger" : "primary", disabled: !this.canConfirm }, isApplying ? "Applying…" : confirm),
       ),
     );
   }
@@ -171,6 +172,7 @@ class ChangeDialog {
       { class: "preview", key: "preview", "aria-live": "polite", "aria-busy": String(isBusy) },
       element("h3", {}, isBusy ? "Effect…" : "Effect"),
       this.effects.length > 0 && element("ul", {}, this.effects.map(item)),
+      this.step === "refused" && !this.error && element("p", { class: "muted" }, "Nothing would change yet."),
       this.error && notice(this.error, "bad"),
     );
   }
