@@ -396,7 +396,9 @@ pub(crate) fn list_routes(socket: &Socket, is_wanted: impl Fn(u8, u8) -> bool) -
     let mut found = Vec::new();
     let request = list_request(Message::GetRoute(RouteMessageBuilder::<Ipv4Addr>::new().build()));
     let result = socket.list(request, |_, payload| {
-        if !payload.get(4).zip(payload.get(7)).is_some_and(|(table, kind)| is_wanted(*table, *kind)) {
+        if is_cached(payload)
+            || !payload.get(4).zip(payload.get(7)).is_some_and(|(table, kind)| is_wanted(*table, *kind))
+        {
             return;
         }
         let field = |expected_kind| {
@@ -412,6 +414,12 @@ pub(crate) fn list_routes(socket: &Socket, is_wanted: impl Fn(u8, u8) -> bool) -
     });
     result.map_err(Error::during("list the routes"))?;
     Ok(found)
+}
+
+/// Returns `true` for an exception that the kernel lists among the routes, such as the learned path MTU of an address.
+fn is_cached(route: &[u8]) -> bool {
+    const RTM_F_CLONED: u32 = 0x200;
+    u32_at(route, 8).is_some_and(|flags| flags & RTM_F_CLONED != 0)
 }
 
 /// An IPv6 route.
@@ -431,6 +439,9 @@ pub fn ipv6_routes(socket: &Socket) -> Result<Vec<Ipv6Route>, Error> {
     let mut found = Vec::new();
     let request = list_request(Message::GetRoute(RouteMessageBuilder::<Ipv6Addr>::new().build()));
     let result = socket.list(request, |_, payload| {
+        if is_cached(payload) {
+            return;
+        }
         // A kernel without IPv6 lists the routes of all families.
         let [family, prefix, _, _, RT_TABLE_MAIN, ..] = *payload else { return };
         let field = |expected_kind| {

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use network::{Ipv4Net, Network, Overlay, PathFault};
 
-use crate::support::{Lab, node, overlay, wait};
+use crate::support::{Lab, differences, node, overlay, wait};
 
 fn ingress(host: usize) -> Overlay {
     let address = |host| Ipv4Addr::new(198, 18, 0, host as u8);
@@ -66,4 +66,19 @@ fn loss_of_some_packets_is_no_fault() {
     drop_on_third_host(&lab, "udp dport 4789 numgen inc mod 1000 < 5");
 
     assert_eq!(faults(&hosts[0]), []);
+}
+
+#[test]
+fn path_mtu_that_the_kernel_has_learned_is_no_route() {
+    let lab = Lab::new(3, 1500);
+    let hosts = open_hosts(&lab);
+    lab.run_on(1, "ip link set u0 mtu 1380");
+    // Without the measurement of the underlay, the probe inside the overlay is too large.
+    drop_on_third_host(&lab, "ip protocol icmp");
+
+    assert_eq!(faults(&hosts[0]).len(), 2);
+
+    let cache = lab.run_in(&lab.run_dir(1).join("overlays/ingress"), "ip route show cache");
+    let found = differences(&hosts[0]);
+    assert!(cache.contains("198.18.0.3") && !found.contains("route"), "{cache}{found}");
 }
