@@ -52,7 +52,9 @@ fn failures_of_the_data_path_are_named_and_remedied() {
                 }
             }),
     ]);
-    lab.drover("m1", "network doctor --exit-code").success();
+    eventually(60, "containers have the new MTU", || {
+        lab.drover("m1", "network doctor --exit-code").into_result()
+    });
     lab.drover("m1", "route ls --exit-code").prints(&["ready"]);
 }
 
