@@ -44,7 +44,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     // rule excludes.
     (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "simulation"]),
     (&["rtnetlink"], &["netlink"]),
-    (&["reqwest"], &["http-client", "registry-client", "node-metrics", "acme"]),
+    (&["reqwest"], &["http-client", "registry-client", "node-metrics", "acme", "problem-notification"]),
     (&["instant-acme"], &["acme"]),
     (
         &["rcgen"],
