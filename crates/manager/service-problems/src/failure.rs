@@ -126,7 +126,7 @@ impl<'a> Failure<'a> {
             return Remedy::new(text, "an update replaces the tasks of each service");
         };
         self.replicas.change(
-            "raise the limit, or make the program use less memory",
+            "raise --limit-memory, or make the program use less memory",
             "replaces the tasks, which may then take twice as much of their nodes' memory",
             &["--limit-memory", &format!("{}M", limit.div_ceil(MEBIBYTE) * 2)],
         )

@@ -94,7 +94,13 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
         (Some(failure), false) => (failure.describe(), failure.remedy()),
         (Some(failure), true) => (
             format!("{}, and it is not restarted", failure.describe()),
-            start_again(replicas, &format!("{}; then start it again", failure.remedy().text)),
+            start_again(
+                replicas,
+                &format!(
+                    "{}. An update starts it again; after another fix, force one",
+                    failure.remedy().text
+                ),
+            ),
         ),
         (None, true) => (
             "a task was stopped or lost with its node, and it is not restarted".to_owned(),
