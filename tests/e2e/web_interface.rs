@@ -114,7 +114,6 @@ fn remove_nodes(browser: &Browser) {
 fn reload_and_visit_another_port(browser: &Browser, link: &str) {
     browser.type_into("input[name=filter]", "worker");
     let page = browser.run("return location.href", &[]);
-    browser.open("about:blank");
     browser.open(page.as_str().unwrap());
     assert!(!shows(browser, ".nodes", "w1").contains("m1"));
     let other = TcpListener::bind("127.0.0.1:0").unwrap();

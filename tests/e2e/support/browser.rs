@@ -56,22 +56,23 @@ impl Browser {
         self.runtime.block_on(self.client.set_window_size(width, height)).unwrap();
     }
 
-    /// Opens a page, and loads it again if a request for a script or style got no response.
+    /// Opens the interface, and loads it again until its scripts run and its styles are complete.
     ///
     /// Chromium cancels its requests when an address of the host changes, which other tests cause.
     #[track_caller]
     pub fn open(&self, url: &str) {
-        self.runtime.block_on(self.client.goto(url)).unwrap();
-        let unanswered = "return performance.getEntriesByType('resource')
-            .filter(entry => /[.](js|css)$/.test(entry.name) && entry.responseStatus === 0)
-            .map(entry => entry.name)";
-        eventually(SECONDS_MAX, "the scripts of the page are loaded", || {
-            let scripts = self.run(unanswered, &[]);
-            if scripts == json!([]) {
-                return Ok(());
-            }
-            self.runtime.block_on(self.client.refresh()).map_err(|error| error.to_string())?;
-            Err(format!("no response for {scripts}"))
+        let has_started =
+            "return new Promise(requestAnimationFrame).then(() => !!document.querySelector('#header nav')
+            && document.styleSheets[0].cssRules.length > 0
+            && [...document.styleSheets[0].cssRules].every(rule => rule.styleSheet.cssRules.length > 0))";
+        let load = async || {
+            self.client.goto("about:blank").await?;
+            self.client.goto(url).await?;
+            self.client.execute(has_started, Vec::new()).await
+        };
+        eventually(SECONDS_MAX, "the page is loaded", || match self.runtime.block_on(load()) {
+            Ok(Value::Bool(true)) => Ok(()),
+            other => Err(format!("{other:?}")),
         });
     }
 
@@ -141,7 +142,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.save_screenshot("failure");
+            self.save_screenshot(&format!("failure-{}", std::thread::current().name().unwrap_or_default()));
         }
         // Ends the browser; its driver is killed after that.
         let _closed = self.runtime.block_on(self.client.clone().close());
