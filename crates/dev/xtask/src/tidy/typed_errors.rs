@@ -11,7 +11,8 @@ pub const RULE: Rule = Rule {
 };
 
 /// The crates whose errors are only printed.
-const COMMANDS: &[&str] = &["drover", "cli", "container-cli", "service-cli", "image-cli", "build-cli"];
+const COMMANDS: &[&str] =
+    &["drover", "cli", "container-cli", "service-cli", "image-cli", "problem-cli", "build-cli"];
 const TEXT_TYPES: &[&str] = &["String", "&str", "&'static str"];
 
 fn check(repository: &Repository) -> Vec<Violation> {
