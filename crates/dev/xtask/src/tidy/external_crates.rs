@@ -75,6 +75,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "container-cli",
             "service-cli",
             "image-cli",
+            "problem-cli",
             "cli",
             "drover",
             "xtask",
