@@ -45,7 +45,7 @@ function content(app, rows) {
     { title: "Weight", class: "number hide-small", value: ({ Weight }) => Weight },
     { title: "Certificate expires", value: ({ CertificateExpiresAt }) => CertificateExpiresAt, cell: (route) => certificate(app, route) },
   ];
-  const empty = emptyState("No service has a route.", "drover service create --name web --route https://example.com nginx");
+  const empty = emptyState("No service has a route.", "drover service create --name web --route http://example.com nginx");
   return [problemList(app, problems), table(app, { label: "Routes", rows, key: ({ URL, ServiceID }) => `${URL} ${ServiceID}`, columns, empty })];
 }
 
