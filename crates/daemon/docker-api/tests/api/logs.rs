@@ -128,11 +128,11 @@ async fn invalid_parameters_are_refused() {
 #[tokio::test]
 async fn stack_log_covers_the_tasks_of_its_own_services() {
     let (host, _) = running().await;
-    for name in ["api", "db"] {
+    for (name, slot) in [("api", 2), ("db", 3)] {
         let mut spec = spec(name);
         spec["Labels"] = json!({ "com.docker.stack.namespace": "shop" });
         host.create(&spec).await;
-        host.cluster().put_task(name, 1, TaskState::Running, TaskState::Running).await;
+        host.cluster().put_task(name, slot, TaskState::Running, TaskState::Running).await;
     }
 
     host.get("/drover/stacks/shop/logs?stdout=1&tail=5").await;
