@@ -70,7 +70,10 @@ fn runs_are_reported_with_result_and_output() {
     drover
         .run("service inspect --pretty dump")
         .prints(&["Time Zone:\tEurope/Berlin", "Last Result:\tcompleted"]);
-    assert_eq!(drover.run("service why dump").success(), "dump: idle; next run: paused");
+    eventually(30, "the problem of the failed run has closed", || {
+        let text = drover.run("service why dump").into_result()?;
+        if text == "dump: idle; next run: paused" { Ok(()) } else { Err(text) }
+    });
 }
 
 #[test]
