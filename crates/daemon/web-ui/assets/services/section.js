@@ -28,7 +28,6 @@ export const tasks = {
   label: "Tasks",
   parent: "services",
   open: openTask,
-  identity: ({ state }, { name }) => state.tasks.get(name)?.ID,
 };
 
 /** @param {App} app */
