@@ -4,15 +4,6 @@ use format_version::FormatVersion;
 
 use crate::{Change, Label, Object, Type};
 
-/// Defines a constant for each label, so that none can be missing from the list.
-macro_rules! catalogue {
-    ($($constant:ident = $label:expr;)*) => {
-        $(pub const $constant: Label = $label;)*
-        /// All labels.
-        pub static CATALOGUE: &[Label] = &[$($constant),*];
-    };
-}
-
 catalogue! {
     DEPENDS_ON = Label {
         name: "drover.depends_on",

@@ -6,6 +6,15 @@
 //!
 //! It does not interpret labels: `model` and `route` parse them into the types that all other crates use.
 
+/// Defines a constant for each label, so that none can be missing from the list.
+macro_rules! catalogue {
+    ($($constant:ident = $label:expr;)*) => {
+        $(pub const $constant: Label = $label;)*
+        /// All labels.
+        pub static CATALOGUE: &[Label] = &[$($constant),*];
+    };
+}
+
 mod catalogue;
 mod name;
 pub mod value;
