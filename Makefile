@@ -95,7 +95,7 @@ packages-test:
 		openssl=openssl htpasswd=apache2-utils nginx=nginx-light pebble=pebble tmux=tmux git=git sshd=openssh-server ssh=openssh-client \
 		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
 		npm=npm zsh=zsh fish=fish python3-docker python3-jsonschema \
-		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack
+		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack python3-seccomp
 
 packages-bench:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 unshare=util-linux dockerd=docker.io containerd=containerd runc=runc \

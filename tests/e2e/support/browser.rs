@@ -29,11 +29,14 @@ pub struct Browser {
 impl Browser {
     pub fn start() -> Self {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let mut driver = Command::new("chromedriver");
-        let driver = BackgroundProcess::start({
-            driver.arg(format!("--port={port}"));
-            driver
-        });
+        let mut driver = Command::new("/usr/bin/python3");
+        driver.args([
+            "-c",
+            include_str!("browser/without_netlink.py"),
+            "chromedriver",
+            &format!("--port={port}"),
+        ]);
+        let driver = BackgroundProcess::start(driver);
         let runtime = Runtime::new().unwrap();
         let args = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"];
         let options =
@@ -56,24 +59,13 @@ impl Browser {
         self.runtime.block_on(self.client.set_window_size(width, height)).unwrap();
     }
 
-    /// Opens the interface, and loads it again until its scripts run and its styles are complete.
-    ///
-    /// Chromium cancels its requests when an address of the host changes, which other tests cause.
+    /// Loads the interface anew, and waits until its scripts run.
     #[track_caller]
     pub fn open(&self, url: &str) {
-        let has_started =
-            "return new Promise(requestAnimationFrame).then(() => !!document.querySelector('#header nav')
-            && document.styleSheets[0].cssRules.length > 0
-            && [...document.styleSheets[0].cssRules].every(rule => rule.styleSheet.cssRules.length > 0))";
-        let load = async || {
-            self.client.goto("about:blank").await?;
-            self.client.goto(url).await?;
-            self.client.execute(has_started, Vec::new()).await
-        };
-        eventually(SECONDS_MAX, "the page is loaded", || match self.runtime.block_on(load()) {
-            Ok(Value::Bool(true)) => Ok(()),
-            other => Err(format!("{other:?}")),
-        });
+        for url in ["about:blank", url] {
+            self.runtime.block_on(self.client.goto(url)).unwrap();
+        }
+        self.wait_for("#header:has(nav)", "is shown", |text| !text.is_empty());
     }
 
     /// Shows another page of the interface, such as `services/web`.
