@@ -68,9 +68,7 @@ impl Command {
         context.console.write(&Listing { columns: COLUMNS, extra: EXTRA, rows }.render(format)?)?;
         let list = problems_of(context, &routes).await?;
         if !list.incomplete.is_empty() {
-            context
-                .console
-                .write_error_line(&format!("WARNING: problems may be missing: {}", list.incomplete));
+            context.console.write_error_line(&problem_cli::incomplete_note(&list.incomplete));
         }
         if format.is_none() {
             // Standard output has only the table, which scripts read.
@@ -84,13 +82,9 @@ impl Command {
 
 /// Returns the problems of routes, and those of their services that make requests fail.
 async fn problems_of(context: &Context, routes: &[RouteSummary]) -> Result<ProblemList> {
-    let unknown = || ProblemList {
-        incomplete: "this manager has an older binary".to_owned(),
-        ..ProblemList::default()
-    };
-    let mut list = problem_cli::fetch(&context.engine, None).await?.unwrap_or_else(unknown);
+    let mut list = problem_cli::fetch(&context.engine, None).await?.unwrap_or_else(problem_cli::unknown);
     let services: BTreeSet<&String> = routes.iter().map(|route| &route.service_id).collect();
-    list.problems.retain(|problem| {
+    list.retain(|problem| {
         (problem.is_about_routes() || problem.blocks_requests() || problem.severity == Severity::Critical)
             && problem.objects().any(|object| services.contains(&object.id))
     });
@@ -112,4 +106,32 @@ fn row(route: &RouteSummary) -> Value {
         "Status": if problems.is_empty() { "ready".to_owned() } else { problems.join("; ") },
         "Problems": problems,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fake::{responses, run};
+
+    #[tokio::test]
+    async fn exit_code_counts_what_keeps_requests_from_a_route_and_missing_reports() {
+        let (web, cluster) = (json!({"Kind": "service", "ID": "s1"}), json!({"Kind": "cluster"}));
+        for (problem, expected) in [
+            (json!({"Kind": "not-restarted", "Severity": "critical", "Object": web}), 1),
+            (json!({"Kind": "port-unavailable", "Object": cluster, "Related": [web]}), 1),
+            (json!({"Kind": "node-unreported", "Object": cluster, "Cause": "no report"}), 1),
+            (json!({"Kind": "port-unavailable", "Object": web}), 0),
+            (json!({"Kind": "disk-full", "Severity": "critical"}), 0),
+        ] {
+            let fake_responses = responses([
+                ("GET /drover/routes", json!([{"URL": "http://a.test", "ServiceID": "s1"}])),
+                ("GET /swarm", json!({})),
+                ("GET /drover/problems", json!({"Problems": [problem]})),
+            ]);
+
+            let output = run("route ls --exit-code", fake_responses).await;
+
+            assert_eq!((output.code, output.out.lines().count()), (expected, 2), "{problem}: {}", output.err);
+        }
+    }
 }

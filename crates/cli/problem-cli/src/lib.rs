@@ -25,3 +25,8 @@ pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Resu
         (all, _) => Ok(Some(all?)),
     }
 }
+
+/// Returns the list that stands for the problems of a daemon that is too old to know any.
+pub fn unknown() -> ProblemList {
+    ProblemList { incomplete: "this daemon has an older binary".to_owned(), ..ProblemList::default() }
+}

@@ -14,5 +14,5 @@ mod subject;
 
 pub use detected::{Detected, milliseconds, name_some};
 pub use entry::{Object, ObjectKind, Problem, Severity};
-pub use list::{ManagerEntry, ProblemList, QUORUM_LOST};
+pub use list::{ManagerEntry, NODE_UNREPORTED, ProblemList, QUORUM_LOST};
 pub use remedy::{Remedy, command_line};

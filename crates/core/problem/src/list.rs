@@ -7,6 +7,8 @@ use crate::{ObjectKind, Problem};
 
 /// The kind of the problem that a manager without a quorum reports.
 pub const QUORUM_LOST: &str = "quorum-lost";
+/// The kind of the problem of nodes that are up, but send no reports.
+pub const NODE_UNREPORTED: &str = "node-unreported";
 
 /// The open problems, and how much the answering manager knows.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -39,11 +41,19 @@ impl ProblemList {
         self.omitted == 0 && self.incomplete.is_empty()
     }
 
+    /// Keeps some problems. Without the entry about missing reports, the list has to say that it is incomplete.
+    pub fn retain(&mut self, is_kept: impl Fn(&Problem) -> bool) {
+        let unreported = self.problems.iter().find(|it| it.kind == NODE_UNREPORTED && !is_kept(it));
+        if let Some(problem) = unreported.filter(|_| self.incomplete.is_empty()) {
+            self.incomplete.clone_from(&problem.cause);
+        }
+        self.problems.retain(is_kept);
+    }
+
     /// Returns the list with the problems that affect a service.
     pub fn of_service(&self, service: ServiceId) -> Self {
         let (mut list, id) = (self.clone(), service.to_string());
-        list.problems
-            .retain(|problem| problem.kind == QUORUM_LOST || problem.concerns(ObjectKind::Service, &id));
+        list.retain(|problem| problem.kind == QUORUM_LOST || problem.concerns(ObjectKind::Service, &id));
         list
     }
 

@@ -9,9 +9,11 @@ impl Problem {
             || matches!(self.kind.as_str(), "firewall-drop" | "name-unresolved" | "port-unavailable")
     }
 
-    /// Returns `true` if it is about routes or their certificates.
+    /// Returns `true` if it is about routes, their certificates or ports.
     pub fn is_about_routes(&self) -> bool {
-        self.object.kind == ObjectKind::Route || self.kind.starts_with("route-")
+        self.object.kind == ObjectKind::Route
+            || self.kind.starts_with("route-")
+            || (self.object.kind == ObjectKind::Cluster && self.kind == "port-unavailable")
     }
 
     /// Returns `true` if it keeps requests from tasks that run.

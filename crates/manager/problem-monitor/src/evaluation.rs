@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use consensus::Member;
 use model::{NodeId, NodeState, Role, Timestamp};
-use problem::{Detected, ObjectKind, Problem, ProblemList, name_some};
+use problem::{Detected, NODE_UNREPORTED, ObjectKind, Problem, ProblemList, name_some};
 use store::View;
 
 use crate::detectors::{DETECTORS, manager, node};
@@ -45,7 +45,7 @@ pub(crate) fn evaluate(tracker: &mut Tracker, observation: &Observation) -> Prob
     let omitted = open.len() - problems.len();
     let incomplete = if omitted > 0 {
         format!("it has no room for {omitted} more")
-    } else if nodes.missing.is_empty() || problems.iter().any(|problem| problem.kind == node::UNREPORTED) {
+    } else if nodes.missing.is_empty() || problems.iter().any(|problem| problem.kind == NODE_UNREPORTED) {
         String::new()
     } else {
         format!("there is no report yet from {}", name_some(node::names(view, nodes.missing.keys())))

@@ -68,7 +68,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
     }
     if !list.incomplete.is_empty() {
-        context.console.write_error_line(&format!("WARNING: problems may be missing: {}", list.incomplete));
+        context.console.write_error_line(&problem_cli::incomplete_note(&list.incomplete));
     }
     let is_healthy = list.is_healthy()
         && parts.iter().all(|(report, part, _)| report.error.is_empty() && part.differences.is_empty());
@@ -82,9 +82,9 @@ async fn network_problems(context: &Context) -> Result<ProblemList> {
     };
     let mut list = match problem_cli::fetch(&context.engine, None).await {
         Err(error) if error.downcast_ref().is_some_and(is_no_manager) => ProblemList::default(),
-        result => result?.unwrap_or_default(),
+        result => result?.unwrap_or_else(problem_cli::unknown),
     };
-    list.problems.retain(Problem::is_about_networks);
+    list.retain(Problem::is_about_networks);
     Ok(list)
 }
 

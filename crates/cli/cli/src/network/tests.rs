@@ -213,3 +213,12 @@ async fn doctor_prints_a_common_difference_once_and_numbers_as_numbers() {
     assert!(json.out.contains(r#""Revision":7"#), "{}", json.out);
     assert_eq!((table.code, json.code), (0, 1));
 }
+
+#[tokio::test]
+async fn doctor_does_not_take_unknown_problems_for_none() {
+    let old_daemon = responses([("GET /drover/networks/report", json!([])), ("GET /networks", list())]);
+
+    let output = run("network doctor --exit-code", old_daemon).await;
+
+    assert!(output.code == 1 && output.err.contains("incomplete"), "{}", output.err);
+}

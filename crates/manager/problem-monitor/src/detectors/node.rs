@@ -3,13 +3,11 @@
 use format_version::FormatVersion;
 use model::{Availability, Node, NodeId, NodeState, Role, Timestamp};
 use node_report::Reports;
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, NODE_UNREPORTED, Object, Remedy, Severity, name_some};
 use store::View;
 
 use super::manager::redundancy;
 use crate::reports::{Coverage, validity};
-
-pub(crate) const UNREPORTED: &str = "node-unreported";
 
 /// Returns the nodes that are down, except for drained workers, which are under maintenance.
 pub(super) fn problems(view: &View, _reports: &Reports, _now: Timestamp) -> Vec<Detected> {
@@ -69,7 +67,7 @@ pub(crate) fn unreported(view: &View, coverage: &Coverage) -> Option<Detected> {
     let cause = format!(
         "there is no report from {names}, so that problems of tasks, networks and disks may go unnoticed"
     );
-    let detected = Detected::new(UNREPORTED, Severity::Warning, Object::cluster(), cause, remedy);
+    let detected = Detected::new(NODE_UNREPORTED, Severity::Warning, Object::cluster(), cause, remedy);
     Some(
         detected
             .evidence(facts)

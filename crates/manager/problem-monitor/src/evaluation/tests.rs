@@ -89,6 +89,7 @@ fn missing_report_is_never_healthy() {
 
     assert_eq!((kinds(&first).as_str(), first.incomplete.as_str()), ("", "there is no report yet from a"));
     assert_eq!((kinds(&later).as_str(), later.incomplete.as_str()), ("node-unreported", ""));
+    assert!(later.of_service(notation::service("web").id).incomplete.contains("no report from a"));
 }
 
 #[test]
