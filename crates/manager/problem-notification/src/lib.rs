@@ -3,13 +3,12 @@
 //! [`Notifier`] is a controller of each manager. It decides with an outbox, which records what the receiver has been told,
 //! and sends through a [`Transport`].
 //!
-//! The crate `problem-monitor` detects the problems, and copies the leader's outbox to the other managers.
+//! The crate `problem-monitor` detects the problems, keeps the outbox, and copies it to the other managers.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod message;
 mod notifier;
-mod outbox;
 mod retry;
 mod transport;
 

@@ -2,32 +2,8 @@
 
 use model::ClusterId;
 use problem::Problem;
+use problem_monitor::outbox::{Action, Notification};
 use serde_json::{Value, json};
-
-/// A change of a problem.
-#[derive(Debug)]
-pub(crate) struct Notification {
-    pub action: Action,
-    pub problem: Problem,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Action {
-    Open,
-    /// A warning has become critical.
-    Escalate,
-    Close,
-}
-
-impl Action {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Open => "open",
-            Self::Escalate => "escalate",
-            Self::Close => "close",
-        }
-    }
-}
 
 /// Returns the JSON for notifications. Chat servers with Slack's format show its field `text`.
 pub(crate) fn body(cluster: ClusterId, manager: &str, notifications: &[Notification]) -> String {

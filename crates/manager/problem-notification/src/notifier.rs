@@ -7,14 +7,13 @@ use consensus::{Proposer, Status};
 use model::ClusterId;
 use problem::{ProblemList, milliseconds};
 use problem_monitor::ProblemState;
+use problem_monitor::outbox::{Coverage, Notification, Outbox};
 use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::message::{self, Notification};
-use crate::outbox::{Coverage, Outbox};
 use crate::retry::{Retry, WEBHOOK_FAILING};
-use crate::{HttpTransport, Transport};
+use crate::{HttpTransport, Transport, message};
 
 /// The pause between two steps, which is also the rate that chat servers allow.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -1,11 +1,9 @@
-//! What the receiver has been told, and what is due. Pure; times are milliseconds since 1970.
+//! What the receiver of notifications has been told, and what is due. Pure; times are milliseconds since 1970.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use problem::{Problem, Remedy, Severity};
 use serde::{Deserialize, Serialize};
-
-use crate::message::{Action, Notification};
 
 /// The time for which a problem has to be absent before the receiver is told so.
 const CLOSE_DELAY_MS: i64 = 30_000;
@@ -16,9 +14,34 @@ const ENTRIES_MAX: usize = 2000;
 /// The notifications in a request. Chat servers limit the length of a message.
 const BATCH_MAX: usize = 20;
 
+/// A change of a problem.
+#[derive(Debug)]
+pub struct Notification {
+    pub action: Action,
+    pub problem: Problem,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Action {
+    Open,
+    /// A warning has become critical.
+    Escalate,
+    Close,
+}
+
+impl Action {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Escalate => "escalate",
+            Self::Close => "close",
+        }
+    }
+}
+
 /// Open and recently ended problems by their ids.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Outbox(BTreeMap<String, Entry>);
+pub struct Outbox(BTreeMap<String, Entry>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -38,7 +61,7 @@ enum Delivered {
 
 /// Whether the absence of a problem from a list means that it has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Coverage {
+pub enum Coverage {
     Complete,
     Partial,
 }
