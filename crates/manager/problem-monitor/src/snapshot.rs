@@ -10,8 +10,9 @@ use atomic_file::SyncMode;
 use file_system::FileSystem;
 use problem::{Problem, ProblemList};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tokio::sync::watch;
+
+use crate::outbox::Outbox;
 
 const SAVE_BACKOFF: Duration = Duration::from_secs(5);
 
@@ -26,7 +27,7 @@ pub struct Snapshot {
     pub(crate) list: ProblemList,
     /// The ids of the nodes whose reports show a problem, by its id.
     pub(crate) reporters: BTreeMap<String, Vec<String>>,
-    pub(crate) notifications: Value,
+    pub(crate) outbox: Outbox,
 }
 
 impl Snapshot {
@@ -38,13 +39,7 @@ impl Snapshot {
             problems: self.list.problems.iter().map(strip).collect(),
             ..ProblemList::default()
         };
-        Self {
-            term: 0,
-            version: 0,
-            list,
-            reporters: self.reporters.clone(),
-            notifications: self.notifications.clone(),
-        }
+        Self { term: 0, version: 0, list, reporters: self.reporters.clone(), outbox: self.outbox.clone() }
     }
 
     /// Returns `true` if they differ in more than the next leader detects again.
@@ -52,7 +47,7 @@ impl Snapshot {
         fn starts(list: &ProblemList) -> impl Iterator<Item = (&str, i64)> {
             list.problems.iter().map(|problem| (problem.id.as_str(), problem.since))
         }
-        self.notifications != other.notifications || starts(&self.list).ne(starts(&other.list))
+        self.outbox != other.outbox || starts(&self.list).ne(starts(&other.list))
     }
 }
 
@@ -105,17 +100,19 @@ impl SnapshotFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::outbox::Coverage;
 
     #[test]
     fn file_keeps_starts_and_notifications_but_no_output() {
         let dir = tempfile::tempdir().unwrap();
         let file = SnapshotFile::new(file_system::real(), dir.path());
-        let mut snapshot = Snapshot { notifications: "sent".into(), ..Snapshot::default() };
+        let mut snapshot = Snapshot::default();
         snapshot.list.problems.push(Problem {
             since: 7,
             output: vec!["password".into()],
             ..Problem::default()
         });
+        snapshot.outbox.observe(&[&snapshot.list.problems[0]], Coverage::Complete, 7);
 
         file.save(&snapshot).unwrap();
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use problem::{Detected, ProblemList};
-use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::Snapshot;
+use crate::outbox::Outbox;
 
 /// The time after which a follower is told that nothing has changed.
 const LONG_POLL: Duration = Duration::from_secs(1);
@@ -45,13 +45,13 @@ impl ProblemState {
     }
 
     /// Returns what a leader has last recorded about its notifications.
-    pub fn notifications(&self) -> Value {
-        self.snapshot.borrow().notifications.clone()
+    pub fn outbox(&self) -> Outbox {
+        self.snapshot.borrow().outbox.clone()
     }
 
     /// Records the notifications for later leaders. A follower's next copy overwrites them.
-    pub fn set_notifications(&self, notifications: Value) {
-        self.update(|snapshot| snapshot.notifications = notifications);
+    pub fn set_outbox(&self, outbox: Outbox) {
+        self.update(|snapshot| snapshot.outbox = outbox);
     }
 
     /// Sets the problem of a webhook that fails, which is listed while this manager leads.

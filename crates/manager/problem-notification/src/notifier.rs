@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use consensus::{Proposer, Status};
 use model::ClusterId;
-use problem::{ProblemList, milliseconds};
+use problem::{ProblemList, QUORUM_LOST, milliseconds};
 use problem_monitor::ProblemState;
 use problem_monitor::outbox::{Coverage, Notification, Outbox};
-use serde_json::json;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -17,7 +16,6 @@ use crate::{HttpTransport, Transport, message};
 
 /// The pause between two steps, which is also the rate that chat servers allow.
 const INTERVAL: Duration = Duration::from_secs(1);
-const QUORUM_LOST: &str = "quorum-lost";
 
 /// Sends notifications: those of a lost quorum from a remaining manager, all others from the leader. Clones share the same state.
 #[derive(Clone)]
@@ -85,7 +83,7 @@ impl Sender {
         let (list, now) = (self.problems.list(), milliseconds(self.proposer.now()));
         let open =
             list.problems.iter().filter(|problem| ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind));
-        let mut outbox = self.load();
+        let mut outbox = self.problems.outbox();
         outbox.observe(&open.collect::<Vec<_>>(), coverage(&list), now);
         self.store(&outbox);
         let due = outbox.due(coverage(&list), now);
@@ -136,13 +134,9 @@ impl Sender {
         false
     }
 
-    fn load(&self) -> Outbox {
-        serde_json::from_value(self.problems.notifications()).unwrap_or_default()
-    }
-
     fn store(&self, outbox: &Outbox) {
-        if self.proposer.status().is_leader() && *outbox != self.load() {
-            self.problems.set_notifications(json!(outbox));
+        if self.proposer.status().is_leader() && *outbox != self.problems.outbox() {
+            self.problems.set_outbox(outbox.clone());
         }
     }
 }
