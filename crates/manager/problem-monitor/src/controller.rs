@@ -103,9 +103,8 @@ impl ProblemMonitor {
         sleep(ELECTION_MAX).await;
         loop {
             let managers = manager::entries(&self.proposer.view(), &self.proposer.status().members);
-            let mut list = self.outdated("nothing else is checked without a quorum");
-            list.problems.insert(0, manager::lost_quorum(&managers).since(since).problem);
-            self.publish(ProblemList { is_quorum_lost: true, managers, ..list });
+            let last = self.outdated("nothing else is checked without a quorum");
+            self.publish(manager::without_quorum(last, managers, since));
             sleep(RETRY_INTERVAL).await;
         }
     }

@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use consensus::Member;
-use model::{Node, NodeState, Role};
-use problem::{Detected, ManagerEntry, Object, QUORUM_LOST, Remedy, Severity, name_some};
+use model::{Node, NodeState, Role, Timestamp};
+use problem::{Detected, ManagerEntry, Object, ProblemList, QUORUM_LOST, Remedy, Severity, name_some};
 use store::View;
 
 /// The time in which a manager that is off turns out to be down.
 const UNREACHABLE_DELAY: Duration = Duration::from_secs(8);
 /// The time that a promoted node has to receive the log.
 const JOIN_DELAY: Duration = Duration::from_secs(60);
+const REDUNDANCY_PREFIX: &str = "reachable managers: ";
 
 /// Returns the voters, by name.
 pub(crate) fn entries(view: &View, members: &[Member]) -> Vec<ManagerEntry> {
@@ -30,8 +31,21 @@ pub(crate) fn name(view: &View, member: &Member) -> String {
     node.map_or_else(|| member.address.clone(), |node| node.name())
 }
 
-/// Returns the problem of a manager that has no leader.
-pub(crate) fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
+/// Returns the list of a manager that has no leader, from the last one of a leader.
+pub(crate) fn without_quorum(
+    mut list: ProblemList,
+    managers: Vec<ManagerEntry>,
+    since: Timestamp,
+) -> ProblemList {
+    // The leader's count would contradict the present one.
+    for problem in &mut list.problems {
+        problem.evidence.retain(|fact| !fact.starts_with(REDUNDANCY_PREFIX));
+    }
+    list.problems.insert(0, lost_quorum(&managers).since(since).problem);
+    ProblemList { is_quorum_lost: true, managers, ..list }
+}
+
+fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
     let silent: Vec<_> =
         managers.iter().filter(|manager| !manager.is_reachable).map(|manager| &manager.name).collect();
     let mut remedy = Remedy::new(
@@ -73,5 +87,5 @@ pub(crate) fn unreachable(view: &View, voters: &[ManagerEntry]) -> Vec<Detected>
 pub(super) fn redundancy(are_reachable: impl Iterator<Item = bool>) -> String {
     let (reachable, all) =
         are_reachable.fold((0, 0), |(count, all), is_reachable| (count + u32::from(is_reachable), all + 1));
-    format!("reachable managers: {reachable} of {all}; a quorum needs {}", all / 2 + 1)
+    format!("{REDUNDANCY_PREFIX}{reachable} of {all}; a quorum needs {}", all / 2 + 1)
 }

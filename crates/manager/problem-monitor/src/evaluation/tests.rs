@@ -115,3 +115,18 @@ fn new_leader_closes_a_problem_only_on_a_report() {
         assert_eq!(since, stays.then(|| milliseconds(NOW)), "{cluster} {report:?}");
     }
 }
+
+#[test]
+fn list_without_a_quorum_has_only_the_present_count_of_managers() {
+    let cluster = "node a manager | node b manager | node cut manager down";
+    let last = settle(&mut Tracker::default(), observe(cluster, Some(HostReport::default())));
+    let mut managers = last.managers.clone();
+    managers[1].is_reachable = false;
+
+    let list = manager::without_quorum(last, managers, NOW);
+
+    let facts = list.problems.iter().flat_map(|problem| &problem.evidence);
+    let counts: Vec<_> = facts.filter(|fact| fact.contains("of 3")).collect();
+    assert_eq!(kinds(&list), "quorum-lost node-down");
+    assert_eq!(counts, ["reachable managers: 1 of 3; a quorum needs 2"]);
+}
