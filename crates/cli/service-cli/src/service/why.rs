@@ -1,5 +1,7 @@
 //! `service why`
 
+mod repetition;
+
 use anyhow::Result;
 use clap::Args;
 use client::{Context, ExitError, Route, for_each_name, percent_encode_path};
@@ -29,8 +31,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     for_each_name(context, &arguments.services, async |context, name| {
         let route = Route::new(format!("/drover/services/{}/why", percent_encode_path(name)));
         let json: Value = client::or_no_such(context.engine.get(route).await, "service", name)?;
-        let explanation: Explanation = serde_json::from_value(json.clone())?;
+        let mut explanation: Explanation = serde_json::from_value(json.clone())?;
         has_problem |= needs_attention(&explanation);
+        repetition::remove(&mut explanation);
         context.console.write(&match &arguments.format {
             Some(format) => format::object(&json, format)? + "\n",
             None => page(&explanation, context.console.now()),
@@ -93,7 +96,10 @@ fn paragraph(finding: &Finding, now: Time) -> String {
         }
         _ => tasks.join(", "),
     };
-    let mut text = format!("{subject}: {state} {age} ago\n  {reason}\n");
+    let mut text = format!("{subject}: {state} {age} ago\n");
+    if !reason.is_empty() {
+        text.push_str(&format!("  {reason}\n"));
+    }
     for (help, nodes) in group_by_remedy(nodes) {
         let rows: Vec<String> =
             nodes.iter().map(|node| format!("  - {}\t{}", node.name, node.reason)).collect();
@@ -165,6 +171,30 @@ the service: update paused {age}
         );
         assert_eq!(serde_json::from_str::<serde_json::Value>(&json.out).unwrap(), explanation);
         assert_eq!(template.out, "1/3\n");
+    }
+
+    #[tokio::test]
+    async fn each_cause_is_printed_once() {
+        let explanation = json!({"Problems": [
+            {"Evidence": ["last on w1: task: exit (3)"], "Remedy": {"Text": "read its log"}},
+            {"Cause": "no suitable node (a; b)", "Evidence": ["w1: is drained"]},
+            {"Cause": "w1, w2 cannot listen", "Remedy": {"Text": "free the port"}},
+        ], "Findings": [
+            {"Tasks": ["web.1"], "Reason": "2 times, last on w1: task: exit (3)", "Help": "read its log"},
+            {"Reason": "once, last on w2: task: exit (3); the next try is in 4 s"},
+            {"Reason": "once, last on w2: task: exit (4)"},
+            {"Reason": "no suitable node (a; b)", "Nodes": [{"Name": "w1", "Reason": "is drained", "Help": "activate"}]},
+            {"Nodes": [{"Name": "w1", "Reason": "cannot listen", "Help": "free the port"}]},
+        ]});
+
+        let page = run("service why web", responses([("GET /drover/services/web/why", explanation)])).await;
+
+        let causes = ["exit (3)", "exit (4)", "no suitable node", "is drained", "cannot listen"];
+        for text in
+            causes.into_iter().chain(["web.1", "next try", "read its log", "activate", "free the port"])
+        {
+            assert_eq!(page.out.matches(text).count(), 1, "{text}: {}", page.out);
+        }
     }
 
     #[tokio::test]
