@@ -522,3 +522,12 @@ async fn inspect_reports_the_failure_of_a_daemon_that_may_have_the_object() {
     assert_eq!(unknown.err, "Error response from daemon: there is no leader\n");
     assert_eq!((found.out.as_str(), found.code), ("data\n", 0));
 }
+
+#[tokio::test]
+async fn template_of_why_applies_to_each_problem() {
+    let list = json!({"Problems": [{"Kind": "node-down"}, {"Kind": "disk-low"}]});
+
+    let output = run("why --format {{.Kind}}", responses([("GET /drover/problems", list)])).await;
+
+    assert_eq!((output.out.as_str(), output.code), ("node-down\ndisk-low\n", 1));
+}

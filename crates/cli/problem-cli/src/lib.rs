@@ -19,9 +19,14 @@ pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Resu
     match (engine.get(route()).await, service) {
         (Err(error), _) if error.is_not_found() => Ok(None),
         // Only now is it certain what a 404 refers to.
-        (Ok(_), Some(name)) => {
-            Ok(Some(client::or_no_such(engine.get(route().with("service", name)).await, "service", name)?))
-        }
+        (Ok(_), Some(name)) => match engine.get(route().with("service", name)).await {
+            Err(error) if error.is_not_found() => {
+                anyhow::bail!(
+                    "no such service: {name}; for nodes and stacks, run `drover why` without a name"
+                )
+            }
+            list => Ok(Some(list?)),
+        },
         (all, _) => Ok(Some(all?)),
     }
 }
