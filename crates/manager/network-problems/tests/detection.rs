@@ -231,3 +231,30 @@ fn certificate_of_a_host_has_one_problem() {
         assert_eq!(cluster.expect(cause).severity, severity, "{validity:?}");
     }
 }
+
+#[test]
+fn each_fault_of_a_route_has_its_kind() {
+    let password = "drover.route.basic_auth=users";
+    for (services, kind) in [
+        ("web drover.route=http://a.test | next drover.route=http://a.test", "route-conflict"),
+        ("web drover.route=http://a.test | node old format=1", "route-unsupported"),
+        ("web drover.route=https://a.test drover.route.certificate=missing", "certificate-invalid"),
+        (
+            &format!(
+                "web drover.route=http://a.test drover.route.weight=1 {password} | \
+                 next drover.route=http://a.test drover.route.weight=1"
+            ),
+            "route-unsafe",
+        ),
+    ] {
+        let mut cluster = Cluster::new(services);
+
+        for service in cluster.view.clone().services() {
+            let mut service = (**service).clone();
+            service.spec.endpoint.route_format = Some(LabelFormat::Drover);
+            cluster.put(service);
+        }
+
+        assert_eq!(cluster.problems().iter().map(|it| &it.kind).collect::<Vec<_>>(), [kind]);
+    }
+}
