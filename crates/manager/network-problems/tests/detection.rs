@@ -234,7 +234,7 @@ fn certificate_of_a_host_has_one_problem() {
 
 #[test]
 fn each_fault_of_a_route_has_its_kind() {
-    let password = "drover.route.basic_auth=users";
+    let password = "drover.route.basic_auth=ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
     for (services, kind) in [
         ("web drover.route=http://a.test | next drover.route=http://a.test", "route-conflict"),
         ("web drover.route=http://a.test | node old format=1", "route-unsupported"),
