@@ -164,7 +164,7 @@ components:
 
     DiskSpace:
       type: object
-      description: The file system of a data root.
+      description: The file system of a data root, without its reserved blocks.
       required: [FreeBytes, TotalBytes]
       properties:
         FreeBytes: {type: integer}

@@ -66,10 +66,11 @@ impl NodeMetrics {
     /// Returns the current usage of the node and its tasks, and past usage. `node_id` is the id of this node.
     pub async fn usage(&self, node_id: &str, data_root: PathBuf, query: &UsageQuery) -> UsageReport {
         let disk = spawn_blocking(move || statvfs(&data_root)).await.ok().and_then(Result::ok).map(|disk| {
-            DiskSpace {
-                free_bytes: disk.blocks_available() * disk.fragment_size(),
-                total_bytes: disk.blocks() * disk.fragment_size(),
-            }
+            disk_space(
+                disk.blocks().saturating_sub(disk.blocks_free()),
+                disk.blocks_available(),
+                disk.fragment_size(),
+            )
         });
         self.refresh().await;
         let state = self.state();
@@ -155,5 +156,13 @@ impl NodeMetrics {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Reserved blocks count neither as used nor as free, so that the used share is that of `df`.
+fn disk_space(used_blocks: u64, available_blocks: u64, block_bytes: u64) -> DiskSpace {
+    DiskSpace {
+        free_bytes: available_blocks * block_bytes,
+        total_bytes: (used_blocks + available_blocks) * block_bytes,
     }
 }
