@@ -89,7 +89,9 @@ pub(crate) fn is_other_version_stopping(service_plan: &ServicePlan<'_, '_>) -> b
 /// Returns `true` if the task is not running and never will, as far as can be known.
 fn is_stopped(view: &View, task: &Task) -> bool {
     let is_lost = || node_loss::loss_of(view, task) == Some(node_loss::NodeLoss::Gone);
-    task.status.state.is_terminal() || task.node.is_none() || is_lost()
+    // A task of a global service has its node before it is assigned, and that node never reports its end.
+    let is_unassigned = task.node.is_none() || task.status.state < TaskState::Assigned;
+    task.status.state.is_terminal() || is_unassigned || is_lost()
 }
 
 fn delayed_tasks(slots: &Slots) -> Vec<Arc<Task>> {
@@ -98,4 +100,24 @@ fn delayed_tasks(slots: &Slots) -> Vec<Arc<Task>> {
         .filter(|task| task.desired_state < TaskState::Running && !task.status.state.is_terminal())
         .cloned()
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::notation::{NOW, parse};
+
+    use super::*;
+
+    #[test]
+    fn task_waits_only_for_a_predecessor_that_its_node_has_got() {
+        for (state, waits) in [("pending", false), ("assigned", true)] {
+            let view = parse(&format!(
+                "node a | web global v2 : 0→a {state} v1 to-shutdown made=9s, 0→a ready to-ready made=1s"
+            ));
+
+            let starts = delayed_starts(&view, view.service_by_name("web").unwrap().id);
+
+            assert_eq!(Vec::from_iter(starts.values().map(|start| *start > NOW)), [waits], "{state}");
+        }
+    }
 }
