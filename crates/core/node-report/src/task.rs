@@ -13,6 +13,19 @@ pub struct TasksReport {
     pub failures: BTreeMap<String, LastOutput>,
     /// The running tasks that do not listen on a target port, or not on the ports in their status.
     pub sockets: BTreeMap<String, Sockets>,
+    /// The started tasks that have a symptom.
+    pub symptoms: BTreeMap<String, Symptoms>,
+}
+
+/// The faults of a container that has not exited.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Symptoms {
+    pub is_paused: bool,
+    /// The number of its processes that the OOM killer has killed; 0 unless the last kill is recent.
+    pub oom_kills: u64,
+    /// The last result of a health check that keeps failing, and has retries left.
+    pub failed_check: Option<FailedCheck>,
 }
 
 /// What a task has written before its end.
@@ -40,4 +53,6 @@ pub struct Sockets {
     pub open: BTreeSet<u16>,
     /// The sockets that do not: those on a loopback address, and those for IPv6 only.
     pub unreachable: BTreeSet<SocketAddr>,
+    /// A port of these sockets that the image exposes, if no port is open.
+    pub unreachable_exposed_port: Option<u16>,
 }

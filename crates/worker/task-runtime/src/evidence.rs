@@ -1,6 +1,7 @@
-//! The section of the node's report about tasks: the last output of failed ones, and the sockets of running ones.
+//! The section of the node's report about tasks: the last output of failed ones, and the sockets and symptoms of running ones.
 
 mod last_output;
+mod symptoms;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -11,7 +12,7 @@ use engine::Engine;
 use model::{Listeners, PortSet, ServiceId, Task, TaskId};
 use network::ContainerSockets;
 use node_report::Reporter;
-use node_report::task::{LastOutput, Sockets, TasksReport};
+use node_report::task::{LastOutput, Sockets, Symptoms, TasksReport};
 use tokio::sync::{Notify, OnceCell};
 
 use crate::container_id;
@@ -20,7 +21,7 @@ use crate::container_id;
 const TICK: Duration = Duration::from_secs(2);
 /// The number of ticks for which a task counts as new, and between two reads of the others.
 const TICKS_PER_ROUND: u64 = 4;
-/// The limits that keep the section below 400 KiB.
+/// The limits that keep the section below 550 KiB.
 const FAILURES_MAX: usize = 40;
 const SOCKET_REPORTS_MAX: usize = 150;
 const UNREACHABLE_MAX: usize = 5;
@@ -36,6 +37,7 @@ pub struct TaskEvidence {
 struct State {
     failures: BTreeMap<ServiceId, Failure>,
     running: BTreeMap<TaskId, WatchedTask>,
+    symptoms: BTreeMap<String, Symptoms>,
 }
 
 struct Failure {
@@ -92,8 +94,28 @@ impl TaskEvidence {
         self.changed.notify_one();
     }
 
-    /// Keeps the section of the report current. Without running tasks that have ports, it waits for a change.
+    /// Keeps the section of the report current.
     pub async fn report_forever(&self, engine: &Engine, reporter: &Reporter) -> Infallible {
+        tokio::select! {
+            never = self.publish_forever(engine, reporter) => never,
+            never = self.observe_symptoms_forever(engine) => never,
+        }
+    }
+
+    async fn observe_symptoms_forever(&self, engine: &Engine) -> Infallible {
+        let mut observer = symptoms::Observer::default();
+        loop {
+            let symptoms = observer.observe(engine).await;
+            if self.state().symptoms != symptoms {
+                self.state().symptoms = symptoms;
+                self.changed.notify_one();
+            }
+            tokio::time::sleep(symptoms::INTERVAL).await;
+        }
+    }
+
+    /// Reads sockets and publishes the section. Without running tasks that have ports, it waits for a change.
+    async fn publish_forever(&self, engine: &Engine, reporter: &Reporter) -> Infallible {
         let mut last = None;
         loop {
             let (section, is_idle) = {
@@ -120,15 +142,22 @@ impl TaskEvidence {
             let opened = handle.get_or_try_init(|| engine.network().container_sockets(&id)).await;
             // The task is ending, or the next read succeeds.
             let Ok((open, others)) = opened.and_then(ContainerSockets::listening_sockets) else { continue };
+            let exposed =
+                if open.is_empty() { engine.exposed_tcp_ports(&id).unwrap_or_default() } else { Vec::new() };
             if let Some(watched) = self.state().running.get_mut(&task) {
                 let mut others: Vec<_> = others
                     .into_iter()
                     .filter(|address| address.ip() != network::RESOLVER && !open.contains(&address.port()))
                     .collect();
                 others.sort_by_key(|address| watched.targets.iter().all(|target| target != address.port()));
+                let unreachable_exposed_port =
+                    others.iter().map(std::net::SocketAddr::port).find(|port| exposed.contains(port));
                 let unreachable = others.into_iter().take(UNREACHABLE_MAX).collect();
-                watched.sockets =
-                    Some(Sockets { open: open.into_iter().take(PortSet::LEN_MAX).collect(), unreachable });
+                watched.sockets = Some(Sockets {
+                    open: open.into_iter().take(PortSet::LEN_MAX).collect(),
+                    unreachable,
+                    unreachable_exposed_port,
+                });
             }
             tokio::task::yield_now().await;
         }
@@ -169,6 +198,7 @@ impl State {
                 .map(|failure| (failure.task.to_string(), failure.output.clone()))
                 .collect(),
             sockets: sockets.take(SOCKET_REPORTS_MAX).collect(),
+            symptoms: self.symptoms.clone(),
         }
     }
 }
@@ -188,6 +218,7 @@ impl WatchedTask {
             let lacks_target = self.targets.iter().any(|port| !sockets.open.contains(&port));
             !self.opened.iter().eq(sockets.open.iter().copied())
                 || lacks_target && !sockets.unreachable.is_empty()
+                || sockets.unreachable_exposed_port.is_some()
         })
     }
 }
@@ -214,7 +245,7 @@ mod tests {
                 .insert(task, WatchedTask { targets, opened, handle: Arc::default(), ticks: 0, sockets });
         }
 
-        let TasksReport { failures, sockets } = state.report();
+        let TasksReport { failures, sockets, .. } = state.report();
         assert_eq!((failures.len(), sockets.len()), (FAILURES_MAX, SOCKET_REPORTS_MAX));
         assert!(failures.contains_key(&name(399)) && !failures.contains_key(&name(398)));
         assert!(sockets.values().all(|sockets| sockets.open.contains(&81)));

@@ -185,11 +185,7 @@ impl agent::Runtime for Runtime {
 
     async fn list_containers(&self) -> Result<Vec<TaskContainer>, RuntimeError> {
         let containers = self.engine.containers().list().into_iter().filter_map(|status| {
-            // Users can set this label on any container, but only a task's container has the matching id.
-            let task = status.labels.get(TASK_LABEL)?.parse().ok()?;
-            if container_id(task).as_str() != status.id {
-                return None;
-            }
+            let task = task_of(&status)?;
             let phase = match status.phase {
                 container::Phase::Created => ContainerPhase::Created,
                 container::Phase::Running(started) | container::Phase::Paused(started) => {
@@ -447,6 +443,11 @@ impl Runtime {
 
 fn container_id(task: TaskId) -> ContainerId {
     ContainerId::new(engine_json::container_id(task))
+}
+
+fn task_of(container: &container::Status) -> Option<TaskId> {
+    // Users can set this label on any container, but only a task's container has the matching id.
+    container.labels.get(TASK_LABEL)?.parse().ok().filter(|task| container_id(*task).as_str() == container.id)
 }
 
 /// Adds the tag to a name such as `db`, which would otherwise also stand for any image whose id starts with it.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::{ContainerId, Engine};
+use engine::{ContainerId, Engine, ProbeResult};
 use node_report::task::{FailedCheck, LastOutput};
 
 const LOG_LINES_MAX: usize = 10;
@@ -24,12 +24,13 @@ pub(super) async fn read(engine: &Engine, id: &ContainerId) -> LastOutput {
         // The stop of the container may have killed the last check.
         let failed = || health.log.iter().filter(|probe| probe.code != 0);
         let probe = failed().rfind(|probe| (1..128).contains(&probe.code)).or_else(|| failed().next())?;
-        Some(FailedCheck {
-            exit_code: probe.code.try_into().ok(),
-            output: last_lines(&probe.output, CHECK_LINES_MAX),
-        })
+        Some(failed_check(probe))
     });
     LastOutput { log: last_lines(&log, LOG_LINES_MAX), failed_check }
+}
+
+pub(super) fn failed_check(probe: &ProbeResult) -> FailedCheck {
+    FailedCheck { exit_code: probe.code.try_into().ok(), output: last_lines(&probe.output, CHECK_LINES_MAX) }
 }
 
 fn last_lines(text: &str, count: usize) -> Vec<String> {
