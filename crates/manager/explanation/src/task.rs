@@ -94,7 +94,10 @@ impl<'a> TaskInspector<'a> {
             TaskState::Ready => (self.start_reason(task), String::new()),
             TaskState::Starting => (
                 format!("it was started on {}, and its health check has not succeeded yet", name()),
-                format!("drover service logs {} shows its output", self.service.spec.name),
+                format!(
+                    "on {}, `drover inspect` of its container shows the results of the check under State.Health",
+                    name()
+                ),
             ),
             TaskState::Running if task.is_awaiting_ports() => (
                 format!(
