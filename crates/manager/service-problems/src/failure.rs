@@ -1,9 +1,9 @@
-//! The cause, evidence and remedy for a task that has ended without a request.
+//! The cause, evidence and remedy for a task that has failed.
 
 use explanation::FailureCause;
 use model::{MountKind, Task, TaskSpec, TaskState};
 use node_report::Reports;
-use node_report::task::LastOutput;
+use node_report::task::{FailedCheck, LastOutput};
 use problem::{Detected, Remedy, command_line};
 
 use crate::kind;
@@ -11,7 +11,7 @@ use crate::replicas::{REPLACES_TASKS, Replicas};
 
 const MEBIBYTE: u64 = 1 << 20;
 
-/// A task that has ended without a request.
+/// A task that has ended without a request, or that runs with a fault.
 pub(crate) struct Failure<'a> {
     replicas: &'a Replicas<'a>,
     task: &'a Task,
@@ -21,24 +21,29 @@ pub(crate) struct Failure<'a> {
 
 impl<'a> Failure<'a> {
     pub fn new(replicas: &'a Replicas<'a>, task: &'a Task) -> Self {
+        Self::with_cause(replicas, task, FailureCause::of(task))
+    }
+
+    pub fn with_cause(replicas: &'a Replicas<'a>, task: &'a Task, cause: FailureCause) -> Self {
         let template = replicas.view.template(task.template_id());
         let spec = template.map_or(&replicas.service.spec.task, |template| &template.task);
-        Self { replicas, task, spec, cause: FailureCause::of(task) }
+        Self { replicas, task, spec, cause }
     }
 
     /// Returns a phrase that says what has happened.
     pub fn describe(&self) -> String {
         let status = &self.task.status;
+        let killed = if status.state.is_terminal() { "it" } else { "one of its processes" };
         match (self.cause, self.memory_limit()) {
             (FailureCause::Exit, _) => match status.container.map_or(0, |container| container.exit_code) {
                 0 if status.state != TaskState::Complete => format!("its program failed: {}", status.err),
                 code => format!("its program exited with status {code}"),
             },
             (FailureCause::OutOfMemory, Some(limit)) => {
-                format!("it was killed at its memory limit of {} MiB (OOM)", limit.div_ceil(MEBIBYTE))
+                format!("{killed} was killed at its memory limit of {} MiB (OOM)", limit.div_ceil(MEBIBYTE))
             }
             (FailureCause::OutOfMemory, None) => {
-                "it was killed because its node ran out of memory (OOM)".to_owned()
+                format!("{killed} was killed because its node ran out of memory (OOM)")
             }
             (FailureCause::Unhealthy, _) => "its health check failed".to_owned(),
             (FailureCause::Image, _) => "its image cannot be pulled".to_owned(),
@@ -51,7 +56,7 @@ impl<'a> Failure<'a> {
         }
     }
 
-    pub fn remedy(&self) -> Remedy {
+    pub fn remedy(&self, reports: &Reports) -> Remedy {
         let (replicas, node) = (self.replicas, self.replicas.node_name(self.task));
         if self.task.spec_version != replicas.service.spec_version && replicas.service.is_rolling_out() {
             return Remedy::new("wait for the update, which replaces the failing version", "none");
@@ -60,11 +65,23 @@ impl<'a> Failure<'a> {
         if self.cause == FailureCause::OutOfMemory {
             return self.memory_remedy();
         }
-        if self.task.status.state == TaskState::Complete {
+        if replicas.has_finished(self.task) {
             let text =
                 "keep the program in the foreground; if it is meant to end, restart it only after failures";
             let risk = "the program runs once more, and then stays stopped";
             return replicas.change(text, risk, &["--restart-condition", "on-failure"]);
+        }
+        if self.task.status.state == TaskState::Complete {
+            return Remedy::new(
+                "keep the program running in the foreground, since it has clients",
+                REPLACES_TASKS,
+            );
+        }
+        if self.cause == FailureCause::Exit && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
+            return Remedy::new(
+                "its log is empty: check its command and environment, and what this status means for the program",
+                REPLACES_TASKS,
+            );
         }
         match self.missing_source() {
             Some(path) => Remedy::new(
@@ -88,9 +105,14 @@ impl<'a> Failure<'a> {
             problem.evidence([format!("last on {}: {error}", self.replicas.node_name(self.task))]);
         let Some(LastOutput { log, failed_check }) = self.last_output(reports) else { return problem };
         problem = problem.output(log);
-        let Some(check) = failed_check.as_ref().filter(|_| self.cause == FailureCause::Unhealthy) else {
-            return problem;
-        };
+        match failed_check {
+            Some(check) if self.cause == FailureCause::Unhealthy => self.add_check(problem, check),
+            _ => problem,
+        }
+    }
+
+    /// Adds the command and the result of a health check.
+    pub fn add_check(&self, problem: Detected, check: &FailedCheck) -> Detected {
         let end = match check.exit_code {
             Some(code) => format!("the health check exited with status {code}"),
             None => "the health check timed out, or could not be executed".to_owned(),

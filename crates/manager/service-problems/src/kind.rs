@@ -1,5 +1,6 @@
 //! The kinds of problems, as the API names them.
 
+pub(crate) const CONTAINER_PAUSED: &str = "container-paused";
 pub(crate) const CRASH_LOOP: &str = "crash-loop";
 pub(crate) const DEPENDENCY_BLOCKED: &str = "dependency-blocked";
 pub(crate) const DUPLICATE_VOLUME: &str = "duplicate-volume";

@@ -14,6 +14,7 @@ mod port;
 mod replicas;
 mod restart;
 mod summary;
+mod symptom;
 mod update;
 mod volume;
 
@@ -31,16 +32,16 @@ pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected>
     let mut budget = placement::Budget::new(view);
     for service in view.services() {
         let replicas = Replicas::of(view, service);
-        let failures = match update::paused(&replicas, reports) {
-            Some(paused) => vec![paused],
-            None if service.spec.schedule().is_some() => job::problems(&replicas, reports),
+        let failures = match service.spec.schedule() {
+            Some(_) => job::problems(&replicas, reports),
             None => restart::problems(&replicas, reports, now),
         };
-        // A program that fails does not listen either.
+        // A program that fails does not listen either, and has the symptoms of its failure.
         if failures.is_empty() {
             found.extend(listener::problem(&replicas, reports, now));
+            found.extend(symptom::problems(&replicas, reports));
         }
-        found.extend(failures);
+        found.extend(update::paused(&replicas, reports).map_or(failures, |paused| vec![paused]));
         found.extend(update::blocked(&replicas, now));
         found.extend(placement::problems(&replicas, &mut budget, now));
         found.extend(placement::stalled(&replicas, now));

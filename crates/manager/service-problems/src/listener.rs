@@ -1,4 +1,4 @@
-//! Running replicas that refuse the connections of a published port or a route.
+//! Running replicas that refuse the connections of a published port, a route or other services.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use node_report::task::Sockets;
 use problem::{Detected, Remedy, Severity, name_some};
 
 use crate::kind;
-use crate::replicas::{REPLACES_TASKS, Replicas};
+use crate::replicas::{REPLACES_TASKS, Replicas, nodes_of};
 
 /// The time that a program has for opening its ports, before the delay.
 const START_TIME: Duration = Duration::from_secs(8);
@@ -17,6 +17,8 @@ const START_TIME: Duration = Duration::from_secs(8);
 const PROVEN_START_TIME: Duration = Duration::from_secs(120);
 /// The time in which the report of a node follows the status of its task.
 const DELAY: Duration = Duration::from_secs(2);
+/// The time for which the image of a database may listen on a loopback address while it initializes its data.
+const INTERNAL_DELAY: Duration = Duration::from_secs(30);
 
 /// A running task whose sockets are known.
 struct Observed<'a> {
@@ -48,11 +50,11 @@ impl Observed<'_> {
 /// Returns the problem of the lowest port that replicas refuse.
 pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp) -> Option<Detected> {
     let spec = &replicas.service.spec;
-    let (routed, mut targets) = (routed_ports(spec), BTreeSet::new());
-    targets.extend(published(spec).map(|port| port.target).chain(routed.iter()));
-    targets.extend(spec.labels.extensions().traffic.balanced_ports.iter().copied());
-    let running =
-        replicas.live().filter(|task| !targets.is_empty() && task.status.state == TaskState::Running);
+    let (routed, targets) = (routed_ports(spec), target_ports(spec));
+    if targets.is_empty() {
+        return internal_problem(replicas, reports);
+    }
+    let running = replicas.live().filter(|task| task.status.state == TaskState::Running);
     let observed: Vec<Observed<'_>> = running.filter_map(|task| observe(task, reports)).collect();
     targets.iter().take(PortSet::LEN_MAX).find_map(|&port| {
         let mut refusing: Vec<&Observed<'_>> = observed.iter().filter(|it| !it.accepts(port)).collect();
@@ -85,27 +87,54 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
             format!("replicas refuse port {port}: {sockets}"),
             remedy,
         );
-        let nodes: BTreeSet<_> = tasks.iter().filter_map(|task| task.node).collect();
         Some(
             problem
                 .evidence([replicas.affected(&tasks)])
                 .evidence(sources(spec, port))
                 .delay(DELAY)
-                .reported_by(nodes),
+                .reported_by(nodes_of(&tasks)),
         )
     })
 }
 
+/// Returns the problem of replicas that listen on the port of their image, but not in their networks.
+fn internal_problem(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
+    let attached = replicas.live().filter(|_| !replicas.service.spec.task.networks.is_empty());
+    let refusing: Vec<(u16, Observed<'_>)> = attached
+        .filter_map(|task| observe(task, reports))
+        .filter_map(|it| Some((it.reported?.unreachable_exposed_port?, it)))
+        .collect();
+    let (port, first) = refusing.first()?;
+    let tasks: Vec<&Task> = refusing.iter().map(|(_, it)| it.task).collect();
+    let (sockets, remedy) = explain_address(first, *port);
+    let cause = format!("replicas refuse port {port}: {sockets}");
+    Some(
+        replicas
+            .problem(kind::NOT_LISTENING, Severity::Warning, cause, remedy)
+            .evidence([replicas.affected(&tasks), format!("its image exposes port {port}")])
+            .delay(INTERNAL_DELAY)
+            .reported_by(nodes_of(&tasks)),
+    )
+}
+
+/// Returns `true` if clients are led to the replicas, none of which has opened a port yet.
+pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
+    replicas.live().all(|task| task.status.listeners.as_ref().is_some_and(|it| it.open.is_empty()))
+        && !target_ports(&replicas.service.spec).is_empty()
+}
+
 fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<Observed<'a>> {
+    let opened = &task.status.listeners.as_ref()?.open;
     let reported = reports.get(&task.node?).and_then(|report| report.tasks.sockets.get(&task.id.to_string()));
-    Some(Observed { task, opened: &task.status.listeners.as_ref()?.open, reported })
+    Some(Observed { task, opened, reported })
 }
 
 /// Returns `false` for a task that an update is about to replace, and for a standby replica, which gets no traffic.
 fn is_expected_to_listen(replicas: &Replicas<'_>, task: &Task, is_served: bool) -> bool {
+    let is_updated = task.spec_version == replicas.service.spec_version;
     match replicas.service.is_rolling_out() {
-        true => task.spec_version == replicas.service.spec_version,
-        false => task.is_ready() || !is_served,
+        true => is_updated,
+        false => task.is_ready() || !is_served || is_updated && replicas.is_update_paused(),
     }
 }
 
@@ -121,11 +150,7 @@ fn explain(
     if task.is_bound_elsewhere(port)
         || open.is_empty() && !contains(task.opened, port) && task.unreachable().next().is_some()
     {
-        let addresses = name_some(task.unreachable().map(ToString::to_string));
-        return (
-            format!("they listen on {addresses}, which clients cannot reach"),
-            Remedy::new(format!("make the program listen on 0.0.0.0:{port}"), REPLACES_TASKS),
-        );
+        return explain_address(task, port);
     }
     if contains(task.opened, port) {
         let remedy = Remedy::new(
@@ -151,6 +176,14 @@ fn explain(
         _ => None,
     };
     (format!("they listen on {open}"), remedy.unwrap_or_else(|| Remedy::new(advice, REPLACES_TASKS)))
+}
+
+fn explain_address(task: &Observed<'_>, port: u16) -> (String, Remedy) {
+    let addresses = name_some(task.unreachable().map(ToString::to_string));
+    (
+        format!("they listen on {addresses}, which clients cannot reach"),
+        Remedy::new(format!("make the program listen on 0.0.0.0:{port}"), REPLACES_TASKS),
+    )
 }
 
 /// Returns the update that leads clients to another port, unless it would drop options such as a host address.
@@ -211,6 +244,12 @@ fn sources(spec: &ServiceSpec, port: u16) -> impl Iterator<Item = String> {
         .into_iter()
         .filter(|(applies, _)| *applies)
         .map(move |(_, source)| format!("{source} leads to port {port}"))
+}
+
+/// Returns the TCP ports to which clients are led.
+pub(crate) fn target_ports(spec: &ServiceSpec) -> BTreeSet<u16> {
+    let balanced = spec.labels.extensions().traffic.balanced_ports.iter().copied();
+    published(spec).map(|port| port.target).chain(routed_ports(spec).iter()).chain(balanced).collect()
 }
 
 fn published(spec: &ServiceSpec) -> impl Iterator<Item = &PortSpec> {

@@ -1,10 +1,13 @@
 //! The tasks of a service by slot.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use model::{Node, NodeId, Service, Task, TaskState};
 use problem::{Detected, Object, Remedy, Severity, name_some};
 use store::View;
+
+use crate::listener::target_ports;
 
 /// The risk of a change of the task template.
 pub(crate) const REPLACES_TASKS: &str = "an update replaces the tasks of the service";
@@ -31,6 +34,23 @@ impl<'a> Replicas<'a> {
 
     pub fn name(&self) -> &'a str {
         &self.service.spec.name
+    }
+
+    pub fn is_update_paused(&self) -> bool {
+        self.service.update_status.as_ref().is_some_and(|status| status.state.is_paused())
+    }
+
+    /// Returns `true` if clients rely on a task, so that even an exit with status 0 is an outage.
+    pub fn is_server(&self, task: &Task) -> bool {
+        let spec = &self.service.spec;
+        let has_listened = task.status.listeners.as_ref().is_some_and(|it| !it.open.is_empty());
+        !spec.mode.is_job()
+            && (has_listened || !spec.endpoint.ports.is_empty() || !target_ports(spec).is_empty())
+    }
+
+    /// Returns `true` if a task has done its work and ended.
+    pub fn has_finished(&self, task: &Task) -> bool {
+        task.status.state == TaskState::Complete && !self.is_server(task)
     }
 
     /// Returns the tasks of each slot, of which there is at least one. Nodes that a global service has left are no slots.
@@ -108,6 +128,10 @@ impl<'a> Replicas<'a> {
         let reminder = if is_in_stack { "; change its compose file too" } else { "" };
         Remedy::new(format!("{text}{reminder}"), risk).command(self.command("update", flags))
     }
+}
+
+pub(crate) fn nodes_of(tasks: &[&Task]) -> BTreeSet<NodeId> {
+    tasks.iter().filter_map(|task| task.node).collect()
 }
 
 fn slot_of(service: &Service, task: &Task) -> (u32, Option<NodeId>) {

@@ -51,7 +51,7 @@ fn inspect<'a>(
         let slot = FailingSlot { current, failed: Some(current).filter(has_ended) };
         // The nodes of a global service get a new task regardless of the restart policy, unless the last one has failed.
         let is_final = slot.failed.is_some() || replicas.service.spec.mode.has_slots();
-        return (is_final && !is_complete(&current)).then_some((kind::NOT_RESTARTED, slot));
+        return (is_final && !replicas.has_finished(current)).then_some((kind::NOT_RESTARTED, slot));
     }
     if is_refused(current) || current.restarts.consecutive == 0 && !has_ended(&current) {
         return None;
@@ -68,8 +68,7 @@ fn inspect<'a>(
 /// Returns `true` if a task has ended as part of periodic work, for which services use the restart delay.
 pub(crate) fn is_periodic(replicas: &Replicas<'_>, task: &Task) -> bool {
     let delay = replicas.service.spec.task.restart.as_ref().and_then(|policy| policy.delay);
-    task.status.state == TaskState::Complete
-        && task.final_uptime().max(delay.unwrap_or_default()) >= PERIOD_MIN
+    replicas.has_finished(task) && task.final_uptime().max(delay.unwrap_or_default()) >= PERIOD_MIN
 }
 
 fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: &str, now: Timestamp) -> bool {
@@ -91,16 +90,10 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
     let failure = last.map(|task| Failure::new(replicas, task));
     let is_final = tasks.iter().all(|task| task.desired_state.is_stop());
     let (cause, remedy) = match (&failure, is_final) {
-        (Some(failure), false) => (failure.describe(), failure.remedy()),
+        (Some(failure), false) => (failure.describe(), failure.remedy(reports)),
         (Some(failure), true) => (
             format!("{}, and it is not restarted", failure.describe()),
-            start_again(
-                replicas,
-                &format!(
-                    "{}. An update starts it again; after another fix, force one",
-                    failure.remedy().text
-                ),
-            ),
+            fix_and_start_again(replicas, failure.remedy(reports)),
         ),
         (None, true) => (
             "a task was stopped or lost with its node, and it is not restarted".to_owned(),
@@ -123,6 +116,22 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
         Some(failure) => failure.add_evidence(problem, reports),
         None => problem,
     }
+}
+
+/// Extends the remedy for a cause to a task that is not restarted.
+fn fix_and_start_again(replicas: &Replicas<'_>, fix: Remedy) -> Remedy {
+    let text = format!("{}. An update starts it again; after another fix, force one", fix.text);
+    let start = start_again(replicas, &text);
+    if fix.command.is_empty() {
+        return start;
+    }
+    // A command for managers is an update itself.
+    let text = if fix.node.is_empty() {
+        fix.text
+    } else {
+        format!("{}; then run `{}` on a manager", fix.text, start.command)
+    };
+    Remedy { text, risk: format!("{}; {}", fix.risk, start.risk), ..fix }
 }
 
 fn start_again(replicas: &Replicas<'_>, text: &str) -> Remedy {

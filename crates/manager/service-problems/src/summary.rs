@@ -6,7 +6,7 @@ use store::View;
 
 use crate::replicas::{Replicas, is_refused};
 use crate::restart::is_periodic;
-use crate::{kind, placement};
+use crate::{kind, listener, placement};
 
 /// The state of a service or job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,7 +92,9 @@ fn implied_state(problem: &Problem) -> Option<ServiceState> {
             kind::IMAGE_UNAVAILABLE | kind::START_FAILED | kind::NOT_RESTARTED | kind::UPDATE_PAUSED,
             Severity::Critical,
         ) => Some(ServiceState::Failed),
-        (kind::NOT_LISTENING | kind::PORT_UNAVAILABLE, Severity::Critical) => Some(ServiceState::Unreachable),
+        (kind::NOT_LISTENING | kind::PORT_UNAVAILABLE | kind::CONTAINER_PAUSED, Severity::Critical) => {
+            Some(ServiceState::Unreachable)
+        }
         (kind::START_STALLED, Severity::Critical) => Some(ServiceState::Pending),
         _ => None,
     }
@@ -101,7 +103,7 @@ fn implied_state(problem: &Problem) -> Option<ServiceState> {
 fn service_state(replicas: &Replicas<'_>) -> ServiceState {
     let service = replicas.service;
     let current: Vec<&Task> = replicas.slots().map(|slot| slot[0]).collect();
-    let is_complete = |task: &&Task| task.desired_state.is_stop() && task.status.state == TaskState::Complete;
+    let is_complete = |task: &&Task| task.desired_state.is_stop() && replicas.has_finished(task);
     // A standby replica runs without being ready.
     let missing = || {
         current
@@ -112,7 +114,6 @@ fn service_state(replicas: &Replicas<'_>) -> ServiceState {
     let is_between_runs =
         |slot: &[&Task]| slot[0].is_live() && slot.get(1).is_some_and(|last| is_periodic(replicas, last));
     let is_serving = replicas.live().any(Task::is_ready);
-    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
     if service.spec.replicas() == Some(0) {
         ServiceState::Stopped
     } else if !is_serving && is_waiting(replicas) {
@@ -121,7 +122,9 @@ fn service_state(replicas: &Replicas<'_>) -> ServiceState {
         ServiceState::Completed
     } else if !is_serving && !current.is_empty() && replicas.slots().all(is_between_runs) {
         ServiceState::Scheduled
-    } else if is_paused || missing().any(|task| !task.is_live() || task.restarts.consecutive > 0) {
+    } else if replicas.is_update_paused()
+        || missing().any(|task| !task.is_live() || task.restarts.consecutive > 0)
+    {
         ServiceState::Degraded
     } else if service.is_rolling_out()
         || service.pending.as_ref().is_some_and(|pending| !pending.has_failed())
@@ -130,6 +133,7 @@ fn service_state(replicas: &Replicas<'_>) -> ServiceState {
     } else if missing().any(is_refused) {
         ServiceState::Degraded
     } else if !is_serving
+        || listener::is_awaited(replicas)
         || missing().next().is_some()
         || service.spec.replicas() > Some(current.len() as u64)
     {

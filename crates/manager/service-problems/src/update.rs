@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{BlockReason, Blocker, Timestamp, UpdateState};
+use model::{BlockReason, Blocker, Task, Timestamp, UpdateState};
 use node_report::Reports;
 use problem::{Detected, Remedy};
 
@@ -21,7 +21,14 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
     let last =
         updated().filter(|task| task.status.state.is_unrequested_end()).max_by_key(|task| task.status.at);
     let failure = last.map(|task| Failure::new(replicas, task));
-    let advice = failure.as_ref().map_or_else(|| "fix the cause".to_owned(), |failure| failure.remedy().text);
+    let awaited = updated().find(|task| task.is_live() && task.is_awaiting_ports()).map(Task::awaited_ports);
+    let (reason, advice) = match (&failure, awaited) {
+        (Some(failure), _) => (failure.describe(), failure.remedy(reports).text),
+        (None, Some(ports)) => {
+            (format!("a new task does not listen on {ports}"), format!("make the program listen on {ports}"))
+        }
+        (None, None) => (status.message.clone(), "fix the cause".to_owned()),
+    };
     let is_update = status.state == UpdateState::Paused;
     // With a fallback, the previous version has not completed its update either.
     let remedy = match is_update
@@ -42,7 +49,6 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
             REPLACES_TASKS,
         ),
     };
-    let reason = failure.as_ref().map_or_else(|| status.message.clone(), Failure::describe);
     let cause = format!("its {} is paused: {reason}", if is_update { "update" } else { "rollback" });
     let restarted: Vec<_> =
         replicas.slots().map(|slot| slot[0]).filter(|task| task.restarts.consecutive > 0).collect();

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{LabelFormat, Listeners, NodeId, Service, Task, TaskState};
-use node_report::task::{LastOutput, Sockets};
+use model::{LabelFormat, Listeners, NodeId, Run, RunState, Service, SkipReason, Task, TaskState};
+use node_report::task::{FailedCheck, LastOutput, Sockets, Symptoms};
 use node_report::{NodeReport, Reports};
 use problem::Problem;
 use service_problems::Summary;
@@ -207,4 +207,135 @@ fn no_command_publishes_a_further_port_of_a_service_that_works() {
     let problem = listening("publish=1:80 publish=2:443 : 1→a running", &[80, 9113], None).unwrap();
 
     assert_eq!((problem.severity.as_str(), problem.remedy.command.as_str()), ("warning", ""));
+}
+
+#[test]
+fn server_that_exits_with_status_0_is_an_outage() {
+    check(&[
+        ("web publish=1:80 restart=none : 1→a complete to-shutdown", "failed, critical not-restarted"),
+        (
+            "web publish=1:53/udp delay=10s : 1→a complete to-shutdown, 1→a ready to-ready restarts=9",
+            "crashing, critical crash-loop",
+        ),
+        ("web job=1/1 publish=1:80 : 0→a complete to-complete", "completed"),
+    ]);
+    for (settings, opened) in [("drover.route=http://a.test", &[][..]), ("", &[6379])] {
+        let problem = |task| listening(&format!("{settings} : 1→a {task}"), opened, None).unwrap();
+
+        assert_eq!(problem("complete to-shutdown").kind, "not-restarted");
+        assert_eq!(problem("complete restarts=2").remedy.command, "");
+    }
+}
+
+#[test]
+fn service_is_not_healthy_before_it_listens() {
+    let mut view = cluster("node a | web publish=1:80 : 1→a running 1s");
+    change_tasks(&mut view, |task| task.status.listeners = Some(Arc::default()));
+
+    assert_eq!(Summary::of(&view, web(&view), &[]).state.as_str(), "deploying");
+}
+
+#[test]
+fn refused_port_stays_a_problem_when_it_pauses_the_update() {
+    let mut view =
+        cluster("node a | web publish=1:80 v2 status=paused : 1→a running v1 900s, 1→a running 300s");
+    let (version, target) = (web(&view).spec_version, || [80].into_iter().collect());
+    change_tasks(&mut view, |task| {
+        task.expected_ports = Some(Arc::new(model::ExpectedPorts { targets: target(), required: target() }));
+        task.status.listeners = Some(Arc::new(match task.spec_version == version {
+            true => Listeners { open: [81].into_iter().collect(), closed: target() },
+            false => Listeners { open: target(), ..Listeners::default() },
+        }));
+    });
+
+    let causes = Vec::from_iter(problems(&view, &Reports::new()).into_iter().map(|problem| problem.cause));
+
+    assert_eq!(
+        causes,
+        [
+            "replicas refuse port 80: they listen on port 81",
+            "its update is paused: a new task does not listen on port 80"
+        ]
+    );
+}
+
+#[test]
+fn exposed_port_on_a_loopback_address_is_a_problem_in_a_network() {
+    let cause = |network: &str, unreachable_exposed_port| {
+        let unreachable = [([127, 0, 0, 1], 6379).into()].into();
+        let sockets = Sockets { unreachable, unreachable_exposed_port, ..Sockets::default() };
+        listening(&format!("{network} : 1→a running | net app"), &[], Some(sockets))
+            .map(|problem| problem.cause)
+    };
+
+    assert!(cause("on=app", Some(6379)).unwrap().contains("127.0.0.1:6379"));
+    assert_eq!([cause("on=app", None), cause("", Some(6379))], [None, None]);
+}
+
+#[test]
+fn symptoms_are_problems_until_their_task_is_stopped() {
+    let failed_check = Some(FailedCheck { exit_code: Some(127), output: vec!["curl: not found".into()] });
+    let symptoms = Symptoms { is_paused: true, oom_kills: 2, failed_check };
+    let [running, stopping] = ["running", "running to-remove"].map(|task| {
+        let (view, mut report) = (cluster(&format!("node a | web : 1→a {task}")), NodeReport::default());
+        report.tasks.symptoms.extend(view.tasks().map(|task| (task.id.to_string(), symptoms.clone())));
+        problems(&view, &[(NodeId::from_bits(id_bits("a")), report)].into())
+    });
+
+    assert_eq!(
+        Vec::from_iter(running.iter().map(|it| &it.kind)),
+        ["container-paused", "out-of-memory", "unhealthy"]
+    );
+    assert_eq!(running[2].output.last().unwrap(), "curl: not found");
+    assert_eq!(stopping, []);
+}
+
+#[test]
+fn remedy_does_not_refer_to_an_empty_log() {
+    let (view, mut report) = (cluster("node a | web : 1→a failed"), NodeReport::default());
+    report.tasks.failures.extend(view.tasks().map(|task| (task.id.to_string(), LastOutput::default())));
+
+    let found = problems(&view, &[(NodeId::from_bits(id_bits("a")), report)].into());
+
+    assert!(found[0].remedy.text.starts_with("its log is empty"), "{found:?}");
+}
+
+#[test]
+fn skipped_runs_are_a_problem_after_a_deadline_or_behind_a_long_run() {
+    let run = |number: u32, state, count| Run {
+        number: number.try_into().unwrap(),
+        due_at: NOW,
+        last_due_at: NOW,
+        count,
+        is_manual: false,
+        state,
+        started_at: None,
+        finished_at: None,
+        exit_code: None,
+        error: String::new(),
+    };
+    for (first, reason, count, expected) in [
+        (RunState::Running, SkipReason::Overlap, 2, false),
+        (RunState::Running, SkipReason::Overlap, 3, true),
+        (RunState::Running, SkipReason::QueueFull, 3, true),
+        (RunState::Completed, SkipReason::Overlap, 9, false),
+        (RunState::Completed, SkipReason::Deadline, 1, true),
+    ] {
+        let mut view = cluster("node a | web job=1/1 drover.schedule=@daily");
+        let mut job = web(&view).clone();
+        let runs = vec![run(1, first, 1), run(2, RunState::Skipped(reason), count)];
+        job.schedule_status = Some(model::ScheduleStatus { runs, ..Default::default() }.into());
+        view.apply_unchecked(&Change::Put(job.into()));
+
+        let found = problems(&view, &Reports::new());
+
+        assert_eq!(found.iter().any(|it| it.kind == "run-skipped"), expected, "{first:?} {reason} {count}");
+    }
+}
+
+#[test]
+fn second_copy_of_a_volume_is_a_problem() {
+    let view = cluster("node a volume=data:x | node b empty=data:y | bound data a:x=db.1");
+
+    assert_eq!(problems(&view, &Reports::new())[0].kind, "duplicate-volume");
 }
