@@ -28,6 +28,44 @@ fn failures_of_services_are_named_and_remedied() {
 }
 
 #[test]
+fn failures_that_cause_no_restart_are_named_and_remedied() {
+    let lab = Lab::start("problems-symptoms", 1, 0);
+    lab.load_on_all_hosts(&image_archive("busybox"));
+    let (limit, hog) = ("--limit-memory 16M --memory-swap 0", "dd if=/dev/zero of=/dev/null bs=20M count=1");
+    let job = format!("--mode replicated-job --restart-condition none {limit} busybox {hog}");
+    let check = "--health-cmd no-curl --health-interval 1s --health-retries 999";
+
+    Table::open(&lab, "m1").check(&[
+        service(
+            "OOM kill of a child",
+            "out-of-memory",
+            "parent",
+            &format!("{limit} busybox sh -c '{hog}; sleep 999'"),
+        )
+        .says(&["one of its processes", "16 MiB"])
+        .remedy("--limit-memory 32M"),
+        service("OOM kill of a job", "job-failed", "job", &job).remedy("--limit-memory 32M"),
+        service("OOM kill of a run", "job-failed", "nightly", &format!("--schedule @yearly {job}"))
+            .induce("drover service run -d nightly")
+            .remedy("--limit-memory 32M"),
+        service("missing program of a check", "unhealthy", "sick", &format!("{check} {IDLE}"))
+            .says(&["not found"])
+            .repair("--health-cmd", update(&lab, "--health-cmd true sick")),
+        service(
+            "server in the background",
+            "not-restarted",
+            "daemon",
+            "--restart-condition on-failure -p 9001:80 busybox httpd",
+        )
+        .repair("foreground", update(&lab, "--args 'httpd -f' daemon")),
+        Failure::new("paused container", "container-paused", "frozen")
+            .induce(&format!("{CREATE} --name frozen --update-monitor 1s {IDLE}"))
+            .induce("drover pause $(drover ps -q --filter name=frozen)")
+            .remedy_on("m1", "unpause"),
+    ]);
+}
+
+#[test]
 fn remedies_and_the_forecast_of_a_removal_protect_the_data_of_a_volume() {
     let lab = Lab::start("problems-volumes", 1, 1);
     lab.drover("m1", "node update --availability pause m1").success();
