@@ -1,6 +1,7 @@
 """Executes its arguments without access to netlink.
 
-Chromium cancels its requests when an address of the host changes, which the labs of other tests cause.
+When an address of the host changes, which the labs of other tests cause, Chromium fails the requests that wait for a
+connection with ERR_NETWORK_CHANGED. Most modules of a loading page are among them.
 """
 
 import errno
