@@ -3,6 +3,7 @@ import test from "node:test";
 
 import { Connection } from "../assets/core/connection.js";
 import { ClusterState } from "../assets/core/state.js";
+import { stateAge } from "../assets/frame/alerts.js";
 import { verdict } from "../assets/overview/verdict.js";
 
 const list = (values) => ({ Problems: [], Omitted: 0, Incomplete: "", IsQuorumLost: false, Managers: [], ...values });
@@ -35,4 +36,14 @@ test("missing knowledge is not reported as health", () => {
   assert.equal(verdict(list({ Incomplete: "the leader is new" }), "live").title, "Unknown");
   assert.equal(verdict(undefined, "live").title, "Unknown");
   assert.equal(verdict(list({ Problems: [{ Severity: "critical" }], Omitted: 2 }), "live").title, "3 problems");
+});
+
+test("a page that is opened without a quorum has the age of the state", (context) => {
+  context.mock.method(Date, "now", () => 1000);
+  context.mock.method(globalThis, "setTimeout", () => 0);
+  const connection = new Connection(new ClusterState(), () => {}, () => {});
+
+  connection.receive({ Time: 90000, IsSnapshot: true, Problems: list({ IsQuorumLost: true, Problems: [{ Kind: "quorum-lost", Since: 50000 }] }) });
+
+  assert.equal(stateAge(connection), "The state is at least 40 s old.");
 });

@@ -21,16 +21,22 @@ export function alerts(app) {
 
 /** @param {App} app */
 function staleBanner(app) {
-  const { status, liveAt } = app.connection;
-  const age = liveAt ? `This is the state of ${dateTime(liveAt)}, ${duration(Date.now() - liveAt)} ago.` : "The state may be outdated.";
   return element(
     "div",
     { class: "banner outdated", key: "outdated" },
     element("strong", { role: "alert" }, reason(app.connection)),
-    app.state.time !== 0 && element("span", {}, `${age} Actions are disabled.`),
-    status === "no quorum" && app.route.section !== "" && element("a", { href: href("") }, "What to do"),
+    app.state.time !== 0 && element("span", {}, `${stateAge(app.connection)} Actions are disabled.`),
+    app.connection.status === "no quorum" && app.route.section !== "" && element("a", { href: href("") }, "What to do"),
     otherManagers(app),
   );
+}
+
+/** @param {import("../core/connection.js").Connection} connection */
+export function stateAge({ liveAt, problemList, state }) {
+  if (liveAt) return `This is the state of ${dateTime(liveAt)}, ${duration(Date.now() - liveAt)} ago.`;
+  // A lower bound, since the manager may have started after the loss.
+  const lostAt = problemList?.Problems.find(({ Kind }) => Kind === "quorum-lost")?.Since;
+  return lostAt ? `The state is at least ${duration(state.now - lostAt)} old.` : "The state may be outdated.";
 }
 
 /** @param {import("../core/connection.js").Connection} connection */
