@@ -2,9 +2,10 @@ import assert from "node:assert/strict";
 import test from "node:test";
 
 import { describe, result } from "../assets/activity/change.js";
+import { ClusterState } from "../assets/core/state.js";
 import { indexReferences } from "../assets/resources/references.js";
 import { status as routeStatus } from "../assets/resources/routes.js";
-import { status as volumeStatus } from "../assets/resources/volumes.js";
+import { replicaLink, status as volumeStatus } from "../assets/resources/volumes.js";
 
 test("certificates and published ports count as use", () => {
   const service = {
@@ -35,4 +36,12 @@ test("changes are described in words", () => {
     assert.equal(describe({ Action, Actor: { Attributes } }), expected);
   }
   assert.deepEqual([{ Status: 0 }, { Status: 201 }, { Status: 200, Error: "x" }, { Status: 403 }].map(result), ["unfinished", "ok", "failed", "refused"]);
+});
+
+test("a volume marks the replicas of a removed service", () => {
+  const state = new ClusterState();
+  state.apply({ Time: 1, IsSnapshot: true, Services: [{ ID: "s", Name: "db" }] });
+
+  assert.equal(replicaLink(state, "db.1").properties.href, "#/services/db");
+  assert.deepEqual(replicaLink(state, "cache.1").children, ["cache.1 (removed)"]);
 });

@@ -38,14 +38,14 @@ export function namesOf(services) {
 /**
  * @template T
  * @param {(row: T) => string[]} names
- * @param {(name: string) => string} [serviceOf]
+ * @param {(name: string) => import("../core/dom.js").Child} [show]
  * @returns {import("../components/table.js").Column<T>}
  */
-export function usedByColumn(names, serviceOf = (name) => name) {
+export function usedByColumn(names, show = (name) => link("services", name)) {
   const cell = (/** @type {T} */ row) => {
     const all = [...names(row)].sort(compareText);
     const rest = all.length === 0 ? "no service" : all.length > NAMES_SHOWN && `and ${count(all.length - NAMES_SHOWN)} more`;
-    const links = all.slice(0, NAMES_SHOWN).map((name) => link("services", serviceOf(name), name));
+    const links = all.slice(0, NAMES_SHOWN).map(show);
     return element("div", { class: "names" }, links, rest && element("span", { class: "muted" }, rest));
   };
   return { title: "Used by", value: (row) => names(row).join(" "), cell };

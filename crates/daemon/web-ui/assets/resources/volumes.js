@@ -49,6 +49,17 @@ export function status({ Status, NodeState }) {
 }
 
 /**
+ * Links to the service of a replica, unless the binding has outlived it.
+ *
+ * @param {import("../core/state.js").ClusterState} state
+ * @param {string} replica
+ */
+export function replicaLink(state, replica) {
+  const [service] = replica.split(".");
+  return state.service(service) ? link("services", service, replica) : element("span", { class: "muted" }, `${replica} (removed)`);
+}
+
+/**
  * @param {App} app
  * @param {Copy[]} rows
  */
@@ -66,7 +77,7 @@ function volumeTable(app, rows) {
       { title: "Name", class: "wide", value: ({ Name }) => Name },
       { title: "Node", value: ({ Node }) => Node, cell: nodeLink },
       { title: "Status", value: (copy) => status(copy).text, cell: statusCell },
-      usedByColumn(({ Replicas }) => Replicas, (replica) => replica.split(".")[0]),
+      { ...usedByColumn(({ Replicas }) => Replicas, (replica) => replicaLink(app.state, replica)), title: "Replicas" },
     ],
     empty: emptyState("No node has a volume.", "drover service create --name cache --mount source=data,target=/data redis"),
     sort: "Name",
