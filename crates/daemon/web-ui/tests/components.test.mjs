@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "node:test";
 
-import { actionButton } from "../assets/components/page.js";
+import { actionButton, withInlineCode } from "../assets/components/page.js";
 import { pageOf } from "../assets/components/paging.js";
 import { selectRows } from "../assets/components/table.js";
 import { mark } from "../assets/components/task_marks.js";
@@ -11,6 +11,7 @@ import { quote } from "../assets/core/command.js";
 import { href, parseRoute } from "../assets/core/router.js";
 import { ClusterState } from "../assets/core/state.js";
 import { bestMatches } from "../assets/frame/search.js";
+import { nodeCard } from "../assets/nodes/node_card.js";
 import { shownTasks } from "../assets/nodes/nodes_view.js";
 
 test("addresses keep any name and parameter", () => {
@@ -91,4 +92,16 @@ test("nodes show rejected tasks and crash loops as failing", () => {
   state.apply({ Time: 1, Services: [{ ID: "a", State: "crashing" }, { ID: "b" }], Tasks: [running, rejected] });
 
   assert.deepEqual(shownTasks(state).map((task) => mark(task, state).meaning), ["bad", "bad"]);
+});
+
+test("pairs of backticks become code", () => {
+  assert.deepEqual(withInlineCode("run `ls <b>` or `"), ["run ", { tag: "code", properties: {}, children: ["ls <b>"] }, " or `"]);
+});
+
+test("a node uses no more CPUs than it has", () => {
+  const usage = { byId: new Map([["n", { CPU: 2.03, MemoryBytes: 1 }]]) };
+
+  const card = nodeCard({ ID: "n", Name: "m1", CPUs: 2, MemoryBytes: 2 }, [], new ClusterState(), usage);
+
+  assert.match(JSON.stringify(card), /"2\.00 of 2"/);
 });

@@ -42,7 +42,7 @@ export function changeTable(app, events, options) {
     columns: [
       { title: "Time", value: ({ timeNano }) => timeNano, cell: ({ timeNano }) => timeCell(app, timeNano / 1e6) },
       { title: "Object", value: (event) => `${kind(event)} ${event.Actor.Attributes.name}`, cell: (event) => objectCell(app, kind(event), event) },
-      { title: "Change", class: "wide", value: text, cell: (event) => element("span", { class: event.Action === "open" && "error-text" }, text(event)) },
+      { title: "Change", class: "wide sentence", value: text, cell: (event) => element("span", { class: event.Action === "open" && "error-text" }, text(event)) },
       { title: "By", value: ({ Actor }) => Actor.Attributes.user },
     ],
     empty: "No recent changes are known.",

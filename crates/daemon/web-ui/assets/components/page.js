@@ -130,6 +130,22 @@ export function relativeTime(milliseconds, now) {
 }
 
 /**
+ * Shows the parts of a message that are in backticks as code. Not for the output of programs, whose backticks must stay.
+ *
+ * @param {string} text
+ */
+export function withInlineCode(text) {
+  return text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? commandCode(part) : part));
+}
+
+/** @param {string} text */
+function commandCode(text) {
+  // Lines would otherwise break after the dashes of a flag.
+  const parts = text.split(/(--[a-z-]{1,24})/).map((part, index) => (index % 2 ? element("span", { class: "flag" }, part) : part));
+  return element("code", {}, parts);
+}
+
+/**
  * Shows a command line, with a button that copies it.
  *
  * @param {string} text
@@ -142,8 +158,7 @@ export function commandBlock(text) {
   return element(
     "div",
     { class: "command" },
-    // Lines would otherwise break after the dashes of a flag.
-    element("code", {}, text.split(/(--[a-z-]{1,24})/).map((part, index) => (index % 2 ? element("span", {}, part) : part))),
+    commandCode(text),
     // Browsers have no clipboard for plain HTTP from another computer.
     globalThis.isSecureContext && element("button", { type: "button", class: "small copy", onclick: copy }, "Copy"),
   );

@@ -3,7 +3,7 @@
 import { element } from "../core/dom.js";
 import { dateTime, duration, plural } from "../core/format.js";
 import { href } from "../core/router.js";
-import { commandBlock, tag } from "./page.js";
+import { commandBlock, tag, withInlineCode } from "./page.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -73,10 +73,10 @@ function card({ state }, { ID, Severity, Object: object, Since, Cause, Evidence,
     element(
       "div",
       {},
-      element("p", {}, element("span", { class: "muted" }, "Remedy: "), Remedy.Text),
+      element("p", {}, element("span", { class: "muted" }, "Remedy: "), withInlineCode(Remedy.Text)),
       Remedy.Node && element("p", { class: "muted" }, `On node ${Remedy.Node}${Remedy.Command && ":"}`),
       Remedy.Command && commandBlock(Remedy.Command),
-      element("p", {}, element("span", { class: "muted" }, "Risk: "), Remedy.Risk),
+      element("p", {}, element("span", { class: "muted" }, "Risk: "), withInlineCode(Remedy.Risk)),
     ),
   );
 }

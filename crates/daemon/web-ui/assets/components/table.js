@@ -11,7 +11,7 @@ import { filterField, matching, pageOf, pager } from "./paging.js";
  * @property {string} title
  * @property {(row: T) => string | number | undefined} [value] What is sorted, and filtered if it is text.
  * @property {(row: T) => import("./page.js").Content} [cell] What is shown; by default the value.
- * @property {string} [class] Any of `number`, `wide` and `hide-small`.
+ * @property {string} [class] Any of `number`, `wide`, `hide-small` and `sentence`, which gets its own line on a phone.
  * @property {boolean} [isTitleHidden] Only screen readers get the title.
  */
 

@@ -70,7 +70,8 @@ function meters(node, usage) {
   return element(
     "div",
     { class: "meters" },
-    meter("CPU", current && current.CPU / node.CPUs, current && `${number(current.CPU)} of ${node.CPUs}`),
+    // A measured rate can slightly exceed the capacity.
+    meter("CPU", current && current.CPU / node.CPUs, current && `${number(Math.min(current.CPU, node.CPUs))} of ${node.CPUs}`),
     meter("Memory", current && current.MemoryBytes / node.MemoryBytes, current && bytes(current.MemoryBytes)),
     meter("Disk", diskShare, diskShare === undefined ? undefined : `${Math.round(diskShare * 100)} %`),
   );

@@ -58,7 +58,7 @@ export function timeline(app, service) {
       columns: [
         { title: "Time", value: ({ time }) => time, cell: ({ time }) => dateTime(time) },
         { title: "Event", value: ({ kind }) => kind, cell: ({ kind }) => tag(kind, kind === "failure" ? "bad" : "idle") },
-        { title: "Details", class: "wide", value: ({ text }) => text },
+        { title: "Details", class: "wide sentence", value: ({ text }) => text },
       ],
     }),
   ];

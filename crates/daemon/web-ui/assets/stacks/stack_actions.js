@@ -19,7 +19,7 @@ import { href } from "../core/router.js";
  */
 
 export const COMPOSE_FILE = "compose.yaml";
-export const NEEDS_CLIENT = "Stacks are deployed and removed by the client: open the link of a current `drover ui`, or use the command line.";
+export const NEEDS_CLIENT = "Stacks are deployed and removed by the client: open the link of a current “drover ui”, or use the command line.";
 
 const STACK_LABEL = "com.docker.stack.namespace";
 /** @type {Record<string, import("../components/page.js").Meaning>} */
