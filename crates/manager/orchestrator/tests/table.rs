@@ -943,6 +943,7 @@ mod global {
                 ("node a drain", "web.0→a to-shutdown"),
                 ("web.0→a shutdown", ""),
                 ("node a", "+web.0→a running"),
+                ("web.0→b running", ""),
                 ("node b down", "web.0→b to-shutdown"),
                 ("node b", "+web.0→b ready"),
                 ("web.0→b ready", ""),
@@ -988,6 +989,18 @@ mod global {
         runs(
             "node a | node b pause | web global v2 status=completed : 0→a running v2, 0→b running v1",
             &[("", ""), ("node b", "web.0→b to-shutdown | +web.0→b ready v2")],
+        );
+    }
+
+    #[test]
+    fn global_task_that_was_never_assigned_does_not_delay_its_successor() {
+        plans("node a | web global : 0→a pending to-shutdown", "+web.0→a running");
+        runs(
+            "node a | node b | web global v2 : 0→a pending v1, 0→b pending v1",
+            &[
+                ("", "web updating | web.0→a to-shutdown | +web.0→a running v2"),
+                ("web.0→a running", "web.0→b to-shutdown | +web.0→b running v2"),
+            ],
         );
     }
 
