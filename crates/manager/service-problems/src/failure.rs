@@ -58,8 +58,8 @@ impl<'a> Failure<'a> {
 
     pub fn remedy(&self, reports: &Reports) -> Remedy {
         let (replicas, node) = (self.replicas, self.replicas.node_name(self.task));
-        if self.task.spec_version != replicas.service.spec_version && replicas.service.is_rolling_out() {
-            return Remedy::new("wait for the update, which replaces the failing version", "none");
+        if let Some(wait) = replicas.wait_for_update(self.task) {
+            return wait;
         }
         let advice = self.cause.advice(replicas.name(), &node);
         if self.cause == FailureCause::OutOfMemory {

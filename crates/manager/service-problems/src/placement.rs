@@ -39,6 +39,8 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
     let mut found = volume::extract_unavailable(replicas, &mut waiting);
     // The tasks of a job take turns.
     let is_queue = replicas.service.spec.mode.is_job() && replicas.live().any(Task::may_be_running);
+    // A waiting task of the new version blocks an update, so its reason comes first.
+    waiting.sort_by_key(|task| task.spec_version != replicas.service.spec_version);
     if let Some(first) = waiting.first().filter(|_| !is_queue) {
         let (evidence, remedy) = match first.status.state == TaskState::New {
             true => (
@@ -47,6 +49,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
             ),
             false => explain(replicas, Some(first), budget, now),
         };
+        let remedy = replicas.wait_for_update(first).unwrap_or(remedy);
         let problem =
             replicas.problem(kind::UNSCHEDULABLE, replicas.severity(&waiting), &*first.status.err, remedy);
         found.push(problem.evidence([replicas.affected(&waiting)]).evidence(evidence));

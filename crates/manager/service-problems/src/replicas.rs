@@ -122,6 +122,12 @@ impl<'a> Replicas<'a> {
         [&["drover", "service", verb, "--detach"], flags, &[self.name()]].concat()
     }
 
+    /// Returns the remedy for a task that a running update is going to replace.
+    pub fn wait_for_update(&self, task: &Task) -> Option<Remedy> {
+        (task.spec_version != self.service.spec_version && self.service.is_rolling_out())
+            .then(|| Remedy::new("wait for the update, which replaces the failing version", "none"))
+    }
+
     /// Returns a remedy that changes the spec, which the next deployment of a stack would revert.
     pub fn change(&self, text: &str, risk: &str, flags: &[&str]) -> Remedy {
         let is_in_stack = self.service.spec.labels.get(model::STACK_LABEL).is_some();

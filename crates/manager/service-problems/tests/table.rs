@@ -339,3 +339,14 @@ fn second_copy_of_a_volume_is_a_problem() {
 
     assert_eq!(problems(&view, &Reports::new())[0].kind, "duplicate-volume");
 }
+
+#[test]
+fn remedy_is_to_wait_if_only_the_old_version_lacks_a_node() {
+    for (new, waits) in [("2→a running", true), ("2 pending err=no", false)] {
+        let view = cluster(&format!("node a | web x2 v2 status=updating : 1 pending v1 err=no, {new}"));
+
+        let found = problems(&view, &Reports::new());
+
+        assert_eq!(found[0].remedy.text.starts_with("wait for the update"), waits, "{new}");
+    }
+}
