@@ -20,7 +20,7 @@ paths:
       responses:
         '200':
           description: The report, whose fields are part of the protocol between nodes.
-          content: {application/json: {schema: {type: object, additionalProperties: true}}}
+          content: {application/json: {schema: {type: object, additionalProperties: {}}}}
 
   /drover/problems/state:
     get:
@@ -32,7 +32,7 @@ paths:
       responses:
         '200':
           description: The state, whose fields are part of the protocol between nodes; null if it has not changed.
-          content: {application/json: {schema: {type: [object, 'null'], additionalProperties: true}}}
+          content: {application/json: {schema: {type: [object, 'null'], additionalProperties: {}}}}
 
 components:
   schemas:
