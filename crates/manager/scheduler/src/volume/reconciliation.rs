@@ -29,7 +29,11 @@ fn reconcile(
 ) -> Option<VolumeBinding> {
     let mut changed: Option<VolumeBinding> = None;
     for (&node, copy) in &binding.copies {
-        if copy.state != CopyState::Pending && !touched.has_any_node() {
+        let depends_on_tasks = || {
+            copy.state == CopyState::Pending
+                || view.node(node).is_some_and(|node| was_removed(node, copy.state))
+        };
+        if !touched.has_any_node() && !depends_on_tasks() {
             continue;
         }
         let next =
@@ -56,14 +60,14 @@ fn next_state(
     if let Some((successor, volume)) = successor(view, node, name, state) {
         return Some((successor, CopyState::Created(volume.id.or(state.id()))));
     }
-    let was_removed =
-        |id| node.description.as_ref().is_some_and(|description| description.volumes.removed.contains(&id));
     let next = match (state, node.volume(name)) {
         // A volume that was restored with its id is there, whatever was removed before.
         (CopyState::Created(Some(id)), volume)
-            if was_removed(id) && volume.is_none_or(|volume| volume.id != Some(id)) =>
+            if was_removed(node, state) && volume.is_none_or(|volume| volume.id != Some(id)) =>
         {
-            return None;
+            // Otherwise such a task and a replica on another node would each create a copy.
+            (volume.is_none() && view.tasks_on_node(node.id).any(|task| may_create(task, name)))
+                .then_some(state)?
         }
         (CopyState::Created(Some(_)), _) | (CopyState::Created(None), None) => state,
         (CopyState::Pending | CopyState::Created(None), Some(volume)) => {
@@ -73,6 +77,19 @@ fn next_state(
         (CopyState::Pending, None) => progress.state(node.id, name)?,
     };
     Some((node.id, next))
+}
+
+fn was_removed(node: &Node, state: CopyState) -> bool {
+    state
+        .id()
+        .zip(node.description.as_ref())
+        .is_some_and(|(id, description)| description.volumes.removed.contains(&id))
+}
+
+/// Returns `true` for a task that was placed before its copy had an id, and therefore creates a missing one.
+fn may_create(task: &Task, name: &str) -> bool {
+    !task.status.state.is_terminal()
+        && task.volumes.iter().any(|volume| volume.name == name && volume.id.is_none())
 }
 
 /// Returns the node as which the host of a copy has joined again, if it still has this copy.

@@ -289,6 +289,20 @@ fn id_is_learned_and_a_removal_releases_the_copy() {
 }
 
 #[test]
+fn removed_copy_stays_bound_while_a_task_may_create_it_again() {
+    scenario(
+        plan,
+        "node a | db volume=data : 1 pending",
+        &[
+            ("", "db.1→a | +bound data a=db.1"),
+            ("node a volume=data:x", "bound data a:x=db.1"),
+            ("node a removed=x", ""),
+            ("db.1 rejected", "-bound data a:x=db.1"),
+        ],
+    );
+}
+
+#[test]
 fn copy_that_was_never_created_is_released() {
     let placed = ("", "db.1→a | +bound data a=db.1");
     let cluster = "node a | db volume=data : 1 pending";
