@@ -15,6 +15,23 @@ macro_rules! catalogue {
     };
 }
 
+/// Defines the label `drover.route.OPTION`, whose compose key has the same name.
+macro_rules! route_option {
+    ($option:literal, $since:ident, $value:expr, $example:literal, $summary:literal) => {
+        Label {
+            name: concat!("drover.route.", $option),
+            object: Object::Service,
+            value: $value,
+            since: FormatVersion::$since,
+            change: Change::Immediate,
+            flag: None,
+            compose_key: Some(concat!("routes.", $option)),
+            example: $example,
+            summary: $summary,
+        }
+    };
+}
+
 mod catalogue;
 mod name;
 pub mod value;
