@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use model::{Meta, Task, TaskId, Timestamp, Version};
 
+use crate::address_index::held_by;
 use crate::index::IndexedTask;
 use crate::tasks_by_node::NodeTaskChanges;
 use crate::{Change, Conflict, Key, Object, TaskKey, View, referential_integrity};
@@ -208,9 +209,12 @@ impl View {
     ) {
         let mut node_changes = NodeTaskChanges::default();
         let (tasks, indexes) = (&mut self.tasks, &mut self.indexes);
+        let mut held = Vec::new();
         tasks.change(changes, |task, update| {
             let before = IndexedTask::of(task);
+            held_by(task).clone_into(&mut held);
             change(task, update);
+            indexes.addresses.update_task(&held, held_by(task));
             indexes.update_task(Some(before), Some(IndexedTask::of(task)), &mut node_changes);
         });
         self.indexes.update_nodes(node_changes);
@@ -225,6 +229,7 @@ impl View {
     ) -> Result<(), TaskId> {
         let indexes = &mut self.indexes;
         let observed_tasks = tasks.into_iter().inspect(|task| {
+            indexes.addresses.update_task(&[], held_by(task));
             indexes.update_task(None, Some(IndexedTask::of(task)), node_changes);
         });
         self.tasks.add(observed_tasks)
@@ -248,7 +253,8 @@ impl View {
             }
             Object::Task(task) => {
                 let after = IndexedTask::of(&task);
-                let before = self.tasks.insert(task);
+                let before = self.tasks.insert(Arc::clone(&task));
+                self.indexes.addresses.update_task(before.as_deref().map_or(&[], held_by), held_by(&task));
                 self.indexes.update_task(before.as_deref().map(IndexedTask::of), Some(after), node_changes);
             }
             Object::Network(network) => {
@@ -291,6 +297,7 @@ impl View {
             }
             Key::Task(id) => {
                 let before = self.tasks.remove(id);
+                self.indexes.addresses.update_task(before.as_deref().map_or(&[], held_by), &[]);
                 self.indexes.update_task(before.as_deref().map(IndexedTask::of), None, node_changes);
             }
             Key::Network(id) => {

@@ -8,7 +8,9 @@ use model::{
     Service, ServiceId, Task, TaskId, TaskState, TaskTemplateId, Timestamp,
 };
 
+use crate::address_index::AddressIndex;
 use crate::load::{self, Loads};
+use crate::service_index::ServiceIndex;
 use crate::table::Set;
 use crate::tasks_by_node::{NodeTaskChanges, TasksByNode};
 
@@ -26,6 +28,8 @@ pub(crate) struct Indexes {
     manifest_references: Set<(RepositoryName, ManifestReferenceId)>,
     pub(crate) tasks_by_node: TasksByNode,
     pub(crate) loads: Loads,
+    pub(crate) addresses: AddressIndex,
+    pub(crate) services: ServiceIndex,
 }
 
 /// The attributes of a task that are indexed.
@@ -89,6 +93,8 @@ impl Indexes {
         let name = |service: &Service| (fold_case(&service.spec.name), service.id);
         let waiting_id = |service: &Service| service.is_blocked().then_some(service.id);
         let stack = |service: &Service| Some((Arc::from(service.requested_spec().stack()?), service.id));
+        self.addresses.update_service(before, after);
+        self.services.update(before, after);
         replace_entry(&mut self.services_by_stack, before.and_then(stack), after.and_then(stack));
         replace_entry(&mut self.services_by_name, before.map(name), after.map(name));
         replace_entry(

@@ -11,6 +11,7 @@
 //!
 //! It never does I/O, never reads a clock and never decides what should run.
 
+mod address_index;
 mod apply;
 mod change;
 mod daemon_ports;
@@ -24,6 +25,7 @@ mod object;
 mod plan;
 mod referential_integrity;
 mod revisions;
+mod service_index;
 mod table;
 mod tasks;
 mod tasks_by_node;

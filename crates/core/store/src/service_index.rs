@@ -1,0 +1,128 @@
+//! The index of services by their routes and endpoints, with which the write of one service does not visit all.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::{EndpointMode, PredefinedNetwork, Service, ServiceId};
+use route::Host;
+
+use crate::View;
+use crate::table::Set;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ServiceIndex(Set<(Attribute, ServiceId)>);
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Attribute {
+    /// The host of a route, as it is written.
+    Host(Arc<str>),
+    /// A wildcard that includes the host of a route.
+    Below(Arc<str>),
+    PublishedPort(u16),
+    UnallocatedEndpoint,
+}
+
+impl ServiceIndex {
+    pub(crate) fn update(&mut self, before: Option<&Service>, after: Option<&Service>) {
+        let [before, after] = [before, after].map(|service| service.map(entries).unwrap_or_default());
+        for entry in before.difference(&after) {
+            self.0.remove(entry);
+        }
+        after.difference(&before).for_each(|entry| self.0.insert(entry.clone()));
+    }
+}
+
+fn entries(service: &Service) -> BTreeSet<(Attribute, ServiceId)> {
+    let mut attributes = Vec::new();
+    for spec in service.active_specs() {
+        for route in spec.routes().iter() {
+            attributes.push(Attribute::Host(route.host.as_str().into()));
+            attributes.extend(wildcards(&route.host).map(Attribute::Below));
+        }
+        attributes.extend(spec.endpoint.ports.iter().map(|port| Attribute::PublishedPort(port.published)));
+    }
+    attributes.extend((!is_allocated(service)).then_some(Attribute::UnallocatedEndpoint));
+    attributes.into_iter().map(|attribute| (attribute, service.id)).collect()
+}
+
+/// Returns the wildcards that include a host.
+fn wildcards(host: &Host) -> impl Iterator<Item = Arc<str>> {
+    let of_parent = host.as_str().split_once('.').map(|(_, parent)| format!("*.{parent}").into());
+    of_parent.into_iter().chain([Host::ANY.into()])
+}
+
+/// Returns `true` if the service alone shows that it has the endpoint of its spec, which requires networks by id.
+fn is_allocated(service: &Service) -> bool {
+    let (spec, virtual_ips) = (&service.spec, &service.endpoint.virtual_ips);
+    let targets = spec.task.networks.iter().map(|attachment| &attachment.target);
+    let networks =
+        targets.filter(|target| PredefinedNetwork::find(target).is_none()).map(|id| id.parse().ok());
+    service.endpoint.spec.as_ref() == Some(&spec.endpoint)
+        && match spec.endpoint.mode {
+            EndpointMode::Dnsrr => virtual_ips.is_empty(),
+            // That of the ingress network is first.
+            EndpointMode::Vip => virtual_ips
+                .get(usize::from(spec.endpoint.needs_ingress_network())..)
+                .is_some_and(|others| others.iter().map(|vip| Some(vip.network)).eq(networks)),
+        }
+}
+
+impl View {
+    /// Returns the services with a route whose host [overlaps](Host::overlaps) with one of these, in an active spec.
+    pub fn services_with_routes_on<'h>(
+        &self,
+        hosts: impl IntoIterator<Item = &'h Host>,
+    ) -> Vec<&Arc<Service>> {
+        let attributes = hosts.into_iter().flat_map(|host| {
+            let own = [Attribute::Host(host.as_str().into()), Attribute::Below(host.as_str().into())];
+            wildcards(host).map(Attribute::Host).chain(own)
+        });
+        self.services_with_any(attributes.collect())
+    }
+
+    /// Returns the services that ask for one of these published ports in an active spec, with any protocol.
+    pub fn services_publishing(&self, ports: &[u16]) -> Vec<&Arc<Service>> {
+        self.services_with_any(ports.iter().copied().map(Attribute::PublishedPort).collect())
+    }
+
+    /// Returns the services that may lack the endpoint of their spec.
+    pub fn services_awaiting_endpoints(&self) -> Vec<&Arc<Service>> {
+        self.services_with_any([Attribute::UnallocatedEndpoint].into())
+    }
+
+    fn services_with_any(&self, attributes: BTreeSet<Attribute>) -> Vec<&Arc<Service>> {
+        let mut ids = BTreeSet::new();
+        for attribute in attributes {
+            let entry = |bits| (attribute.clone(), ServiceId::from_bits(bits));
+            ids.extend(self.indexes.services.0.range(entry(0)..=entry(u128::MAX)).map(|(_, id)| *id));
+        }
+        ids.into_iter().filter_map(|id| self.service(id)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Draft, samples};
+
+    #[test]
+    fn index_finds_the_services_that_a_scan_finds() {
+        let hosts = ["old.test", "*", "*.a.test", "a.test", "x.a.test", "y.a.test", "z.x.a.test", "single"];
+        let mut draft = Draft::new(View::default());
+        let mut parsed = Vec::new();
+        // The last host replaces the first.
+        for (id, host) in (1..8).cycle().zip(hosts) {
+            let mut service = samples::service(id, &format!("s{id}"));
+            service.spec.labels =
+                [("drover.route".to_owned(), format!("http://{host}"))].into_iter().collect();
+            service.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+            parsed.push(service.spec.routes()[0].host.clone());
+            draft.put(service);
+        }
+
+        for host in &parsed {
+            let scanned = draft.view().services().filter(|other| other.spec.routes()[0].host.overlaps(host));
+            assert_eq!(draft.view().services_with_routes_on([host]), scanned.collect::<Vec<_>>(), "{host}");
+        }
+    }
+}
