@@ -2,13 +2,14 @@
 
 /// The parts of their names, in lower case: the users of a route, headers that a proxy adds to requests, and the URL
 /// of the webhook, which usually contains a token.
-const CONFIDENTIAL_PARTS: [&str; 7] = [
+const CONFIDENTIAL_PARTS: [&str; 8] = [
     ".basic_auth",
     ".basicauth.users",
     ".digestauth.users",
     ".auth.basic",
     ".auth.digest",
     ".customrequestheaders.",
+    ".request_headers",
     label::WEBHOOK_URL.name,
 ];
 

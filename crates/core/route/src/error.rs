@@ -2,6 +2,7 @@
 
 use crate::htpasswd::UserError;
 use crate::labels::CERTIFICATE_SECRETS_MAX;
+use crate::options::OptionError;
 use crate::traefik::{RuleError, TraefikError};
 use crate::url::UrlError;
 use crate::{Host, ROUTES_BYTES_MAX, ROUTES_MAX, shorten};
@@ -45,15 +46,13 @@ pub enum Reason {
     #[error("tls://{0} passes TLS through, and has only the options port and weight")]
     PassthroughWithOptions(Host),
     #[error(
-        "{0} needs the option certificate: ACME issues wildcard certificates only with the DNS-01 challenge"
-    )]
-    WildcardWithoutCertificate(Host),
-    #[error(
         "use the names of up to {CERTIFICATE_SECRETS_MAX} secrets with the certificate chain and its key, between commas"
     )]
     CertificateSecrets,
     #[error(transparent)]
     Url(#[from] UrlError),
+    #[error(transparent)]
+    Option(#[from] OptionError),
     #[error(transparent)]
     User(#[from] UserError),
     #[error(transparent)]

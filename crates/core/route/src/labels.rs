@@ -3,12 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use label::{Label, Suggestion, split_route};
+use label::split_route;
 
-use crate::{
-    Error, Host, Labels, Policy, Reason, Redirect, Route, Routes, Scheme, htpasswd, shorten, url, values,
-};
+use crate::options::{Middlewares, find_option};
+use crate::{Error, Labels, Policy, Reason, Route, Routes, Scheme, shorten, url, values};
 
+/// The label with the name of the stack to which an object belongs.
+pub const STACK_LABEL: &str = "com.docker.stack.namespace";
 /// A certificate, its key, and a few files with intermediate certificates.
 pub(crate) const CERTIFICATE_SECRETS_MAX: usize = 4;
 
@@ -19,12 +20,18 @@ struct Options {
     weight: Option<u16>,
     certificate_secrets: Vec<String>,
     strips_prefix: bool,
-    policy: Policy,
+    sticky_cookie: Option<String>,
+    middlewares: Middlewares,
+}
+
+/// Returns the stack of the service with these labels.
+pub fn stack_of(labels: &Labels) -> Option<&str> {
+    labels.get(STACK_LABEL).map(String::as_str)
 }
 
 /// Returns the URLs in the value of a label.
 pub fn split_urls(value: &str) -> impl Iterator<Item = &str> {
-    value.split(|c: char| c == ',' || c.is_whitespace()).filter(|url| !url.is_empty())
+    values::words(value)
 }
 
 /// Returns the names of the secrets with certificates in the labels of a service.
@@ -45,19 +52,20 @@ fn is_certificate_label(label: &str) -> bool {
 }
 
 pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Routes) -> Result<(), Error> {
-    let mut groups: BTreeMap<&str, Options> = BTreeMap::new();
+    let mut groups: BTreeMap<&str, Vec<(&str, &str)>> = BTreeMap::new();
     for (label, value) in labels {
         let Some((urls_label, option)) = split_route(label) else { continue };
-        let options = groups.entry(urls_label).or_default();
-        if option.is_none() {
-            continue;
-        }
         if !labels.contains_key(urls_label) {
             return Err(Error::new(label, Reason::MissingUrl { label: shorten(urls_label) }));
         }
-        options.set(label, value.trim()).map_err(|reason| Error::new(label, reason))?;
+        groups.entry(urls_label).or_default().extend(option.map(|_| (label.as_str(), value.trim())));
     }
-    for (label, options) in groups {
+    for (label, texts) in groups {
+        // Compiled patterns are large, so that each group counts against the limits before the next is parsed.
+        let mut options = Options::default();
+        for (name, value) in texts {
+            options.set(name, value, stack_of(labels)).map_err(|reason| Error::new(name, reason))?;
+        }
         let mut urls = split_urls(&labels[label]).peekable();
         if urls.peek().is_none() {
             return Err(Error::new(label, Reason::Empty));
@@ -71,22 +79,15 @@ pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Rou
 }
 
 impl Options {
-    fn set(&mut self, name: &str, value: &str) -> Result<(), Reason> {
-        let policy = &mut self.policy;
-        // Only the catalogue admits an option, so that each has a format version.
-        match label::find(name).map(Label::option).unwrap_or_default() {
+    fn set(&mut self, name: &str, value: &str, stack: Option<&str>) -> Result<(), Reason> {
+        let label = find_option(name)?;
+        match label.option() {
             "port" => self.port = Some(values::port(value)?),
             "weight" => self.weight = Some(values::weight(value)?),
             "certificate" => self.certificate_secrets = certificate_secrets(value)?,
-            "redirect" => policy.redirect = Some(Redirect::Url(url::redirect_target(value)?)),
             "strip_prefix" => self.strips_prefix = values::boolean(value)?,
-            "basic_auth" => policy.users = htpasswd::parse(value)?,
-            "rate_limit" => policy.rate_limit = Some(values::rate_limit(value)?),
-            "body_limit" => policy.body_limit_bytes = Some(values::size_bytes(value)?),
-            "sticky" => policy.sticky_cookie = values::sticky_cookie(value)?,
-            "compress" => policy.compresses = values::boolean(value)?,
-            "hsts" => policy.hsts_seconds = values::hsts_seconds(value)?,
-            _ => return Err(Reason::UnknownOption { suggestion: Suggestion::for_name(name) }),
+            "sticky" => self.sticky_cookie = values::sticky_cookie(value)?,
+            _ => self.middlewares.set(label, value, stack)?,
         }
         Ok(())
     }
@@ -94,18 +95,15 @@ impl Options {
     fn route(&self, url: &str, default_port: Option<u16>) -> Result<Route, Reason> {
         let (scheme, host, path) = url::parse(url)?;
         let has_certificate = !self.certificate_secrets.is_empty();
-        if scheme == Scheme::Tls
-            && (self.policy != Policy::default() || self.strips_prefix || has_certificate)
-        {
+        let mut middlewares = self.middlewares.clone();
+        if self.strips_prefix && !path.path.is_empty() {
+            middlewares.strip_prefix(&path.path);
+        }
+        let policy =
+            Policy { middlewares: middlewares.into_list(), sticky_cookie: self.sticky_cookie.clone() };
+        if scheme == Scheme::Tls && (policy != Policy::default() || self.strips_prefix || has_certificate) {
             return Err(Reason::PassthroughWithOptions(host));
         }
-        if scheme == Scheme::Https && host.is_wildcard() && host.as_str() != Host::ANY && !has_certificate {
-            return Err(Reason::WildcardWithoutCertificate(host));
-        }
-        let mut policy = self.policy.clone();
-        policy
-            .strip_prefixes
-            .extend(Some(path.path.clone()).filter(|path| self.strips_prefix && !path.is_empty()));
         let port = self.port.or(default_port).unwrap_or(scheme.default_target_port());
         let certificate_secrets =
             if scheme == Scheme::Https { self.certificate_secrets.clone() } else { Vec::new() };

@@ -2,6 +2,7 @@
 //! as labels of the service, so that any client can set them.
 //!
 //! * [`LabelFormat::detect`] tells whether labels have routes, and [`LabelFormat::parse`] returns them as [`Route`]s.
+//! * The [`Policy`] of a route is an ordered list of [`Middleware`]s.
 //! * [`Route::conflict_with`] and [`Route::may_precede`] compare the routes of two services.
 //!
 //! It does no I/O, and matches no requests: that is done by the crate `router`.
@@ -11,6 +12,9 @@
 mod error;
 mod htpasswd;
 mod labels;
+mod middleware;
+mod options;
+mod pattern;
 mod policy;
 mod route;
 mod traefik;
@@ -23,8 +27,14 @@ use traefik::Mode;
 
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};
-pub use labels::{certificate_secret_names, rename_certificate_secrets, split_urls};
-pub use policy::{Policy, RateLimit, Redirect};
+pub use labels::{STACK_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls, stack_of};
+pub use middleware::{
+    AddressRange, AuthServer, BasicAuth, Cors, ForwardAuth, Header, HeaderName, Middleware, RateLimit,
+    Redirect, Reference, Rewrite, is_connection_header,
+};
+pub use options::{OptionError, parse_option_set};
+pub use pattern::{Budget, BudgetExceeded, Pattern, Substitution};
+pub use policy::{MIDDLEWARES_MAX, Policy};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
 pub use traefik::{
     RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares, has_traefik_routes,
@@ -99,6 +109,7 @@ impl Routes {
         if self.list.len() == ROUTES_MAX {
             return Err(Error::new(label, Reason::TooManyRoutes));
         }
+        route.policy.check_limits().map_err(|reason| Error::new(label, reason))?;
         self.size_bytes += route.path.path.len() + route.policy.size_bytes();
         if self.size_bytes > ROUTES_BYTES_MAX {
             return Err(Error::new(label, Reason::OptionsTooLarge));

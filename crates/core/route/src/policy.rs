@@ -1,52 +1,96 @@
 //! What the proxy does with the requests and responses of a route.
 
-use std::num::NonZeroU32;
-use std::time::Duration;
+mod encoding;
 
 use serde::{Deserialize, Serialize};
 
-use crate::User;
+use crate::{AuthServer, Middleware, OptionError, Reason, Redirect, Reference, Route, Scheme};
+
+/// The limit of middlewares of one route.
+pub const MIDDLEWARES_MAX: usize = 64;
+/// The limit of the headers that one route sets.
+pub(crate) const HEADER_BYTES_MAX: usize = 16 << 10;
 
 /// The options of an HTTP route. The default forwards requests as they are.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(remote = "Self", deny_unknown_fields)]
 pub struct Policy {
-    /// Requests are answered with a redirect, and not forwarded.
-    pub redirect: Option<Redirect>,
-    /// The first of these with which a path begins is removed from it.
-    pub strip_prefixes: Vec<String>,
-    /// The users of basic authentication; without any, there is none.
-    pub users: Vec<User>,
-    pub rate_limit: Option<RateLimit>,
-    pub body_limit_bytes: Option<u64>,
+    /// A request passes them in this order. Its response passes the same ones in reverse.
+    pub middlewares: Vec<Middleware>,
     /// The name of the cookie that keeps a client with its replica.
     pub sticky_cookie: Option<String>,
-    /// Responses are compressed with gzip.
-    pub compresses: bool,
-    /// The `max-age` of `Strict-Transport-Security`.
-    pub hsts_seconds: Option<u64>,
 }
 
 impl Policy {
-    /// Returns the memory that its lists take.
-    pub(crate) fn size_bytes(&self) -> usize {
-        let users = self.users.iter().map(|user| size_of::<User>() + user.name.len() + user.hash.len());
-        let prefixes = self.strip_prefixes.iter().map(|prefix| size_of::<String>() + prefix.len());
-        users.chain(prefixes).sum()
+    pub fn references(&self) -> impl Iterator<Item = &Reference> {
+        self.middlewares
+            .iter()
+            .filter_map(|it| if let Middleware::Reference(name) = it { Some(name) } else { None })
+    }
+
+    /// Returns `true` if the proxy refuses all requests, because it does not know all middlewares.
+    pub fn is_closed(&self) -> bool {
+        self.references().next().is_some()
+    }
+
+    pub fn auth_servers(&self) -> impl Iterator<Item = &AuthServer> {
+        self.middlewares
+            .iter()
+            .filter_map(|it| if let Middleware::ForwardAuth(auth) = it { Some(&auth.server) } else { None })
+    }
+
+    /// Returns `true` if only some users or addresses have access.
+    pub fn is_protected(&self) -> bool {
+        self.middlewares.iter().any(Middleware::is_protection)
+    }
+
+    pub fn lacks_protection_of(&self, other: &Self) -> bool {
+        other.middlewares.iter().any(|it| it.is_protection() && !self.middlewares.contains(it))
+    }
+
+    /// Returns `true` if paths may have `.` and `..` segments. Authentication servers have rules for paths, which such a
+    /// path could evade.
+    pub fn allows_dot_segments(&self) -> bool {
+        self.middlewares.contains(&Middleware::AllowDotSegments) && self.auth_servers().next().is_none()
+    }
+
+    pub fn logs_access(&self) -> bool {
+        self.middlewares.iter().any(|it| matches!(it, Middleware::AccessLog))
+    }
+
+    pub fn body_limit_bytes(&self) -> Option<u64> {
+        self.middlewares
+            .iter()
+            .filter_map(|it| if let Middleware::BodyLimit(bytes) = it { Some(*bytes) } else { None })
+            .min()
+    }
+
+    /// Refuses a policy that would cost too much for each request.
+    pub fn check_limits(&self) -> Result<(), Reason> {
+        if self.middlewares.len() > MIDDLEWARES_MAX {
+            return Err(OptionError::TooManyMiddlewares.into());
+        }
+        if self.middlewares.iter().map(Middleware::header_bytes).sum::<usize>() > HEADER_BYTES_MAX {
+            return Err(OptionError::HeadersTooLarge.into());
+        }
+        Ok(())
+    }
+
+    /// Returns the memory that its middlewares take.
+    pub fn size_bytes(&self) -> usize {
+        self.middlewares.iter().map(Middleware::size_bytes).sum()
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Redirect {
-    /// To the same URL with HTTPS.
-    Https { is_permanent: bool },
-    /// Permanently to this URL, followed by the path below that of the route, and the query.
-    Url(String),
-}
-
-/// The requests that one client may send to one node in a period. It may send all of them at once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RateLimit {
-    pub requests: NonZeroU32,
-    pub period: Duration,
+impl Route {
+    /// Returns `true` if the proxy answers all requests of the route itself, and so needs no replica.
+    pub fn is_redirect(&self) -> bool {
+        self.policy.middlewares.iter().any(|it| {
+            matches!(
+                (it, self.scheme),
+                (Middleware::Redirect(Redirect::Url(_)) | Middleware::Status(_), _)
+                    | (Middleware::Redirect(Redirect::Https { .. }), Scheme::Http)
+            )
+        })
+    }
 }

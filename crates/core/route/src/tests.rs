@@ -51,41 +51,32 @@ fn options_apply_to_all_urls_of_their_label() {
 
     let routes = parse(ROUTE_LABEL, &text).unwrap();
 
-    let expected = Policy {
-        redirect: Some(Redirect::Url("https://c".into())),
-        strip_prefixes: vec!["/x".into()],
-        users: vec![User { name: "ann".into(), scheme: HashScheme::Apr1, hash: APR1.into() }],
-        rate_limit: Some(RateLimit { requests: 5.try_into().unwrap(), period: Duration::from_secs(60) }),
-        body_limit_bytes: Some(10 << 20),
-        sticky_cookie: Some("drover_replica".into()),
-        compresses: true,
-        hsts_seconds: Some(60),
-    };
+    let user = User { name: "ann".into(), scheme: HashScheme::Apr1, hash: APR1.into() };
+    let middlewares = vec![
+        Middleware::Hsts(60),
+        Middleware::RateLimit(RateLimit { requests: 5.try_into().unwrap(), period: Duration::from_secs(60) }),
+        Middleware::Redirect(Redirect::Url("https://c".into())),
+        Middleware::BasicAuth(BasicAuth::new(vec![user])),
+        Middleware::BodyLimit(10 << 20),
+        Middleware::StripPrefix(vec!["/x".into()]),
+        Middleware::Compress,
+    ];
+    let mut expected = Policy { middlewares, sticky_cookie: Some("drover_replica".into()) };
     assert_eq!(routes[0].policy, expected);
-    assert_eq!(routes[1].policy, Policy { strip_prefixes: Vec::new(), ..expected });
+    expected.middlewares.retain(|it| !matches!(it, Middleware::StripPrefix(_)));
+    assert_eq!(routes[1].policy, expected);
     assert_eq!((routes[1].weight, routes[1].certificate_secrets.join("+")), (Some(10), "crt+key".into()));
-}
-
-#[test]
-fn each_option_of_the_catalogue_has_an_effect() {
-    let plain = parse(ROUTE_LABEL, "=a/b").unwrap();
-
-    for option in label::Group::Route.options() {
-        let text = format!("=a/b | .{}={}", option.option(), option.example);
-
-        assert_ne!(parse(ROUTE_LABEL, &text).unwrap(), plain, "{text}");
-    }
 }
 
 #[test]
 fn options_have_the_common_grammars_unless_a_value_has_another_meaning() {
     let policy = |option: &str| parse(ROUTE_LABEL, &format!("=a | .{option}")).unwrap().remove(0).policy;
 
-    assert_eq!(policy("body_limit=1.5g").body_limit_bytes, Some(3 << 29));
-    assert!(policy("compress=1").compresses);
+    assert_eq!(policy("body_limit=1.5g").body_limit_bytes(), Some(3 << 29));
+    assert_eq!(policy("compress=1").middlewares, [Middleware::Compress]);
     assert_eq!(policy("sticky=t").sticky_cookie.as_deref(), Some("t"));
-    let hsts = ["0", "1", "1.5h", "n"].map(|text| policy(&format!("hsts={text}")).hsts_seconds);
-    assert_eq!(hsts, [Some(0), Some(1), Some(5400), None]);
+    let hsts = ["0", "1", "1.5h", "n"].map(|text| policy(&format!("hsts={text}")).middlewares.pop());
+    assert_eq!(hsts, [Some(0), Some(1), Some(5400), None].map(|seconds| seconds.map(Middleware::Hsts)));
 }
 
 #[test]
@@ -102,7 +93,6 @@ fn errors_name_the_label_and_the_remedy() {
         ("=a tls://a", "both a tls:// and an https:// route"),
         ("=tls://a/b", "cannot see"),
         ("=tls://a | .compress=true", "only the options port and weight"),
-        ("=*.a", "needs the option certificate"),
         (".port=80", "the label drover.route with the URL is missing"),
         ("=a | .prot=80", "drover.route.prot: the option is unknown: routes have port,"),
         ("=a | .port=0", "from 1 to 65535"),
@@ -137,8 +127,9 @@ fn common_labels_of_traefik_become_routes() {
         "https://a/api 3000, https://a/x 3000, https://b/api 3000, https://b/x 3000, http://a 3000";
     assert_eq!(describe(&routes), expected);
     assert_eq!((routes[0].path.kind, routes[1].path.kind), (PathKind::Prefix, PathKind::Exact));
-    assert_eq!((routes[0].policy.users.len(), routes[0].policy.strip_prefixes.concat()), (1, "/api".into()));
-    assert_eq!(routes[4].policy.redirect, Some(Redirect::Https { is_permanent: true }));
+    assert!(routes[0].policy.is_protected());
+    assert_eq!(routes[0].policy.middlewares[1], Middleware::StripPrefix(vec!["/api".into()]));
+    assert_eq!(routes[4].policy.middlewares, [Middleware::Redirect(Redirect::Https { is_permanent: true })]);
 }
 
 #[test]

@@ -6,8 +6,8 @@ mod rule;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    Error, Host, Labels, PathKind, PathMatch, Policy, ROUTES_MAX, Reason, Redirect, Route, Routes, Scheme,
-    htpasswd, shorten, url, values,
+    BasicAuth, Error, Host, Labels, Middleware, PathKind, PathMatch, Policy, ROUTES_MAX, Reason, Redirect,
+    Route, Routes, Scheme, User, htpasswd, shorten, url, values,
 };
 use rule::Matcher;
 pub use rule::RuleError;
@@ -53,7 +53,7 @@ pub(crate) enum Mode {
 struct Definitions {
     routers: BTreeMap<String, Router>,
     services: BTreeMap<String, Service>,
-    middlewares: BTreeMap<String, Policy>,
+    middlewares: BTreeMap<String, Options>,
     /// The alternatives of all rules.
     matcher_count: usize,
 }
@@ -70,6 +70,14 @@ struct Router {
     has_tls: bool,
     service: Option<String>,
     middlewares: Vec<String>,
+}
+
+#[derive(Default)]
+struct Options {
+    redirect: Option<Redirect>,
+    users: Vec<User>,
+    strip_prefixes: Vec<String>,
+    compresses: bool,
 }
 
 #[derive(Default)]
@@ -163,8 +171,8 @@ pub(crate) fn parse(
 /// Returns `true` if a route has the URL of an `implied` one, and its passwords and priority if it has passwords.
 fn replaces(stated: &Route, implied: &Route) -> bool {
     let is_as_protected = || {
-        implied.policy.users.is_empty()
-            || stated.policy.users == implied.policy.users && stated.priority >= implied.priority
+        !implied.policy.is_protected()
+            || !stated.policy.lacks_protection_of(&implied.policy) && stated.priority >= implied.priority
     };
     (stated.scheme, &stated.host, &stated.path) == (implied.scheme, &implied.host, &implied.path)
         && is_as_protected()
@@ -253,7 +261,7 @@ impl Definitions {
     }
 
     fn policy_of(&self, router: &Router) -> Result<Policy, Reason> {
-        let mut policy = Policy::default();
+        let mut policy = Options::default();
         for name in &router.middlewares {
             let middleware = self.middlewares.get(name).ok_or_else(|| undefined("middleware", name))?;
             if !policy.users.is_empty() && !middleware.users.is_empty()
@@ -266,7 +274,14 @@ impl Definitions {
             policy.redirect = policy.redirect.or_else(|| middleware.redirect.clone());
             policy.compresses |= middleware.compresses;
         }
-        Ok(policy)
+        let Options { redirect, users, strip_prefixes, compresses } = policy;
+        let middlewares = [
+            redirect.map(Middleware::Redirect),
+            (!users.is_empty()).then(|| Middleware::BasicAuth(BasicAuth::new(users))),
+            (!strip_prefixes.is_empty()).then_some(Middleware::StripPrefix(strip_prefixes)),
+            compresses.then_some(Middleware::Compress),
+        ];
+        Ok(Policy { middlewares: middlewares.into_iter().flatten().collect(), sticky_cookie: None })
     }
 }
 
@@ -312,10 +327,7 @@ impl Router {
             port: port.unwrap_or(scheme.default_target_port()),
             weight: None,
             certificate_secrets: Vec::new(),
-            policy: Policy {
-                redirect: policy.redirect.clone().filter(|_| scheme == Scheme::Http),
-                ..policy.clone()
-            },
+            policy: policy.clone(),
             priority: (mode == Mode::Strict).then(|| self.priority()),
         })
     }
@@ -336,7 +348,7 @@ impl Service {
     }
 }
 
-fn set_middleware(policy: &mut Policy, option: &str, value: &str, mode: Mode) -> Result<(), Reason> {
+fn set_middleware(policy: &mut Options, option: &str, value: &str, mode: Mode) -> Result<(), Reason> {
     match (option, value) {
         ("redirectscheme.scheme", "https") | ("redirectscheme.port", "443") => {
             policy.redirect.get_or_insert(Redirect::Https { is_permanent: false });

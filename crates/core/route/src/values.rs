@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use label::value;
 
-use crate::{RateLimit, Reason, shorten};
+use crate::{OptionError, RateLimit, Reason, shorten};
 
 /// The name of the cookie of sticky sessions, unless the user has chosen one.
 const STICKY_COOKIE: &str = "drover_replica";
 /// A year, the minimum of the preload lists of browsers.
 const HSTS_SECONDS: u64 = 365 * 24 * 3600;
 
-fn expected(text: &str, expected: &'static str) -> Reason {
+pub(crate) fn expected(text: &str, expected: &'static str) -> Reason {
     Reason::Value { text: shorten(text), expected }
 }
 
@@ -72,8 +72,7 @@ pub(crate) fn sticky_cookie(text: &str) -> Result<Option<String>, Reason> {
     if let Some(is_sticky) = value::boolean_word(text) {
         return Ok(is_sticky.then(|| STICKY_COOKIE.to_owned()));
     }
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    match (1..=128).contains(&text.len()) && text.bytes().all(is_allowed) {
+    match is_name(text) {
         true => Ok(Some(text.to_owned())),
         false => Err(expected(text, "true, false, or the name of a cookie")),
     }
@@ -85,6 +84,38 @@ pub(crate) fn hsts_seconds(text: &str) -> Result<Option<u64>, Reason> {
     let duration = || value::duration(text).map(|duration| Some(duration.as_secs()));
     let seconds = text.parse().ok().map(Some).or_else(switch).or_else(duration);
     seconds.ok_or_else(|| expected(text, "true, false, a duration, or a number of seconds"))
+}
+
+pub(crate) fn timeout(text: &str) -> Result<Duration, Reason> {
+    value::duration(text).ok_or_else(|| expected(text, "a duration such as 30s, or 0 for no limit"))
+}
+
+/// Returns `true` for the name of a header, a cookie or an option set.
+pub(crate) fn is_name(text: &str) -> bool {
+    (1..=128).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+}
+
+/// Parses 1 to `max` items.
+pub(crate) fn bounded_list<'t, T>(
+    items: impl Iterator<Item = &'t str>,
+    max: usize,
+    parse: impl Fn(&'t str) -> Result<T, Reason>,
+) -> Result<Vec<T>, Reason> {
+    let items: Vec<&str> = items.take(max + 1).collect();
+    if !(1..=max).contains(&items.len()) {
+        return Err(OptionError::ItemCount { max }.into());
+    }
+    items.into_iter().map(parse).collect()
+}
+
+/// Returns the items between commas or white space.
+pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty())
+}
+
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty())
 }
 
 /// Returns the items between commas.

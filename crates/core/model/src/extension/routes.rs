@@ -2,12 +2,10 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+pub use route::STACK_LABEL;
 use route::{LabelFormat, Route};
 
 use crate::{FormatVersion, Protocol, ServiceLabels, ServiceSpec};
-
-/// The label with the name of the stack to which an object belongs.
-pub const STACK_LABEL: &str = "com.docker.stack.namespace";
 
 /// All that determines the routes of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +60,7 @@ impl ServiceSpec {
     /// Returns the labels of the routes, if there are any.
     pub fn route_labels(&self) -> Option<RouteLabels> {
         let format = self.endpoint.route_format?;
-        let labels = self.labels.iter().filter(|(label, _)| format.includes(label));
+        let labels = self.labels.iter().filter(|(label, _)| format.includes(label) || *label == STACK_LABEL);
         let labels = labels.map(|(label, value)| (label.clone(), value.clone())).collect();
         Some(RouteLabels { format, labels, default_port: self.only_target_port() })
     }
