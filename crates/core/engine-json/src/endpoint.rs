@@ -161,7 +161,7 @@ impl Endpoint {
             .map(|model::VirtualIp { network, address }| VirtualIp {
                 network_id: network.to_string(),
                 addr: match prefix_of(*network) {
-                    Some(prefix) => format!("{address}/{prefix}"),
+                    Some(prefix) => format!("{address}/{}", model::Subnet::prefix_of(*address, prefix)),
                     None => address.to_string(),
                 },
             })

@@ -97,7 +97,9 @@ impl Task {
         let attachments = task.addresses.iter().filter_map(|model::TaskAddress { network, address }| {
             let network = network_of(*network)?;
             let addresses = match network.subnet {
-                Some(subnet) => vec![format!("{address}/{}", subnet.prefix)],
+                Some(subnet) => {
+                    vec![format!("{address}/{}", model::Subnet::prefix_of(*address, subnet.prefix))]
+                }
                 None => vec![address.to_string()],
             };
             Some(NetworkAttachment { network: Network::new(network), addresses })

@@ -124,6 +124,15 @@ pub struct Subnet {
 }
 
 impl Subnet {
+    /// The addresses of the ingress network beyond its own subnet. No other network can have them, and the proxies of
+    /// all format versions have a route to them.
+    pub const INGRESS_OVERFLOW: Self = Self { base: Ipv4Addr::new(198, 19, 0, 0), prefix: 16 };
+
+    /// Returns the prefix length of an address on a network whose subnet has `network_prefix`.
+    pub fn prefix_of(address: Ipv4Addr, network_prefix: u8) -> u8 {
+        if Self::INGRESS_OVERFLOW.contains(address) { Self::INGRESS_OVERFLOW.prefix } else { network_prefix }
+    }
+
     /// Returns the subnet with this prefix length that contains `address`.
     pub fn containing(address: Ipv4Addr, prefix: u8) -> Option<Self> {
         if prefix > 32 {

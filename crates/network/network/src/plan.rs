@@ -20,6 +20,8 @@ pub struct Overlay {
     /// The UDP port of VXLAN packets, the same on every node.
     pub port: u16,
     pub subnet: Ipv4Net,
+    /// A second subnet of containers, to which only this host has a route.
+    pub overflow_subnet: Option<Ipv4Net>,
     /// The MTU of the interfaces; `None` derives it from the underlay.
     pub mtu: Option<u32>,
     /// The addresses of this host inside the overlay's namespace.
@@ -176,7 +178,11 @@ pub(crate) fn desired_state(overlay: &Overlay, underlay: &Underlay) -> OverlaySt
             device_learns: false,
         },
         addresses: overlay.node_addresses.iter().copied().collect(),
-        routes: ranges.chain([overlay.subnet.network()]).chain(overlay.routes.iter().copied()).collect(),
+        routes: ranges
+            .chain([overlay.subnet.network()])
+            .chain(overlay.overflow_subnet)
+            .chain(overlay.routes.iter().copied())
+            .collect(),
         foreign_routes: BTreeSet::new(),
         neighbours: remote().map(|peer| (peer.address, peer.mac)).collect(),
         device_fdb: remote().map(|peer| (peer.mac, Some(peer.node))).collect(),
@@ -341,6 +347,7 @@ mod tests {
             virtual_ips: Vec::new(),
             is_isolated: false,
             transparent_proxies: None,
+            overflow_subnet: None,
         };
         for part in text.split('|').map(str::trim).filter(|part| !part.is_empty()) {
             match part.split_once(' ') {

@@ -454,7 +454,28 @@ fn repair_interfaces(
             interface.options.link_local.retain(std::net::IpAddr::is_ipv4);
         }
     }
-    build.configure(&interfaces, &socket)
+    build.configure(&interfaces, &socket)?;
+    remove_wider_routes(&interfaces, &present).send(&socket, &build.description())?;
+    Ok(())
+}
+
+/// Returns the requests that remove the routes of isolated interfaces which narrower ones replace. Through those, a
+/// container of an earlier daemon could send to the overflow subnet.
+fn remove_wider_routes(interfaces: &[Interface], present: &NamespaceSnapshot) -> Batch {
+    let mut batch = Batch::default();
+    for interface in interfaces.iter().filter(|it| it.reachability == container::Reachability::RoutesOnly) {
+        let Some(link) = link::find_by_name(&present.links, &interface.name) else { continue };
+        for route in present.routes.iter().filter(|route| route.is_on_link(link.index, route.net)) {
+            if interface
+                .routes
+                .iter()
+                .any(|net| route.net.overlaps(*net) && route.net.prefix() < net.prefix())
+            {
+                batch.remove_route(link.index, route.net);
+            }
+        }
+    }
+    batch
 }
 
 /// Lists what the namespace of a socket has.

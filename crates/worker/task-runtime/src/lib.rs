@@ -417,7 +417,7 @@ impl Runtime {
             overlays.push(OverlayAddress {
                 network_id,
                 address: address.address,
-                prefix: network.subnet.prefix,
+                prefix: model::Subnet::prefix_of(address.address, network.subnet.prefix),
                 mac: mac_of(address.address),
             });
         }

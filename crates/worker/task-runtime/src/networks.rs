@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use agent::{NetworkChange, NetworkState, OverlayChange};
 use dataplane::{Dataplane, ListenFailure};
-use model::{AttachmentId, NetworkId, PortFailure, ServiceId, TaskId};
+use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
 use network::{
     Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
@@ -27,7 +27,8 @@ use crate::{NetworkError, clock, port_failures};
 /// reserves it for benchmarks, so that it is not in use on the public internet.
 const NODE_SUBNET: (Ipv4Addr, u8) = (Ipv4Addr::new(198, 18, 0, 0), 15);
 
-/// The prefix length of the part of that range in which nodes have their numbers.
+/// The prefix length of the part of that range in which nodes have their numbers. The rest is
+/// [`Subnet::INGRESS_OVERFLOW`].
 const PROXIES_PREFIX: u8 = 16;
 
 /// Timeout for a network to be applied again that was removed with its last container. Managers have already assigned
@@ -448,6 +449,8 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
         vni: overlay.vni,
         port: overlay.data_path_port,
         subnet: net(overlay.subnet.base, overlay.subnet.prefix)?,
+        overflow_subnet: Ipv4Net::new(Subnet::INGRESS_OVERFLOW.base, Subnet::INGRESS_OVERFLOW.prefix)
+            .filter(|_| overlay.is_ingress),
         mtu: overlay.mtu,
         node_addresses: overlay
             .ingress_number
@@ -457,7 +460,7 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
             .collect(),
         routes: overlay
             .is_ingress
-            .then(|| net(NODE_SUBNET.0, NODE_SUBNET.1))
+            .then(|| net(NODE_SUBNET.0, PROXIES_PREFIX))
             .transpose()?
             .into_iter()
             .collect(),

@@ -206,6 +206,25 @@ fn containers_of_an_isolated_overlay_reach_nodes_and_not_each_other() {
 }
 
 #[test]
+fn container_of_an_earlier_daemon_loses_its_route_to_the_overflow_subnet() {
+    let lab = Lab::new(1, 1500);
+    let (earlier, mut ingress) = (lab.open(1), overlay("ingress", 4096, &[(A, 1)]));
+    (ingress.is_isolated, ingress.routes) = (true, vec!["198.18.0.0/15".parse().unwrap()]);
+    wait(earlier.apply(std::slice::from_ref(&ingress))).unwrap();
+    let container = attach(&earlier, "a", "ingress", A);
+    drop(earlier);
+
+    let network = lab.open(1);
+    ingress.routes = vec!["198.18.0.0/16".parse().unwrap()];
+    ingress.overflow_subnet = "198.19.0.0/16".parse().ok();
+    wait(network.apply(&[ingress])).unwrap();
+    wait(network.reconcile()).unwrap();
+
+    let routes = lab.run_in(&container.namespace, "ip route");
+    assert!(routes.contains("198.18.0.0/16") && routes.lines().count() == 1, "{routes}");
+}
+
+#[test]
 fn peer_change_does_not_affect_connections() {
     let lab = Lab::new(2, 1500);
     let (one, two) = (lab.open(1), lab.open(2));
