@@ -19,6 +19,11 @@ impl<'b> Head<'b> {
         Head { buffer, start }
     }
 
+    /// Returns the method of a request.
+    pub fn method(&self) -> &[u8] {
+        self.buffer[self.start..].split(|byte| *byte == b' ').next().unwrap_or_default()
+    }
+
     /// Returns the path and the query of a request.
     pub fn target(&self) -> &[u8] {
         &self.buffer[self.target_range()]
@@ -51,6 +56,20 @@ impl<'b> Head<'b> {
         }
     }
 
+    /// Returns the names and values of all fields.
+    pub fn fields(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.lines().skip(1).filter_map(split_field)
+    }
+
+    /// Removes the fields whose names are not accepted.
+    pub fn retain(&mut self, mut is_kept: impl FnMut(&str) -> bool) {
+        let mut lines = self.lines();
+        let first = lines.next();
+        let kept = lines.filter(|line| split_field(line).is_none_or(|(name, _)| is_kept(name)));
+        let kept = first.into_iter().chain(kept).collect::<Vec<_>>().concat();
+        self.buffer.splice(self.start.., kept);
+    }
+
     fn lines(&self) -> impl Iterator<Item = &[u8]> {
         self.buffer[self.start..].split_inclusive(|byte| *byte == b'\n')
     }
@@ -60,6 +79,11 @@ impl<'b> Head<'b> {
         let start = self.start + lengths.next().unwrap_or_default() + 1;
         start..start + lengths.next().unwrap_or_default()
     }
+}
+
+fn split_field(line: &[u8]) -> Option<(&str, &[u8])> {
+    let (name, rest) = line.split_at(line.iter().position(|byte| *byte == b':')?);
+    Some((str::from_utf8(name).ok()?, rest[1..].trim_ascii()))
 }
 
 fn value_of<'l>(line: &'l [u8], name: &str) -> Option<&'l [u8]> {
