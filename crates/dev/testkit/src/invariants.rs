@@ -48,7 +48,9 @@ pub fn check_addresses(view: &View) {
         for assigned in &task.addresses {
             let network = view.network(assigned.network).expect("no network is removed");
             let subnet = network.subnet.expect("addresses are given out of a subnet");
-            assert!(subnet.contains(assigned.address));
+            let has_overflowed =
+                network.spec.ingress && model::Subnet::INGRESS_OVERFLOW.contains(assigned.address);
+            assert!(subnet.contains(assigned.address) || has_overflowed);
             assert!(
                 addresses.insert((assigned.network, assigned.address)),
                 "{} is given out twice",

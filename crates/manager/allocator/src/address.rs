@@ -1,12 +1,11 @@
 //! Address pools of overlay networks (IPAM).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use model::{Network, NetworkId, ServiceId, Subnet, Task};
+use model::{Availability, FormatVersion, Network, NetworkId, NodeState, Subnet};
 use store::{Draft, View};
 
-use crate::attachment;
 use crate::error::WaitReason;
 
 /// The maximum number of addresses allocated from one network: more than there will be tasks, and few enough
@@ -16,11 +15,23 @@ const ADDRESSES_MAX: u64 = 1 << 24;
 /// The address pools used in one planning pass, created on first use.
 #[derive(Debug, Default)]
 pub(crate) struct AddressPools {
-    pools: BTreeMap<NetworkId, AddressPool>,
-    services: Option<BTreeMap<NetworkId, BTreeSet<ServiceId>>>,
+    pools: BTreeMap<NetworkId, NetworkPools>,
 }
 
-/// The addresses of one network, as a bitmap.
+#[derive(Debug)]
+struct NetworkPools {
+    own: AddressPool,
+    /// The pool of [`Subnet::INGRESS_OVERFLOW`], or the node that prevents its use. Opened when it is needed.
+    overflow: Option<Result<AddressPool, OldNode>>,
+    /// The last allocated address that is in use; stored in the network object.
+    last_confirmed: Option<Ipv4Addr>,
+}
+
+/// The name of a node whose containers would not be isolated from the overflow subnet.
+#[derive(Debug)]
+struct OldNode(String);
+
+/// The addresses of one subnet, as a bitmap.
 ///
 /// The search for a free address is next-fit: it starts behind the last allocated address and wraps around,
 /// so that released addresses are reused last. The network object stores that position.
@@ -35,26 +46,30 @@ struct AddressPool {
     reserved_count: u64,
     /// The offset behind which the next search starts.
     last_offset: u64,
-    /// The last allocated address that is in use; stored in the network object.
-    last_confirmed: Option<Ipv4Addr>,
 }
 
 impl AddressPools {
     /// Allocates a free address of the network.
     pub(crate) fn allocate(&mut self, view: &View, network: &Network) -> Result<Ipv4Addr, WaitReason> {
         let name = &network.spec.name;
-        let pool = self.open(view, network).ok_or_else(|| WaitReason::NoSubnet { network: name.clone() })?;
-        pool.allocate().ok_or_else(|| WaitReason::NoFreeAddress {
-            network: name.clone(),
-            count: pool.capacity(),
-            subnet: pool.subnet,
+        let pools = self.open(view, network).ok_or_else(|| WaitReason::NoSubnet { network: name.clone() })?;
+        pools.allocate(view, network).ok_or_else(|| {
+            let (network, count, subnet) = (name.clone(), pools.own.capacity(), pools.own.subnet);
+            match &pools.overflow {
+                None => WaitReason::NoFreeAddress { network, count, subnet },
+                Some(Ok(pool)) => WaitReason::NoOverflowAddress { network, count: count + pool.capacity() },
+                Some(Err(OldNode(node))) => {
+                    WaitReason::OverflowUnsupported { network, subnet, node: node.clone() }
+                }
+            }
         })
     }
 
     /// Releases an address. A pool that does not exist yet will read it as free from the view.
     pub(crate) fn release(&mut self, network: NetworkId, address: Ipv4Addr) {
-        if let Some(pool) = self.pools.get_mut(&network) {
-            pool.release(address);
+        if let Some(pools) = self.pools.get_mut(&network) {
+            pools.own.release(address);
+            pools.overflow.iter_mut().flatten().for_each(|pool| pool.release(address));
         }
     }
 
@@ -78,36 +93,47 @@ impl AddressPools {
         }
     }
 
-    fn open(&mut self, view: &View, network: &Network) -> Option<&mut AddressPool> {
+    fn open(&mut self, view: &View, network: &Network) -> Option<&mut NetworkPools> {
         if !self.pools.contains_key(&network.id) {
             let mut pool = AddressPool::new(network)?;
-            let users = self.services.get_or_insert_with(|| services_by_network(view));
             match mutant::is_active("address-reused") {
                 true => pool.last_offset = 0,
-                false => pool.read(view, network.id, users.get(&network.id)),
+                false => pool.read(view, network.id),
             }
-            self.pools.insert(network.id, pool);
+            self.pools.insert(network.id, NetworkPools { own: pool, overflow: None, last_confirmed: None });
         }
         self.pools.get_mut(&network.id)
     }
 }
 
-/// Returns the services whose tasks may have addresses on each network. Based on the specs, as tasks of
-/// removed services still have one.
-fn services_by_network(view: &View) -> BTreeMap<NetworkId, BTreeSet<ServiceId>> {
-    let mut users: BTreeMap<NetworkId, BTreeSet<ServiceId>> = BTreeMap::new();
-    for spec in view.templates() {
-        for network in attachment::possible_networks(view, &spec.task, &spec.endpoint) {
-            users.entry(network).or_default().insert(spec.id.service);
+impl NetworkPools {
+    fn allocate(&mut self, view: &View, network: &Network) -> Option<Ipv4Addr> {
+        if !network.spec.ingress {
+            return self.own.allocate();
         }
+        // A network that has overflowed stays there: a full subnet would reuse each released address at once.
+        let has_overflowed = network.last_address.is_some_and(|last| Subnet::INGRESS_OVERFLOW.contains(last));
+        if !has_overflowed && let Some(address) = self.own.allocate() {
+            return Some(address);
+        }
+        let overflow = self.overflow.get_or_insert_with(|| open_overflow(view, network));
+        overflow.as_mut().ok().and_then(AddressPool::allocate).or_else(|| self.own.allocate())
     }
-    users
 }
 
-/// Returns `true` if the task's addresses are in use: it runs or may still run.
-fn is_holding_addresses(task: &Task) -> bool {
-    let never_runs = task.node.is_none() && task.desired_state.is_stop();
-    !task.status.state.is_terminal() && !never_runs
+fn open_overflow(view: &View, network: &Network) -> Result<AddressPool, OldNode> {
+    let old_node = view.nodes().find(|node| {
+        node.spec.availability != Availability::Drain
+            && node.status.state != NodeState::Down
+            && node.format_version().is_some_and(|version| version < FormatVersion::V4)
+    });
+    if let Some(node) = old_node {
+        return Err(OldNode(node.name()));
+    }
+    let subnet = Subnet::INGRESS_OVERFLOW;
+    let mut pool = AddressPool::with_range(network, subnet, subnet).expect("the bitmap of a /16 is small");
+    pool.read(view, network.id);
+    Ok(pool)
 }
 
 /// Returns the status of an address that a user requested.
@@ -117,9 +143,9 @@ pub(crate) fn address_status(
     address: Ipv4Addr,
 ) -> Result<AddressStatus, NotInSubnet> {
     let subnet = network.subnet.ok_or(NotInSubnet)?;
-    let mut pool = AddressPool::with_range(network, subnet).ok_or(NotInSubnet)?;
+    let mut pool = AddressPool::with_range(network, subnet, subnet).ok_or(NotInSubnet)?;
     let offset = pool.offset(address).ok_or(NotInSubnet)?;
-    pool.read(view, network.id, services_by_network(view).get(&network.id));
+    pool.read(view, network.id);
     Ok(if pool.is_taken(offset) { AddressStatus::InUse } else { AddressStatus::Free })
 }
 
@@ -138,12 +164,11 @@ impl AddressPool {
     fn new(network: &Network) -> Option<Self> {
         let subnet = network.subnet?;
         let range = network.spec.ipam.pools.first().and_then(|pool| pool.range);
-        Self::with_range(network, range.filter(|range| subnet.contains(range.base)).unwrap_or(subnet))
+        Self::with_range(network, subnet, range.filter(|range| subnet.contains(range.base)).unwrap_or(subnet))
     }
 
-    /// Creates a pool for a part of the network's subnet.
-    fn with_range(network: &Network, range: Subnet) -> Option<Self> {
-        let subnet = network.subnet?;
+    /// Creates a pool for a part of a subnet of the network.
+    fn with_range(network: &Network, subnet: Subnet, range: Subnet) -> Option<Self> {
         let pool = network.spec.ipam.pools.first();
         let offset = |address: Ipv4Addr| u64::from(address.to_bits()) - u64::from(subnet.base.to_bits());
         // The first address is the network address, the last the broadcast address.
@@ -160,7 +185,6 @@ impl AddressPool {
             taken_count: 0,
             reserved_count: 0,
             last_offset: stored_offset.unwrap_or(0),
-            last_confirmed: None,
         };
         let auxiliary = pool.into_iter().flat_map(|pool| pool.auxiliary.values().copied());
         network.gateway().into_iter().chain(auxiliary).for_each(|address| address_pool.reserve(address));
@@ -170,18 +194,8 @@ impl AddressPool {
     }
 
     /// Marks the addresses that services and tasks have.
-    fn read(&mut self, view: &View, network: NetworkId, users: Option<&BTreeSet<ServiceId>>) {
-        for service in view.services() {
-            for vip in service.endpoint.virtual_ips.iter().filter(|vip| vip.network == network) {
-                self.reserve(vip.address);
-            }
-        }
-        let tasks = users.into_iter().flatten().flat_map(|service| view.tasks_of_service(*service));
-        for task in tasks.filter(|task| is_holding_addresses(task)) {
-            for assigned in task.addresses.iter().filter(|assigned| assigned.network == network) {
-                self.reserve(assigned.address);
-            }
-        }
+    fn read(&mut self, view: &View, network: NetworkId) {
+        view.held_addresses(network).for_each(|address| self.reserve(address));
     }
 
     /// Returns the number of addresses that can be allocated.

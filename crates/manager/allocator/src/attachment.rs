@@ -1,6 +1,5 @@
 //! The networks that a service and its tasks are attached to.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{EndpointSpec, Network, NetworkId, PredefinedNetwork, TaskSpec};
@@ -32,17 +31,6 @@ pub(crate) fn networks(
         }
     }
     Ok(networks)
-}
-
-/// Returns the existing networks on which tasks of this spec may have addresses.
-pub(crate) fn possible_networks(
-    view: &View,
-    task: &TaskSpec,
-    endpoint: &EndpointSpec,
-) -> BTreeSet<NetworkId> {
-    let ingress = view.ingress_network().filter(|_| endpoint.needs_ingress_network());
-    let named = task.networks.iter().filter_map(|attachment| by_id_or_name(view, &attachment.target));
-    ingress.into_iter().chain(named).map(|network| network.id).collect()
 }
 
 /// Returns an error if one of the networks has no subnet yet.

@@ -15,7 +15,7 @@ use crate::error::{PortConflict, WaitReason};
 const DYNAMIC: RangeInclusive<u16> = 30_000..=32_767;
 
 /// The service that owns each ingress port. Each protocol has its own ports.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct PortTable {
     owners: BTreeMap<(Protocol, u16), PortOwner>,
     /// The ports of daemons and their registries, which are not chosen for a service.

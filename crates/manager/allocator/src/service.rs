@@ -22,13 +22,17 @@ pub(crate) fn plan(
     address_pools: &mut AddressPools,
     unallocated: &UnallocatedNetworks,
 ) -> WaitingServices {
+    let view = draft.view();
+    let candidates = view.services_awaiting_endpoints().into_iter();
     let mut left: Vec<Arc<Service>> =
-        draft.view().services().filter(|service| !is_current(draft.view(), service)).cloned().collect();
+        candidates.filter(|service| !is_current(view, service)).cloned().collect();
     let mut waiting = WaitingServices::new();
     if left.is_empty() {
         return waiting;
     }
-    let mut ports = PortTable::from_view(draft.view());
+    // Reading the table visits all services.
+    let has_ports = left.iter().any(|service| !service.spec.endpoint.ports.is_empty());
+    let mut ports = if has_ports { PortTable::from_view(view) } else { PortTable::default() };
     loop {
         let before = left.len();
         left.retain(|service| match allocate(draft.view(), service, &ports, address_pools, unallocated) {

@@ -4,4 +4,5 @@
 
 mod containers;
 mod cycles;
+mod overflow;
 mod table;
