@@ -20,7 +20,8 @@ static HASHING: Semaphore = Semaphore::const_new(1);
 pub(crate) struct BasicAuth {
     accounts: HashMap<String, Account>,
     /// Stands in for unknown users, so that the time does not tell them from known ones.
-    any_user: User,
+    any_user: Option<User>,
+    challenge: String,
 }
 
 struct Account {
@@ -30,22 +31,27 @@ struct Account {
 }
 
 impl BasicAuth {
-    /// There must be at least one user.
-    pub(crate) fn new(users: &[User]) -> BasicAuth {
+    pub(crate) fn new(users: &[User], realm: Option<&str>) -> BasicAuth {
         let account =
             |user: &User| (user.name.clone(), Account { user: user.clone(), verified: OnceLock::new() });
-        BasicAuth { accounts: users.iter().map(account).collect(), any_user: users[0].clone() }
+        let realm = realm.unwrap_or("restricted").replace('\\', r"\\").replace('"', "\\\"");
+        let challenge = format!("Basic realm=\"{realm}\", charset=\"UTF-8\"");
+        BasicAuth {
+            accounts: users.iter().map(account).collect(),
+            any_user: users.first().cloned(),
+            challenge,
+        }
     }
 
-    /// Checks the value of `Authorization`.
-    pub(crate) async fn check(&self, authorization: Option<&[u8]>) -> Result<(), Reply> {
+    /// Checks the value of `Authorization`, and returns the name of the user.
+    pub(crate) async fn check(&self, authorization: Option<&[u8]>) -> Result<String, Reply> {
         if let Some((name, password)) = authorization.and_then(credentials)
             && self.is_valid(&name, password).await
         {
-            return Ok(());
+            return Ok(name);
         }
         let reply = Reply::new(401, "this route needs a user name and a password\n");
-        Err(reply.with_field("WWW-Authenticate", "Basic realm=\"restricted\", charset=\"UTF-8\""))
+        Err(reply.with_field("WWW-Authenticate", &self.challenge))
     }
 
     async fn is_valid(&self, name: &str, password: Vec<u8>) -> bool {
@@ -62,7 +68,9 @@ impl BasicAuth {
         if is_cached() {
             return true;
         }
-        let user = account.map_or(&self.any_user, |account| &account.user).clone();
+        let Some(user) = account.map(|account| &account.user).or(self.any_user.as_ref()).cloned() else {
+            return false;
+        };
         let verifying = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             verify(&user, &password)
@@ -112,7 +120,7 @@ mod tests {
             (HashScheme::Apr1, "$apr1$12345678$LZnah4ni/fDAj7gvWE1gp0", long),
             (HashScheme::Sha1, "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=", "password"),
         ] {
-            let auth = BasicAuth::new(&[User { name: "a".into(), scheme, hash: hash.into() }]);
+            let auth = BasicAuth::new(&[User { name: "a".into(), scheme, hash: hash.into() }], None);
             let correct = format!("a:{password}");
 
             for (credentials, expected) in [
@@ -142,7 +150,7 @@ mod tests {
             let name = "a".repeat(bytes - ":password".len());
             let value = format!("Basic {}", BASE64_STANDARD.encode(format!("{name}:password")));
             let hash = "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=".into();
-            let auth = BasicAuth::new(&[User { name, scheme: HashScheme::Sha1, hash }]);
+            let auth = BasicAuth::new(&[User { name, scheme: HashScheme::Sha1, hash }], None);
 
             let result = auth.check(Some(value.as_bytes())).await;
 

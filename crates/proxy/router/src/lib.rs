@@ -1,8 +1,8 @@
 //! The decisions of the ingress proxy for ports 80 and 443.
 //!
 //! * [`Router::select`] finds the [`Target`]s of a request by its host and path.
-//! * [`Target::admit`] applies the policy of the route: redirect, limits and authentication. The result is a [`Reply`] of
-//!   the proxy, or an [`AdmittedRequest`] request, which is rewritten and whose response is filtered.
+//! * [`Target::admit`] passes a request through the middlewares of the route. The result is a [`Reply`] of
+//!   the proxy, or an [`AdmittedRequest`], whose response is filtered.
 //! * [`Certificates`] has the TLS configuration of each host, and the responses to ACME challenges.
 //!
 //! It opens no sockets and moves no bodies: that is done by the crate `ingress`, for HTTP/1 and HTTP/2 alike.
@@ -16,6 +16,7 @@ mod certificates;
 mod compression;
 mod host;
 mod message;
+mod middleware;
 mod path;
 mod rate_limit;
 mod readings;
@@ -26,7 +27,8 @@ mod target;
 pub use admitted_request::AdmittedRequest;
 pub use certificates::{Certificates, HostCertificate, Pem};
 pub use compression::Gzip;
-pub use message::{Fields, Request};
+pub use message::{Client, FieldList, Fields, Http2Head, Request, RequestHead};
+pub use middleware::forward_auth::{AuthError, AuthTransport};
 pub use reply::Reply;
 pub use router::{Router, Targets};
 pub use target::Target;

@@ -15,17 +15,19 @@ pub(crate) fn without_query(target: &[u8]) -> &[u8] {
 /// Returns the path of a target without percent-encoding and repeated slashes; `None` if it has `.` or `..` segments or
 /// NUL. Clients resolve such segments themselves, and backends differ in how they do.
 pub(crate) fn normalize(target: &[u8]) -> Option<Cow<'_, [u8]>> {
-    let mut path = Cow::from(percent_decode(without_query(target)));
     // Windows takes `\` for `/`, and servlet containers `..;a` for `..`.
     let is_dots =
         |segment: &[u8]| matches!(segment, [b'.'] | [b'.', b'.'] | [b'.', b';', ..] | [b'.', b'.', b';', ..]);
-    if path.contains(&0) || path.split(|byte| matches!(byte, b'/' | b'\\')).any(is_dots) {
-        return None;
-    }
+    normalize_with_dots(target).filter(|path| !path.split(|byte| matches!(byte, b'/' | b'\\')).any(is_dots))
+}
+
+/// Does the same, but keeps `.` and `..` segments.
+pub(crate) fn normalize_with_dots(target: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let mut path = Cow::from(percent_decode(without_query(target)));
     if path.windows(2).any(|pair| pair == b"//") {
         path.to_mut().dedup_by(|second, first| *first == b'/' && *second == b'/');
     }
-    Some(path)
+    (!path.contains(&0)).then_some(path)
 }
 
 /// Returns what follows a prefix in a target, if its normalized path begins with that.

@@ -91,9 +91,16 @@ impl<U> Router<U> {
         if !host::is_plain(request.host()) {
             return Err(Reply::new(400, "the host is neither a name nor an address\n"));
         }
-        let path = path::normalize(request.target).ok_or_else(|| PathRefusal::Invalid.reply())?;
         let candidates = self.candidates(request.host());
+        let path = path::normalize(request.target);
+        let has_dots = path.is_none();
+        let path = path
+            .or_else(|| path::normalize_with_dots(request.target))
+            .ok_or_else(|| PathRefusal::Invalid.reply())?;
         let found = candidates.find(request.scheme, |group| group.path.matches(&path));
+        if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group)) {
+            return Err(PathRefusal::Invalid.reply());
+        }
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
             group if group.scheme == request.scheme => match candidates.check(group, request.target) {
                 Ok(()) => Ok(group),
@@ -138,11 +145,19 @@ impl<'r, U> Candidates<'r, U> {
         Some(matching.fold(first, |best, group| if group.rank > best.rank { group } else { best }))
     }
 
+    /// Dot segments can lead to any path of the host, so that no route may have a restriction that the `chosen` one lacks.
+    fn allows_dot_segments(&self, chosen: &Targets<U>) -> bool {
+        chosen.iter().all(|target| target.route.policy.allows_dot_segments())
+            && !self.eligible(chosen.scheme).any(|other| chosen.admits_more_than(other))
+    }
+
     /// Refuses a target that a backend may read as one of another route, whose restrictions the `chosen` one lacks.
     fn check(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), PathRefusal> {
         for (prefix, stripped) in chosen.iter().filter_map(|it| it.strip_prefix(target)) {
             // Without the prefix `/a`, `/a..` is `/..`, and `/ab` is the same as `/a/b`.
-            path::normalize(&stripped).ok_or(PathRefusal::Invalid)?;
+            if path::normalize(&stripped).is_none() && !self.allows_dot_segments(chosen) {
+                return Err(PathRefusal::Invalid);
+            }
             self.check_readings(chosen, &[prefix.trim_end_matches('/').as_bytes(), &stripped].concat())?;
         }
         self.check_readings(chosen, target)
@@ -172,7 +187,7 @@ impl<'r, U> Candidates<'r, U> {
 
 impl<U> Targets<U> {
     fn new(scheme: Scheme, path: PathMatch, targets: Vec<Arc<Target<U>>>) -> Targets<U> {
-        let rank = |route: &Route| Some((route.priority?, Reverse(scheme), !route.policy.users.is_empty()));
+        let rank = |route: &Route| Some((route.priority?, Reverse(scheme), route.policy.is_protected()));
         let rank = targets.iter().filter_map(|target| rank(&target.route)).max();
         let is_restricted = targets.iter().any(|target| target.is_restricted());
         Targets { scheme, path, rank, is_restricted, targets }
@@ -204,9 +219,8 @@ impl<U> Targets<U> {
         }
         // Reservoir sampling, which asks each target once.
         let mut total = 0;
-        for target in self
-            .iter()
-            .filter(|target| target.route.policy.redirect.is_some() || has_backends(&target.upstream))
+        for target in
+            self.iter().filter(|target| target.route.is_redirect() || has_backends(&target.upstream))
         {
             let weight = u64::from(target.route.weight.unwrap_or(1));
             total += weight;
@@ -245,7 +259,7 @@ pub(crate) mod tests {
         let (scheme, rest) = url.split_once("://").unwrap();
         let (authority, target) = rest.as_bytes().split_at(rest.find('/').unwrap());
         let scheme = if scheme == "https" { Scheme::Https } else { Scheme::Http };
-        Request { scheme, client: [192, 0, 2, 1].into(), authority, target, is_head: false, fields }
+        Request { scheme, client: [192, 0, 2, 1].into(), authority, target, method: b"GET", fields }
     }
 
     /// Returns a router whose upstreams are the texts of their routes.
@@ -280,8 +294,8 @@ pub(crate) mod tests {
         ] {
             let found = match router.select(&request(url, &HeaderMap::new())) {
                 Ok(targets) => targets.choose(|_| true).upstream.to_string(),
-                Err(Reply { status, field, .. }) => {
-                    format!("{status} {}", String::from_utf8(field.unwrap_or_default().1).unwrap())
+                Err(Reply { status, fields, .. }) => {
+                    format!("{status} {}", fields.first("location").unwrap_or_default().escape_ascii())
                 }
             };
 
@@ -347,6 +361,26 @@ pub(crate) mod tests {
                 let url = if url.starts_with("http:") { url.to_owned() } else { format!("https://{url}") };
 
                 assert_eq!(outcome(&router, &url), expected, "{url}");
+            }
+        }
+    }
+
+    #[test]
+    fn dot_segments_pass_only_with_the_option_and_where_they_evade_nothing() {
+        let router = named_router(&[
+            ("files", "a/files,b,c,d dot_segments=true strip_prefix=true"),
+            ("site", "a"),
+            ("office", "b/admin allow=10.0.0.0/8"),
+            ("sso", "c/admin forward_auth=http://auth"),
+            ("closed", "d/admin use=missing"),
+        ]);
+
+        for (urls, expected) in [
+            ("a/files/.%2Fa.txt a/files/a/../b", "files"),
+            ("a/./files a/files/%00 b/x/../admin c/x/../admin d/x/../admin b/ADMIN c/ADMIN d/ADMIN", "400"),
+        ] {
+            for url in urls.split(' ') {
+                assert_eq!(outcome(&router, &format!("https://{url}")), expected, "{url}");
             }
         }
     }

@@ -1,0 +1,46 @@
+//! Changes the path of a request.
+
+use route::Rewrite;
+
+use super::Context;
+use crate::{Fields, Reply, RequestHead, path};
+
+/// Returns the first of the prefixes with which a target begins, and the target without it.
+pub(crate) fn without_prefix<'p>(prefixes: &'p [String], target: &[u8]) -> Option<(&'p str, Vec<u8>)> {
+    prefixes.iter().find_map(|prefix| {
+        Some((prefix.as_str(), path::with_leading_slash(path::strip_prefix(target, prefix)?)))
+    })
+}
+
+impl<H: RequestHead> Context<'_, H> {
+    pub(super) fn strip_prefix(&mut self, prefixes: &[String]) -> Result<(), Reply> {
+        let Some((prefix, target)) = without_prefix(prefixes, self.head.request(self.client).target) else {
+            return Ok(());
+        };
+        self.head.fields_mut().append("X-Forwarded-Prefix", prefix.as_bytes());
+        self.set_target(&target)
+    }
+
+    pub(super) fn rewrite(&mut self, rewrite: &Rewrite) -> Result<(), Reply> {
+        let target = String::from_utf8_lossy(self.head.request(self.client).target).into_owned();
+        let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+        let changed = match rewrite {
+            Rewrite::AddPrefix(prefix) => Some(format!("{prefix}{path}")),
+            Rewrite::Replace(path) => Some(path.clone()),
+            Rewrite::Regex(substitution) => substitution.apply(path, &mut self.budget)?,
+        };
+        let Some(changed) = changed else { return Ok(()) };
+        if !matches!(rewrite, Rewrite::AddPrefix(_)) {
+            self.head.fields_mut().append("X-Replaced-Path", path.as_bytes());
+        }
+        self.set_target(&path::with_leading_slash((changed + query).as_bytes()))
+    }
+
+    fn set_target(&mut self, target: &[u8]) -> Result<(), Reply> {
+        // `^/a(.*) /public/$1` turns `/a../secret` into `/public/../secret`.
+        if path::normalize(target).is_none() && !self.route.policy.allows_dot_segments() {
+            return Err(Reply::new(400, "the rewritten path has . or .. segments, or NUL\n"));
+        }
+        self.head.set_target(target)
+    }
+}
