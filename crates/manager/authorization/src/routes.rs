@@ -29,7 +29,8 @@ pub(crate) fn check(
     }
     let added = routes.iter().filter(|route| !present.iter().any(|old| has_same_url(old, route)));
     check_registries(scope, &added.collect::<Vec<_>>())?;
-    let specs = scope.view.services().flat_map(|service| service.active_specs());
+    let others = scope.view.services_with_routes_on(routes.iter().map(|route| &route.host));
+    let specs = others.iter().flat_map(|service| service.active_specs());
     for other in specs.filter(|other| !scope.includes(&other.labels)) {
         for taken in other.routes().iter() {
             let is_new = |route: &Route| {

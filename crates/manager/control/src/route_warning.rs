@@ -1,7 +1,7 @@
-//! Warnings about services that share a URL by weight, of which only some ask for a password.
+//! Warnings about services that share a URL by weight, of which only some restrict access.
 
 use model::ServiceSpec;
-use route::Route;
+use route::{Middleware, Route};
 use store::View;
 
 use crate::routes::label_format;
@@ -16,7 +16,8 @@ pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     if weighted.is_empty() {
         return warnings;
     }
-    for other in view.services().map(|other| &other.spec).filter(|other| other.name != spec.name) {
+    let others = view.services_with_routes_on(weighted.iter().map(|route| &route.host));
+    for other in others.iter().map(|other| &other.spec).filter(|other| other.name != spec.name) {
         for existing in other.routes().iter() {
             for &route in &weighted {
                 let (own, others) = ((route, &*spec.name), (existing, &*other.name));
@@ -35,9 +36,20 @@ pub(crate) fn missing_password(
 ) -> Option<String> {
     let is_shared =
         (open.scheme, &open.host, &open.path) == (protected.scheme, &protected.host, &protected.path);
-    (is_shared && open.policy.users.is_empty() && !protected.policy.users.is_empty()).then(|| {
-        format!(
-            "unsafe: service '{name}' serves {open} without the password of '{other}': give both basic_auth"
-        )
+    let is_missing = |kind: &_| !protections(open).any(|own| own == *kind);
+    let (what, option) = protections(protected).find(is_missing).filter(|_| is_shared)?;
+    Some(format!(
+        "unsafe: service '{name}' serves {open} without the {what} of '{other}': give both {option}"
+    ))
+}
+
+/// Returns the kinds of protection of a route, each with its option.
+fn protections(route: &Route) -> impl Iterator<Item = (&'static str, &'static str)> {
+    route.policy.middlewares.iter().filter(|it| it.is_protection()).map(|it| match it {
+        Middleware::BasicAuth(_) => ("password", "basic_auth"),
+        Middleware::ForwardAuth(_) => ("authentication", "forward_auth"),
+        Middleware::Allow(_) => ("address list", "allow"),
+        Middleware::Deny(_) => ("address list", "deny"),
+        _ => ("options", "the same ones"),
     })
 }

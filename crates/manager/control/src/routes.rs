@@ -1,6 +1,7 @@
 //! Checks of the routes of a service against the cluster.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use model::{LabelFormat, Protocol, Service, ServiceSpec, Timestamp};
 use route::{Conflict, HTTP_PORT, HTTPS_PORT, Host, Route};
@@ -53,10 +54,8 @@ impl Control {
         previous: Option<&Service>,
     ) -> Result<(), Error> {
         traefik::check_mixture(view, spec, previous.map(|service| &service.spec))?;
-        let others =
-            || view.services().flat_map(|other| other.active_specs()).filter(|other| other.name != spec.name);
         if publishes_route_port(spec) {
-            others()
+            other_specs(view.services(), spec)
                 .chain([spec])
                 .try_for_each(|routed| check_ports(&routed.name, &routed.routes(), spec))?;
         }
@@ -67,8 +66,10 @@ impl Control {
         let routes = spec.routes();
         let mut by_host: BTreeMap<&Host, Vec<&Route>> = BTreeMap::new();
         routes.iter().for_each(|route| by_host.entry(&route.host).or_default().push(route));
-        for other in others() {
+        for other in other_specs(view.services_publishing(&[HTTP_PORT, HTTPS_PORT]), spec) {
             check_ports(&spec.name, &routes, other)?;
+        }
+        for other in other_specs(view.services_with_routes_on(by_host.keys().copied()), spec) {
             check_conflicts(&by_host, other)?;
         }
         let with_secrets = routes.iter().filter(|route| !route.certificate_secrets.is_empty());
@@ -87,6 +88,13 @@ impl Control {
         }
         Ok(())
     }
+}
+
+fn other_specs<'v>(
+    services: impl IntoIterator<Item = &'v Arc<Service>>,
+    own: &ServiceSpec,
+) -> impl Iterator<Item = &'v ServiceSpec> {
+    services.into_iter().flat_map(|other| other.active_specs()).filter(|other| other.name != own.name)
 }
 
 fn publishes_route_port(spec: &ServiceSpec) -> bool {

@@ -25,7 +25,7 @@ impl<'v> ServiceRoute<'v> {
         })
     }
 
-    /// Returns what is unsafe about the route, with the remedy.
+    /// Returns what is unsafe about the route, with the remedy. `all` is ordered by host.
     pub(crate) fn warning(&self, view: &View, all: &[Self]) -> Option<String> {
         let spec = &self.service.spec;
         // Traefik itself may serve the labels, in a cluster that does not.
@@ -43,11 +43,12 @@ impl<'v> ServiceRoute<'v> {
         if !route::has_traefik_enable(&spec.labels) {
             causes.push("served without traefik.enable".to_owned());
         }
-        if scheme != self.route.scheme && self.route.policy.redirect.is_none() {
+        if scheme != self.route.scheme && !self.route.is_redirect() {
             causes.push("no HTTPS, since its router has no entry points".to_owned());
         }
-        let is_protected = !self.route.policy.users.is_empty();
-        let other = is_protected.then(|| all.iter().find(|other| other.bypasses(self))).flatten();
+        let is_protected = self.route.policy.is_protected();
+        let other =
+            is_protected.then(|| self.on_overlapping_hosts(all).find(|other| other.bypasses(self))).flatten();
         causes.extend(other.map(|Self { service, route, strict: _ }| {
             format!(
                 "{route} of service '{}' takes requests without this password, unlike in Traefik",
@@ -66,6 +67,17 @@ impl<'v> ServiceRoute<'v> {
         (!causes.is_empty()).then(|| format!("unsafe: {} (run {setting}{update})", causes.join(", ")))
     }
 
+    /// Returns at least those routes whose hosts overlap with that of this one.
+    fn on_overlapping_hosts<'a>(&self, all: &'a [Self]) -> impl Iterator<Item = &'a Self> {
+        let host = &self.route.host;
+        // `*` sorts before the characters of names.
+        let (wildcards, names) = all.split_at(all.partition_point(|other| other.route.host.is_wildcard()));
+        let start = names.partition_point(|other| other.route.host < *host);
+        let names =
+            names[start..].iter().take_while(move |other| host.is_wildcard() || other.route.host == *host);
+        wildcards.iter().chain(names)
+    }
+
     /// Returns `true` if this route takes requests that Traefik would send to the `protected` one.
     fn bypasses(&self, protected: &Self) -> bool {
         let (Some((scheme, priority)), Some((other_scheme, other_priority))) =
@@ -75,9 +87,9 @@ impl<'v> ServiceRoute<'v> {
         };
         priority < other_priority
             && (scheme == other_scheme || self.route.scheme == protected.route.scheme)
-            && self.route.policy.redirect.is_none()
+            && !self.route.is_redirect()
             && self.route.may_precede(&protected.route)
-            && self.route.policy.users != protected.route.policy.users
+            && self.route.policy.lacks_protection_of(&protected.route.policy)
     }
 }
 
