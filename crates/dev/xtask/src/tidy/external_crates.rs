@@ -31,6 +31,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "netlink",
             "network",
             "ingress",
+            "auth-client",
             "dataplane",
             "image",
             "git-checkout",
