@@ -8,6 +8,9 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod generate;
+mod summary;
+
+pub use summary::Summary;
 
 use std::sync::Arc;
 
@@ -89,8 +92,7 @@ impl ServerCertificate {
 
     /// Returns `true` if the certificate is for a host, or has the same wildcard.
     pub fn covers(&self, host: &str) -> bool {
-        let parent = host.split_once('.').map(|(_, parent)| parent);
-        self.names.iter().any(|name| name == host || parent.is_some() && name.strip_prefix("*.") == parent)
+        summary::covers(&self.names, host)
     }
 }
 

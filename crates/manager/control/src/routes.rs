@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{LabelFormat, Protocol, Service, ServiceSpec, Timestamp};
 use route::{Conflict, HTTP_PORT, HTTPS_PORT, Host, Route};
-use server_certificate::ServerCertificate;
+use server_certificate::Summary;
 use store::View;
 use tokio::sync::MutexGuard;
 
@@ -160,20 +160,16 @@ pub(crate) fn read_certificate(
     view: &View,
     spec: &ServiceSpec,
     route: &Route,
-) -> Result<ServerCertificate, CertificateError> {
+) -> Result<Arc<Summary>, CertificateError> {
     let data = |name: &String| match view.route_secret(spec, name) {
         Some(secret) => Ok(secret.spec.data.0.as_slice()),
         None => Err(CertificateError::NoSuchSecret(name.clone())),
     };
     let files: Vec<&[u8]> = route.certificate_secrets.iter().map(data).collect::<Result<_, _>>()?;
-    ServerCertificate::from_pem(files).map_err(CertificateError::Invalid)
+    Summary::from_pem(files).map_err(CertificateError::Invalid)
 }
 
-fn check_certificate(
-    certificate: &ServerCertificate,
-    route: &Route,
-    now: Timestamp,
-) -> Result<(), CertificateError> {
+fn check_certificate(certificate: &Summary, route: &Route, now: Timestamp) -> Result<(), CertificateError> {
     let host = route.host.as_str();
     if host != Host::ANY && !certificate.covers(host) {
         return Err(match certificate.names.as_slice() {
