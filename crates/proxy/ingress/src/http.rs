@@ -23,7 +23,10 @@ pub(crate) use session::serve;
 
 use std::time::Duration;
 
+use router::AdmittedRequest;
+
 use crate::port::{Namespace, Port};
+use crate::timeouts::limit;
 
 /// Closes expired idle connections to backends, and those to draining ones.
 pub(crate) fn trim_backends() {
@@ -60,6 +63,8 @@ pub(crate) struct Timeouts {
     pub(crate) stall: Duration,
     /// The same while a request with a permit waits for its client.
     pub(crate) client_stall: Duration,
+    /// The time that a backend has to begin its response, from the last byte that it was sent.
+    pub(crate) response: Duration,
 }
 
 impl Timeouts {
@@ -70,6 +75,18 @@ impl Timeouts {
             head: port.timeouts.header.or(self.head),
             stall: port.timeouts.stream_idle.or(self.stall),
             client_stall: port.timeouts.stream_idle.or(self.client_stall),
+            response: self.response,
+        }
+    }
+
+    /// Returns the timeouts of a request with a route, with these as defaults.
+    pub(crate) fn of_route(self, route: Option<&AdmittedRequest<Port>>) -> Timeouts {
+        let stall = route.and_then(AdmittedRequest::stream_idle_timeout).map(limit);
+        Timeouts {
+            stall: stall.unwrap_or(self.stall),
+            client_stall: stall.unwrap_or(self.client_stall),
+            response: route.and_then(AdmittedRequest::response_timeout).map_or(self.response, limit),
+            ..self
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
 use crate::{
-    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, Span, Table, VirtualIpDelta,
+    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span, Table, VirtualIpDelta,
 };
 
 /// The interval at which ports that could not be opened are retried.
@@ -165,6 +165,7 @@ impl Config {
             head: self.head_timeout,
             stall: self.stall_timeout,
             client_stall: self.client_stall_timeout,
+            response: UNLIMITED,
         };
         WorkerState::new(connect_policy, limits, flows, shared)
     }
@@ -294,6 +295,15 @@ impl Ingress {
     /// Does the same for virtual IPs.
     pub fn apply_virtual_ip_deltas(&self, deltas: &[VirtualIpDelta]) {
         self.containers.destinations.apply_deltas(deltas);
+        self.ports.trim();
+    }
+
+    /// Changes single services with routes and certificates, at a cost that does not depend on other hosts. A service
+    /// that keeps a published port, a virtual IP or a policy can lose its routes only by [`Ingress::apply`].
+    pub fn change_routing(&self, change: RoutingChange) {
+        let removed = change.services.iter().filter(|(_, service)| service.is_none());
+        removed.for_each(|(id, _)| self.ports.registry.services.remove(id));
+        self.shared.routes.change(change, &self.ports.registry);
         self.ports.trim();
     }
 

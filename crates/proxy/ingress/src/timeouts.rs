@@ -31,9 +31,13 @@ impl PortTimeouts {
     }
 }
 
+/// Returns the limit for a timeout of a user, which is zero for none.
+pub(crate) fn limit(timeout: Duration) -> Duration {
+    if timeout.is_zero() { UNLIMITED } else { timeout.min(UNLIMITED) }
+}
+
 impl Override {
     fn set(&self, timeout: Option<Duration>) {
-        let limit = |timeout: Duration| if timeout.is_zero() { UNLIMITED } else { timeout.min(UNLIMITED) };
         self.0.store(timeout.map_or(0, |timeout| limit(timeout).as_millis() as u64), Ordering::Relaxed);
     }
 

@@ -3,7 +3,6 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use http1::{Head, Request, Response, ResponseContext, Version};
 use load_balancer::{Attempts, ResponseClass, Unit};
@@ -19,7 +18,7 @@ use super::lost_backend::LostBackendWatch;
 use super::observation::Observation;
 use super::request_stream::{self, RequestStream};
 use super::response_stream::{self, ResponseOptions, ResponseStream};
-use super::routing::{self, FORWARDED_PREFIX, RefusedRequest, RoutedRequest};
+use super::routing;
 use super::stall::{Awaited, StallWatch};
 use super::tunnel::tunnel;
 use crate::port::Port;
@@ -52,14 +51,19 @@ pub(crate) async fn exchange(
     let keeps_alive = request.keeps_alive && !state.is_draining() && !port.is_closing();
     let (mut route, mut attempts) = (None, Attempts::new(Unit::Request));
     if client.parser.caller.role.is_edge() {
-        // Hashing a password may wait for others, and the connection must not be evicted meanwhile.
+        // Authentication takes time, and the connection must not be evicted meanwhile.
         timer.set_work(state.timeouts.of(port).stall);
-        match route_request(client, &request, &mut head, state).await {
-            Ok(routed) => (route, attempts) = (Some(routed.admitted), routed.attempts),
-            Err(RefusedRequest { reply, upstream }) => {
-                upstream.as_deref().unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
+        match routing::route(&mut Head::new(&mut head, 0), client.parser.caller, state).await {
+            Ok(mut routed) => {
+                if request.version == Version::Http10 {
+                    routed.admitted.disable_compression();
+                }
+                (route, attempts) = (Some(routed.admitted), routed.attempts);
+            }
+            Err(refused) => {
+                refused.record(port);
                 let is_reusable = keeps_alive && request.version == Version::Http11 && request.body.is_done();
-                return reply_locally(client, &reply, &request, is_reusable).await;
+                return reply_locally(client, &refused.reply, &request, is_reusable).await;
             }
         }
     }
@@ -93,7 +97,8 @@ pub(crate) async fn exchange(
                 return exchange.refuse(problem).await;
             }
         };
-        let ended = exchange.run(&mut connection, &selector.attempts, state.timeouts.of(port), timer).await;
+        let timeouts = state.timeouts.of(port).of_route(route);
+        let ended = exchange.run(&mut connection, &selector.attempts, timeouts, timer).await;
         if ended == Outcome::BackendClosed && exchange.prepare_retry(&connection, &mut selector.attempts) {
             selector.record_disconnect(&connection, port, state);
             continue;
@@ -103,34 +108,6 @@ pub(crate) async fn exchange(
         }
         return exchange.finish(ended, connection).await;
     }
-}
-
-/// Finds the route of a request, and applies it to the head.
-async fn route_request(
-    client: &ClientConnection,
-    request: &Request,
-    head: &mut Vec<u8>,
-    state: &WorkerState,
-) -> Result<RoutedRequest, RefusedRequest> {
-    let (caller, mut head) = (client.parser.caller, Head::new(head, 0));
-    let authority = head.values("host").next().unwrap_or_default();
-    let routed_request = router::Request {
-        scheme: routing::scheme(caller.role),
-        client: caller.client.ip(),
-        authority,
-        target: head.target(),
-        is_head: request.is_head,
-        fields: &head,
-    };
-    let mut routed = routing::route(&routed_request, &state.routes).await?;
-    if request.version == Version::Http10 {
-        routed.admitted.disable_compression();
-    }
-    if let Some((prefix, target)) = routed.admitted.strip_prefix(head.target()) {
-        head.set_target(&target);
-        head.append(FORWARDED_PREFIX, prefix.as_bytes());
-    }
-    Ok(routed)
 }
 
 /// Sends a local reply, and decides on the further use of the connection.
@@ -185,7 +162,10 @@ enum Outcome {
 
 impl Outcome {
     fn of_stall(awaited: Awaited) -> Outcome {
-        if awaited == Awaited::Backend { Outcome::TimedOut } else { Outcome::ClientStalled }
+        match awaited {
+            Awaited::ResponseHead | Awaited::ResponseBody => Outcome::TimedOut,
+            Awaited::Upload | Awaited::Download(_) => Outcome::ClientStalled,
+        }
     }
 
     fn of_request_fault(fault: request_stream::Fault) -> Outcome {
@@ -355,6 +335,6 @@ impl Exchange<'_> {
         self.observation.set_status(problem.status());
         let keeps_client =
             self.keeps_alive && self.request_stream.is_fully_read() && problem != ProxyError::NoBackend;
-        reply_locally(self.client, &problem.into(), &self.request, keeps_client).await
+        reply_locally(self.client, &problem.reply_on(self.route), &self.request, keeps_client).await
     }
 }

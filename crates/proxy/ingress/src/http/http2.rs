@@ -7,6 +7,7 @@
 //! client's acknowledgement may wait behind a long download. TCP keepalive detects peers that have vanished.
 
 mod active_requests;
+mod auth_transport;
 mod backend_connection;
 mod client_pool;
 mod fields;

@@ -6,12 +6,13 @@ use futures_util::FutureExt;
 use http::StatusCode;
 use http1::RequestError;
 use load_balancer::Rejection;
-use router::Reply;
+use router::{AdmittedRequest, Fields, Reply};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::client_stream::ClientStream;
 use crate::connect::ConnectError;
+use crate::port::Port;
 
 /// The limit for writing a local reply, and for the lingering close.
 const LINGERING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,11 +89,20 @@ impl ProxyError {
         }
     }
 
+    /// Returns the reply, with the headers that the route gives its responses.
+    pub(crate) fn reply_on(self, route: Option<&AdmittedRequest<Port>>) -> Reply {
+        let mut reply = self.into();
+        if let Some(route) = route {
+            route.filter_reply(&mut reply);
+        }
+        reply
+    }
+
     fn text(self) -> String {
         match self {
             ProxyError::Refused(refusal) => format!("{refusal}\n"),
             ProxyError::BadBody => "malformed chunked body\n".to_owned(),
-            ProxyError::BodyTooLarge => Reply::body_too_large().text,
+            ProxyError::BodyTooLarge => String::from_utf8_lossy(&Reply::body_too_large().body).into_owned(),
             ProxyError::RequestTimeout => "the request header did not arrive in time\n".to_owned(),
             ProxyError::BodyTimeout => "the request body did not arrive in time\n".to_owned(),
             ProxyError::NoBackend => "no replica of the service is ready\n".to_owned(),
@@ -117,20 +127,17 @@ impl From<ProxyError> for Reply {
 
 /// Encodes a response; without its body for a HEAD request.
 fn encode(reply: &Reply, is_head: bool, then: Persistence) -> Vec<u8> {
-    let Reply { status, field, text } = reply;
+    let Reply { status, fields, body } = reply;
     let reason =
         StatusCode::from_u16(*status).ok().and_then(|status| status.canonical_reason()).unwrap_or("Error");
-    let length = text.len();
-    let mut encoded = format!(
-        "HTTP/1.1 {status} {reason}\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: {length}\r\n\r\n"
-    )
-    .into_bytes();
+    let mut encoded = format!("HTTP/1.1 {status} {reason}\r\n\r\n").into_bytes();
     let mut head = http1::Head::new(&mut encoded, 0);
-    field.iter().for_each(|(name, value)| head.append(name, value));
+    head.append_all(fields);
+    head.append("Content-Length", body.len().to_string().as_bytes());
     if then == Persistence::Close {
         head.append("Connection", b"close");
     }
-    encoded.extend_from_slice(if is_head { b"" } else { text.as_bytes() });
+    encoded.extend_from_slice(if is_head { &[] } else { body });
     encoded
 }
 

@@ -1,17 +1,16 @@
 //! Chooses the service and the first backend for a request to a port with routes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use http1::ProxyRole;
+use http1::{ClientInfo, ProxyRole};
 use load_balancer::{Attempts, PickError, PoolMember, Unit};
 use route::Scheme;
-use router::{AdmittedRequest, Fields, Reply, Request, Target, Targets};
+use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
 use crate::port::Port;
 use crate::routes::{Routes, RoutesSnapshot};
-
-/// The field that tells a backend which prefix was removed from the path.
-pub(super) const FORWARDED_PREFIX: &str = "X-Forwarded-Prefix";
+use crate::worker_state::WorkerState;
 
 /// A request that is forwarded to a service.
 pub(super) struct RoutedRequest {
@@ -22,8 +21,8 @@ pub(super) struct RoutedRequest {
 /// A request that the proxy answers itself.
 pub(super) struct RefusedRequest {
     pub(super) reply: Reply,
-    /// The upstream of its route, if it has one.
-    pub(super) upstream: Option<Arc<Port>>,
+    /// Its route, if it has one.
+    pub(super) target: Option<Arc<Target<Port>>>,
 }
 
 struct Selection {
@@ -32,23 +31,31 @@ struct Selection {
     sticky: Option<Arc<PoolMember>>,
 }
 
-pub(super) fn scheme(role: ProxyRole) -> Scheme {
-    if role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http }
+impl RefusedRequest {
+    /// Counts the request for its service, or else for the `port` that has received it.
+    pub(super) fn record(&self, port: &Port) {
+        let port = self.target.as_ref().map_or(port, |target| &target.upstream);
+        port.http_metrics().record(self.reply.status, Duration::ZERO);
+    }
 }
 
-pub(super) async fn route<F: Fields>(
-    request: &Request<'_, F>,
-    routes: &Routes,
+/// Finds the route of a request, and applies it to the head.
+pub(super) async fn route(
+    head: &mut impl RequestHead,
+    caller: ClientInfo,
+    state: &WorkerState,
 ) -> Result<RoutedRequest, RefusedRequest> {
+    let scheme = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
+    let client = Client { scheme, address: caller.client.ip() };
     let (Selection { target, sticky }, mut attempts) =
-        select_with_retry(request, routes).map_err(|reply| RefusedRequest { reply, upstream: None })?;
-    if !target.route.policy.users.is_empty() {
-        // Checking a password takes time, in which wrong ones must neither occupy replicas nor add any.
+        select_with_retry(&head.request(client), &state.routes)
+            .map_err(|reply| RefusedRequest { reply, target: None })?;
+    if target.route.policy.is_protected() {
+        // Authentication takes time, in which strangers must neither occupy replicas nor add any.
         attempts.cancel_counted_reservation();
     }
-    let admitted = target.admit(request).await;
-    let mut admitted =
-        admitted.map_err(|reply| RefusedRequest { reply, upstream: Some(target.upstream.clone()) })?;
+    let admitted = target.admit(head, client, state).await;
+    let mut admitted = admitted.map_err(|reply| RefusedRequest { reply, target: Some(target) })?;
     if let Some(member) = sticky {
         admitted.set_sticky_task(&member.backend.task);
     }

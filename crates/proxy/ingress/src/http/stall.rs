@@ -13,7 +13,9 @@ use crate::timer::Timer;
 /// What a request waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Awaited {
-    Backend,
+    /// The backend has to begin its response.
+    ResponseHead,
+    ResponseBody,
     /// The client has to send more of the body.
     Upload,
     /// The client has to read this many bytes.
@@ -25,14 +27,16 @@ impl Awaited {
         match response.backlog() {
             Some(bytes) => Awaited::Download(bytes),
             None if request.waits_for_client() => Awaited::Upload,
-            None => Awaited::Backend,
+            None if response.response().is_none() => Awaited::ResponseHead,
+            None => Awaited::ResponseBody,
         }
     }
 }
 
 pub(super) struct StallWatch<'t> {
     timer: &'t mut Timer,
-    backend_timeout: Duration,
+    head_timeout: Duration,
+    body_timeout: Duration,
     client_timeout: Duration,
     awaited: Awaited,
 }
@@ -40,8 +44,15 @@ pub(super) struct StallWatch<'t> {
 impl<'t> StallWatch<'t> {
     pub(super) fn new(timer: &'t mut Timer, timeouts: Timeouts, counted: &BackendGuard) -> Self {
         let client_timeout = if counted.has_permit() { timeouts.client_stall } else { timeouts.stall };
-        timer.set_work(timeouts.stall);
-        StallWatch { timer, backend_timeout: timeouts.stall, client_timeout, awaited: Awaited::Backend }
+        let head_timeout = timeouts.response.min(timeouts.stall);
+        timer.set_work(head_timeout);
+        StallWatch {
+            timer,
+            head_timeout,
+            body_timeout: timeouts.stall,
+            client_timeout,
+            awaited: Awaited::ResponseHead,
+        }
     }
 
     /// Ready once the request has waited for the same thing for too long.
@@ -52,8 +63,11 @@ impl<'t> StallWatch<'t> {
         context: &mut Context<'_>,
     ) -> Poll<()> {
         if std::mem::replace(&mut self.awaited, awaited) != awaited || moved_bytes > 0 {
-            let is_backend = awaited == Awaited::Backend;
-            self.timer.set_work(if is_backend { self.backend_timeout } else { self.client_timeout });
+            self.timer.set_work(match awaited {
+                Awaited::ResponseHead => self.head_timeout,
+                Awaited::ResponseBody => self.body_timeout,
+                Awaited::Upload | Awaited::Download(_) => self.client_timeout,
+            });
         }
         self.timer.poll(context)
     }

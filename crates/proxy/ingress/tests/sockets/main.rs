@@ -13,6 +13,7 @@ mod limit;
 mod nginx;
 mod overload;
 mod proxy;
+mod route_options;
 mod routes;
 mod service;
 mod spellings;

@@ -16,7 +16,7 @@ use crate::http2::echo_request;
 use crate::support::{DEADLINE, backend, connect, free_port, members, start, table, task};
 
 const HOST: &str = "shop.test";
-const PROTOCOLS: [&str; 2] = ["--http1.1", "--http2"];
+pub const PROTOCOLS: [&str; 2] = ["--http1.1", "--http2"];
 
 /// A proxy with both ports of routes.
 pub struct EdgeProxy {
@@ -98,7 +98,7 @@ impl EdgeProxy {
     }
 
     #[track_caller]
-    fn expect(&self, args: &str, expected: &[&str]) -> String {
+    pub fn expect(&self, args: &str, expected: &[&str]) -> String {
         let output = self.curl(args);
         assert!(expected.iter().all(|text| output.contains(text)), "{args}: {expected:?} in {output:.2000}");
         output
@@ -120,7 +120,7 @@ impl EdgeProxy {
 }
 
 /// Reads the head of a message; empty at the end of the connection.
-fn read_head(reader: &mut impl BufRead) -> String {
+pub fn read_head(reader: &mut impl BufRead) -> String {
     reader.lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
@@ -243,6 +243,36 @@ fn options_apply_in_both_versions_of_http() {
         expect("https://shop.test/empty", &[" 503 "]);
     }
     edge.expect("https://shop.test/limited", &[" 429 ", "retry-after: "]);
+}
+
+#[test]
+fn change_of_one_service_leaves_the_routes_and_the_state_of_others() {
+    let backends = pair(respond_with("second"));
+    let limited = ("http://shop.test/limited", "rate_limit=1/h", &backends[..1]);
+    let edge = EdgeProxy::start(&[limited]);
+    let set = |url: Option<&str>| {
+        let routing = url.map(|url| edge.table(&[limited, (url, "", &backends[1..])]).routing);
+        let services = [("1".to_owned(), routing.map(|routing| routing.services["1"].clone()))].into();
+        edge.ingress.change_routing(ingress::RoutingChange { services, ..Default::default() });
+    };
+    edge.expect("http://shop.test/limited", &["first"]);
+
+    set(Some("https://shop.test/new"));
+    edge.expect("https://shop.test/new", &["second"]);
+    set(Some("http://other.test"));
+    edge.expect("https://shop.test/new", &[" 404"]);
+    edge.expect("http://other.test", &["second"]);
+    set(None);
+    edge.expect("http://other.test", &[" 404"]);
+    edge.ingress.change_routing(ingress::RoutingChange::new(
+        Routing::default(),
+        Vec::new(),
+        vec![HOST.into()],
+    ));
+
+    edge.expect("https://shop.test", &["curl: (60)"]);
+    edge.expect("http://shop.test/limited", &[" 429"]);
+    assert_eq!(edge.ingress.service_counters().len(), 1);
 }
 
 #[test]

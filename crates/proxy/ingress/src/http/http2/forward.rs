@@ -1,18 +1,16 @@
 //! One HTTP/2 request and its response.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
-use http::uri::{Authority, PathAndQuery};
-use http::{Method, Request, Response, StatusCode, Uri, Version};
+use http::uri::Authority;
+use http::{Method, Request, Response, StatusCode, Version};
 use http_body_util::{Either, Full};
 use http1::{ClientInfo, RequestError};
 use hyper::body::{Body, Incoming};
 use load_balancer::{Attempts, Unit};
-use router::{AdmittedRequest, Fields, Reply};
+use router::{AdmittedRequest, Fields, Http2Head, Reply};
 
 use super::active_requests::ActiveRequestGuard;
 use super::fields::{add_forwarded, host, remove_hop_by_hop};
@@ -23,7 +21,7 @@ use super::stream_timer::StreamTimer;
 use super::watched_body::WatchedBody;
 use crate::http::local_reply::ProxyError;
 use crate::http::observation::Observation;
-use crate::http::routing::{self, FORWARDED_PREFIX, RefusedRequest, RoutedRequest};
+use crate::http::routing::{self, RefusedRequest, RoutedRequest};
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 
@@ -43,10 +41,10 @@ pub(super) async fn forward(
     let is_head = parts.method == Method::HEAD;
     let (host, routed) = match prepare(&mut parts, caller, &state).await {
         Ok(prepared) => prepared,
-        Err(RefusedRequest { reply, upstream }) => {
-            upstream.unwrap_or(port).http_metrics().record(reply.status, Duration::ZERO);
+        Err(refused) => {
+            refused.record(&port);
             discard(body);
-            return Ok(local_reply(reply, is_head));
+            return Ok(local_reply(refused.reply, is_head));
         }
     };
     let (route, attempts) = routed
@@ -54,14 +52,18 @@ pub(super) async fn forward(
     let port = route.as_ref().map_or(port, |route| route.target.upstream.clone());
     let span = state.tracer.begin_http2(&mut parts, caller.role.scheme(), &host);
     let mut observation = Observation::begin(port.clone(), &state.tracer, span);
-    let timer = StreamTimer::start(state.timeouts.of(&port).stall);
+    let timeouts = state.timeouts.of(&port).of_route(route.as_ref());
+    let timer = StreamTimer::start(timeouts);
     let limit = route.as_ref().and_then(AdmittedRequest::body_limit_bytes).map(BodyLimit::new);
     let body = (!body.is_end_stream()).then(|| RequestBody::new(body, timer.clone(), limit.clone()));
-    let problem = match PendingRequest::new(parts, host, body, attempts).serve(&port, &state, &timer).await {
+    let problem = match PendingRequest::new(parts, host, body, attempts)
+        .serve(&port, &state, &timer, timeouts.client_stall)
+        .await
+    {
         Ok((response, guard)) => {
             let (mut parts, body) = response.into_parts();
             let (status, task) = (parts.status.as_u16(), &guard.backend().task);
-            timer.restart();
+            timer.begin_response();
             observation.set_status(status);
             observation.set_task(task);
             remove_hop_by_hop(&mut parts.headers);
@@ -71,9 +73,7 @@ pub(super) async fn forward(
             let (ejection_time, _held) = (state.connect_policy.ejection_time, (busy, counted, observation));
             let body = ResponseBody { body, encoding, timer, backend: guard, ejection_time, _held };
             let body = match body.backend.has_permit() {
-                true => {
-                    Either::Right(Either::Left(WatchedBody::new(body, state.timeouts.of(&port).client_stall)))
-                }
+                true => Either::Right(Either::Left(WatchedBody::new(body, timeouts.client_stall))),
                 false => Either::Left(body),
             };
             return Ok(Response::from_parts(parts, body));
@@ -90,7 +90,7 @@ pub(super) async fn forward(
         }
     };
     observation.set_status(problem.status());
-    Ok(local_reply(problem.into(), is_head))
+    Ok(local_reply(problem.reply_on(route.as_ref()), is_head))
 }
 
 /// Checks the head of a request, and rewrites it for a backend. Returns its host, and its route on a port with routes.
@@ -99,39 +99,23 @@ async fn prepare(
     caller: ClientInfo,
     state: &WorkerState,
 ) -> Result<(Authority, Option<RoutedRequest>), RefusedRequest> {
-    let refuse = |error| RefusedRequest { reply: ProxyError::Refused(error).into(), upstream: None };
+    let refuse = |error| RefusedRequest { reply: ProxyError::Refused(error).into(), target: None };
     if parts.method == Method::CONNECT {
         return Err(refuse(RequestError::NotImplemented("CONNECT is not supported")));
     }
-    let host = host(parts).ok_or_else(|| refuse(RequestError::Malformed("missing or invalid host")))?;
+    let mut host = host(parts).ok_or_else(|| refuse(RequestError::Malformed("missing or invalid host")))?;
     add_forwarded(parts, &caller, &host);
     if !caller.role.is_edge() {
         return Ok((host, None));
     }
-    let target = parts.uri.path_and_query().map_or("/", PathAndQuery::as_str).as_bytes();
-    let request = router::Request {
-        scheme: routing::scheme(caller.role),
-        client: caller.client.ip(),
-        authority: host.as_str().as_bytes(),
-        target,
-        is_head: parts.method == Method::HEAD,
-        fields: &parts.headers,
-    };
-    let routed = routing::route(&request, &state.routes).await?;
-    if let Some((prefix, target)) = routed.admitted.strip_prefix(target) {
-        let target = PathAndQuery::try_from(target)
-            .map_err(|_| refuse(RequestError::Malformed("invalid request target")))?;
-        parts.uri = Uri::from(target);
-        Fields::append(&mut parts.headers, FORWARDED_PREFIX, prefix.as_bytes());
-    }
+    let routed = routing::route(&mut Http2Head { parts, host: &mut host }, caller, state).await?;
     Ok((host, Some(routed)))
 }
 
-fn local_reply(Reply { status, field, text }: Reply, is_head: bool) -> Response<ProxyResponse> {
-    let body = Full::from(if is_head { String::new() } else { text });
+fn local_reply(Reply { status, fields, body }: Reply, is_head: bool) -> Response<ProxyResponse> {
+    let body = Full::from(if is_head { Vec::new() } else { body });
     let mut response = Response::new(Either::Right(Either::Right(body)));
     *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    field.iter().for_each(|(name, value)| Fields::append(response.headers_mut(), name, value));
+    response.headers_mut().append_all(&fields);
     response
 }

@@ -70,6 +70,7 @@ impl PendingRequest {
         port: &Port,
         state: &WorkerState,
         timer: &StreamTimer,
+        client_stall: Duration,
     ) -> Result<(Response<BackendBody>, BackendGuard), Failure> {
         const TIMED_OUT: Failure = Failure::Local(ProxyError::BackendTimeout);
         let (has_body, ejection_time) = (self.body.is_some(), state.connect_policy.ejection_time);
@@ -91,7 +92,7 @@ impl PendingRequest {
                 problem = problem.after_connect(ConnectError::Refused);
                 continue;
             };
-            self.limit_upload_pauses(&counted, port, state);
+            self.limit_upload_pauses(&counted, client_stall);
             // Pinned here, since an async function keeps two copies of a future that it is given.
             let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port))).await;
             let error = match sent {
@@ -137,10 +138,10 @@ impl PendingRequest {
     }
 
     /// Keeps a stalled upload from holding a permit. Streams of gRPC pause between their messages.
-    fn limit_upload_pauses(&mut self, counted: &BackendGuard, port: &Port, state: &WorkerState) {
+    fn limit_upload_pauses(&mut self, counted: &BackendGuard, limit: Duration) {
         if let Some(body) = &mut self.body {
             let is_limited = counted.has_permit() && !is_grpc(&self.parts);
-            body.limit_pauses(is_limited.then(|| state.timeouts.of(port).client_stall));
+            body.limit_pauses(is_limited.then_some(limit));
         }
     }
 

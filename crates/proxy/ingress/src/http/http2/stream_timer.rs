@@ -1,10 +1,11 @@
-//! The stream idle timeout of an HTTP/2 request.
+//! The stream idle timeout and the response timeout of an HTTP/2 request.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use crate::http::Timeouts;
 use crate::timeouts::UNLIMITED;
 use crate::timer::Timer;
 
@@ -12,29 +13,51 @@ use crate::timer::Timer;
 #[derive(Clone)]
 pub(super) struct StreamTimer {
     state: Option<Arc<Mutex<State>>>,
-    limit: Duration,
 }
 
 struct State {
     timer: Timer,
+    idle_limit: Duration,
+    /// The limit while the request does not wait for its upload. It may be shorter until the response begins.
+    backend_limit: Duration,
     waits_for_upload: bool,
 }
 
+impl State {
+    fn restart(&mut self) {
+        self.timer.set_work(if self.waits_for_upload { self.idle_limit } else { self.backend_limit });
+    }
+}
+
 impl StreamTimer {
-    pub(super) fn start(limit: Duration) -> StreamTimer {
-        let start = || Arc::new(Mutex::new(State { timer: Timer::work(limit), waits_for_upload: false }));
-        StreamTimer { state: (limit < UNLIMITED).then(start), limit }
+    pub(super) fn start(timeouts: Timeouts) -> StreamTimer {
+        let (idle_limit, backend_limit) = (timeouts.stall, timeouts.response.min(timeouts.stall));
+        let state = || State {
+            timer: Timer::work(backend_limit),
+            idle_limit,
+            backend_limit,
+            waits_for_upload: false,
+        };
+        StreamTimer { state: (backend_limit < UNLIMITED).then(|| Arc::new(Mutex::new(state()))) }
     }
 
     pub(super) fn restart(&self) {
         if let Some(mut state) = self.state() {
-            state.timer.set_work(self.limit);
+            state.restart();
+        }
+    }
+
+    pub(super) fn begin_response(&self) {
+        if let Some(mut state) = self.state() {
+            state.backend_limit = state.idle_limit;
+            state.restart();
         }
     }
 
     pub(super) fn set_waits_for_upload(&self, waits_for_upload: bool) {
-        if let Some(mut state) = self.state() {
+        if let Some(mut state) = self.state().filter(|state| state.waits_for_upload != waits_for_upload) {
             state.waits_for_upload = waits_for_upload;
+            state.restart();
         }
     }
 
