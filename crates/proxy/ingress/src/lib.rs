@@ -56,7 +56,7 @@ pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, Se
 pub use router::{HostCertificate, Pem};
 pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, RouteDelta,
-    RoutedService, Routing, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
+    RoutedService, Routing, RoutingChange, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
 pub use tracer::Span;
 pub use virtual_ip::ContainerListener;

@@ -6,17 +6,20 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use load_balancer::BackendRegistry;
-use route::Route;
-use router::{Certificates, Pem, Router};
+use route::{Route, Scheme};
+use router::{Certificates, HostCertificate, Pem, Router};
 
 use crate::port::{Port, PortConfig};
-use crate::{AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, Timeouts, Transport};
+use crate::{
+    AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, RoutingChange, Timeouts,
+    Transport, table,
+};
 
 /// The routes of the last table, shared by all worker threads.
 #[derive(Default)]
 pub(crate) struct Routes {
     snapshot: RwLock<Arc<RoutesSnapshot>>,
-    upstreams: Mutex<Upstreams>,
+    sources: Mutex<Sources>,
 }
 
 /// An immutable snapshot of the routes. The upstream of a route is a [`Port`] without listeners.
@@ -24,10 +27,38 @@ pub(crate) struct Routes {
 pub(crate) struct RoutesSnapshot {
     pub(crate) router: Router<Port>,
     pub(crate) certificates: Certificates,
+    named: NamedUpstreams,
 }
 
-/// The upstreams by the id of their service.
-type Upstreams = BTreeMap<String, BTreeMap<UpstreamKey, Arc<Port>>>;
+/// The upstreams that speak HTTP, by the name of their service in lower case and the port of its containers.
+type NamedUpstreams = imbl::HashMap<(String, u16), Arc<Port>>;
+
+/// What the snapshot is built from. A change rebuilds only the hosts that it affects.
+#[derive(Default)]
+struct Sources {
+    /// By the id of the service.
+    upstreams: BTreeMap<String, ServiceUpstreams>,
+    /// The routes by their host, and then by the id of their service.
+    hosts: BTreeMap<String, BTreeMap<String, HostRoutes>>,
+    /// The certificates from ACME, by host.
+    certificates: BTreeMap<String, HostCertificate>,
+    named: NamedUpstreams,
+}
+
+#[derive(Default)]
+struct ServiceUpstreams {
+    name: String,
+    ports: BTreeMap<UpstreamKey, Arc<Port>>,
+    hosts: BTreeSet<String>,
+}
+
+/// What one service has for one host.
+#[derive(Default)]
+struct HostRoutes {
+    routes: Vec<(Route, Arc<Port>)>,
+    /// The certificate from its secrets.
+    pem: Option<Pem>,
+}
 
 /// The port of the clients, by which metrics are told apart, and that of the containers.
 type UpstreamKey = (u16, u16);
@@ -37,48 +68,119 @@ impl Routes {
         self.snapshot.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// Returns an upstream of the service with this name, if it has a route to this port of its containers.
+    pub(crate) fn upstream_of(&self, service_name: &str, port: u16) -> Option<Arc<Port>> {
+        self.snapshot().named.get(&(service_name.to_lowercase(), port)).cloned()
+    }
+
     /// Replaces the routes. Backends that stay keep their counters and connections.
     pub(crate) fn apply(&self, routing: Routing, registry: &Arc<BackendRegistry>) {
-        let Routing { services, mut certificates } = routing;
-        let mut upstreams = self.upstreams();
-        let mut removed = std::mem::take(&mut *upstreams);
-        let mut routes = Vec::new();
-        for (id, service) in services {
-            let ports = update_upstreams(&id, &service, removed.entry(id.clone()).or_default(), registry);
-            for route in service.routes {
-                if !route.certificate_secrets.is_empty() {
-                    certificates.entry(route.host.to_string()).or_default().pem =
-                        Some(pem(&route, &service.secrets));
-                }
-                let upstream = ports[&upstream_key(&route)].clone();
-                routes.push((route, upstream));
+        let sources = self.sources();
+        let services = sources.upstreams.keys().cloned().collect();
+        let certificates = sources.certificates.keys().cloned().collect();
+        drop(sources);
+        self.change(RoutingChange::new(routing, services, certificates), registry);
+    }
+
+    /// Does the same for single services and certificates. Requests see either none or all of the change.
+    pub(crate) fn change(&self, change: RoutingChange, registry: &Arc<BackendRegistry>) {
+        let mut sources = self.sources();
+        let mut hosts: BTreeSet<String> = change.certificates.keys().cloned().collect();
+        table::apply_entries(&mut sources.certificates, change.certificates);
+        let mut removed = Vec::new();
+        // All are removed first, since a new service may have the name of a removed one.
+        let replaced: Vec<_> = change.services.keys().map(|id| sources.remove(id)).collect();
+        for ((id, service), mut previous) in change.services.into_iter().zip(replaced) {
+            if let Some(service) = service {
+                let ports = update_upstreams(&id, &service, &mut previous.ports, registry);
+                hosts.extend(service.routes.iter().map(|route| route.host.to_string()));
+                sources.insert(id, service, ports);
             }
-            upstreams.insert(id, ports);
+            hosts.extend(previous.hosts);
+            removed.extend(previous.ports.into_values());
         }
         let previous = self.snapshot();
-        let (router, certificates) =
-            (previous.router.with_routes(routes), previous.certificates.with_hosts(certificates));
-        *self.snapshot.write().unwrap_or_else(PoisonError::into_inner) =
-            Arc::new(RoutesSnapshot { router, certificates });
-        removed.values().flat_map(BTreeMap::values).for_each(|port| port.end());
+        let next = Arc::new(sources.rebuild(&previous, &hosts));
+        *self.snapshot.write().unwrap_or_else(PoisonError::into_inner) = next;
+        removed.iter().for_each(|port| port.end());
     }
 
     pub(crate) fn apply_deltas(&self, deltas: &[RouteDelta]) {
-        let upstreams = self.upstreams();
+        let sources = self.sources();
         for RouteDelta { service, removed, added } in deltas {
-            for ((_, target), port) in upstreams.get(service).into_iter().flatten() {
+            for ((_, target), port) in sources.upstreams.get(service).into_iter().flat_map(|it| &it.ports) {
                 port.apply_delta(&with_port(removed, *target), &with_port(added, *target));
             }
         }
     }
 
     pub(crate) fn counters(&self) -> Vec<PortCounters> {
-        self.upstreams().values().flat_map(BTreeMap::values).map(|port| port.counters()).collect()
+        self.sources()
+            .upstreams
+            .values()
+            .flat_map(|it| it.ports.values())
+            .map(|port| port.counters())
+            .collect()
     }
 
-    fn upstreams(&self) -> MutexGuard<'_, Upstreams> {
-        // The next table replaces the whole map.
-        self.upstreams.lock().unwrap_or_else(PoisonError::into_inner)
+    fn sources(&self) -> MutexGuard<'_, Sources> {
+        // The next table replaces every entry.
+        self.sources.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Sources {
+    fn insert(&mut self, id: String, service: RoutedService, ports: BTreeMap<UpstreamKey, Arc<Port>>) {
+        let hosts = service.routes.iter().map(|route| route.host.to_string()).collect();
+        let name = service.name.to_lowercase();
+        for route in service.routes {
+            let entry = self.hosts.entry(route.host.to_string()).or_default().entry(id.clone()).or_default();
+            if !route.certificate_secrets.is_empty() {
+                entry.pem = Some(pem(&route, &service.secrets));
+            }
+            let upstream = ports[&upstream_key(&route)].clone();
+            if route.scheme != Scheme::Tls {
+                self.named.insert((name.clone(), route.port), upstream.clone());
+            }
+            entry.routes.push((route, upstream));
+        }
+        self.upstreams.insert(id, ServiceUpstreams { name, ports, hosts });
+    }
+
+    fn remove(&mut self, id: &str) -> ServiceUpstreams {
+        let removed = self.upstreams.remove(id).unwrap_or_default();
+        for (_, port) in removed.ports.keys() {
+            self.named.remove(&(removed.name.clone(), *port));
+        }
+        for host in &removed.hosts {
+            let Some(services) = self.hosts.get_mut(host) else { continue };
+            services.remove(id);
+            if services.is_empty() {
+                self.hosts.remove(host);
+            }
+        }
+        removed
+    }
+
+    fn of_host(&self, host: &str) -> impl DoubleEndedIterator<Item = &HostRoutes> {
+        self.hosts.get(host).into_iter().flat_map(BTreeMap::values)
+    }
+
+    /// Returns a snapshot in which these hosts are up to date.
+    fn rebuild(&self, previous: &RoutesSnapshot, hosts: &BTreeSet<String>) -> RoutesSnapshot {
+        let routes = hosts.iter().flat_map(|host| self.of_host(host)).flat_map(|it| &it.routes);
+        let mut router = previous.router.with_routes(routes.cloned());
+        hosts.iter().filter(|host| !self.hosts.contains_key(*host)).for_each(|host| router.remove_host(host));
+        let certificates = hosts.iter().map(|host| {
+            let mut certificate = self.certificates.get(host).cloned().unwrap_or_default();
+            certificate.pem = self.of_host(host).rev().find_map(|it| it.pem.clone()).or(certificate.pem);
+            (host.clone(), certificate)
+        });
+        RoutesSnapshot {
+            router,
+            certificates: previous.certificates.with_hosts(certificates.collect()),
+            named: self.named.clone(),
+        }
     }
 }
 

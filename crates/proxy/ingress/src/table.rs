@@ -77,6 +77,30 @@ pub struct RoutedService {
     pub secrets: BTreeMap<String, Pem>,
 }
 
+/// Changes of single services and certificates of a [`Routing`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoutingChange {
+    /// By id; `None` removes the routes of the service.
+    pub services: BTreeMap<String, Option<RoutedService>>,
+    /// By host; `None` removes the certificate.
+    pub certificates: BTreeMap<String, Option<HostCertificate>>,
+}
+
+impl RoutingChange {
+    /// Returns the change that removes services and certificates, and then adds or replaces those of `put`.
+    pub fn new(put: Routing, removed_services: Vec<String>, removed_certificates: Vec<String>) -> Self {
+        fn entries<V>(removed: Vec<String>, put: BTreeMap<String, V>) -> BTreeMap<String, Option<V>> {
+            let mut entries: BTreeMap<_, _> = removed.into_iter().map(|key| (key, None)).collect();
+            entries.extend(put.into_iter().map(|(key, value)| (key, Some(value))));
+            entries
+        }
+        Self {
+            services: entries(removed_services, put.services),
+            certificates: entries(removed_certificates, put.certificates),
+        }
+    }
+}
+
 /// The backends that were added to and removed from a service with routes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteDelta {
@@ -197,6 +221,11 @@ pub struct ListenError {
 }
 
 impl Routing {
+    pub fn apply_change(&mut self, change: RoutingChange) {
+        apply_entries(&mut self.services, change.services);
+        apply_entries(&mut self.certificates, change.certificates);
+    }
+
     /// Adds and removes backends of a service. Does nothing if it has no routes.
     pub fn apply_delta(&mut self, delta: &RouteDelta) {
         if let Some(service) = self.services.get_mut(&delta.service) {
@@ -224,6 +253,15 @@ impl Table {
         if let Some(backends) = backends {
             apply_delta(backends, removed, added);
         }
+    }
+}
+
+pub(crate) fn apply_entries<V>(map: &mut BTreeMap<String, V>, entries: BTreeMap<String, Option<V>>) {
+    for (key, value) in entries {
+        match value {
+            Some(value) => map.insert(key, value),
+            None => map.remove(&key),
+        };
     }
 }
 

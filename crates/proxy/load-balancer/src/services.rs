@@ -47,6 +47,11 @@ impl Services {
         Some(entry.service.clone())
     }
 
+    /// Forgets a service that has neither an upstream nor a policy any more.
+    pub fn remove(&self, id: &str) {
+        lock(&self.entries).remove(id);
+    }
+
     /// Returns the load of each measured service, by id.
     pub fn load(&self) -> BTreeMap<String, Load> {
         let entries = lock(&self.entries);

@@ -1,9 +1,10 @@
 //! The certificates of all hosts, and the responses to ACME challenges. They are in memory only.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
+use imbl::HashMap;
 use rustls::ServerConfig;
 use rustls::crypto::ring::{Ticketer, cipher_suite, default_provider};
 use rustls::server::{ClientHello, NoServerSessionStorage, ProducesTickets};
@@ -41,35 +42,58 @@ pub struct HostCertificate {
     pub key_authorization: Option<String>,
 }
 
-#[derive(Default)]
+/// The maps are persistent, so that a change copies no other host.
+#[derive(Clone, Default)]
 pub struct Certificates {
     /// By the pattern of the host.
-    hosts: HashMap<String, Arc<ServerConfig>>,
-    /// The same by their source, since reading a key is slow.
-    parsed: HashMap<Pem, Arc<ServerConfig>>,
+    hosts: HashMap<String, Arc<Parsed>>,
+    /// The same by their source, since reading a key is slow, with the number of their hosts.
+    parsed: HashMap<Arc<Pem>, (Arc<Parsed>, usize)>,
     key_authorizations: HashMap<String, String>,
 }
 
+struct Parsed {
+    pem: Arc<Pem>,
+    config: Arc<ServerConfig>,
+}
+
 impl Certificates {
-    /// Returns the certificates of these hosts. Those that this has too are not read again.
+    /// Returns a copy in which these hosts are replaced. An empty [`HostCertificate`] removes its host.
     pub fn with_hosts(&self, hosts: BTreeMap<String, HostCertificate>) -> Certificates {
-        let mut next = Certificates::default();
+        let mut next = self.clone();
         for (host, HostCertificate { pem, key_authorization }) in hosts {
-            next.key_authorizations.extend(key_authorization.map(|response| (host.clone(), response)));
-            let Some(pem) = pem else { continue };
-            let known = next.parsed.get(&pem).or_else(|| self.parsed.get(&pem)).cloned();
-            let read = || {
-                ServerCertificate::from_pem([pem.0.as_bytes()]).map(|read| Arc::new(server_config(read.key)))
+            match key_authorization {
+                Some(response) => next.key_authorizations.insert(host.clone(), response),
+                None => next.key_authorizations.remove(&host),
             };
-            match known.map_or_else(read, Ok) {
-                Ok(config) => {
-                    next.parsed.insert(pem, config.clone());
-                    next.hosts.insert(host, config);
-                }
-                Err(error) => tracing::warn!(host, %error, "cannot use the certificate of a route"),
-            }
+            let previous = match pem.and_then(|pem| next.acquire(&host, pem)) {
+                Some(parsed) => next.hosts.insert(host, parsed),
+                None => next.hosts.remove(&host),
+            };
+            previous.into_iter().for_each(|previous| next.release(&previous));
         }
         next
+    }
+
+    fn acquire(&mut self, host: &str, pem: Pem) -> Option<Arc<Parsed>> {
+        if let Some((parsed, hosts)) = self.parsed.get_mut(&pem) {
+            *hosts += 1;
+            return Some(parsed.clone());
+        }
+        let read = ServerCertificate::from_pem([pem.0.as_bytes()])
+            .inspect_err(|error| tracing::warn!(host, %error, "cannot use the certificate of a route"))
+            .ok()?;
+        let parsed = Arc::new(Parsed { pem: Arc::new(pem), config: Arc::new(server_config(read.key)) });
+        self.parsed.insert(parsed.pem.clone(), (parsed.clone(), 1));
+        Some(parsed)
+    }
+
+    fn release(&mut self, parsed: &Parsed) {
+        let Some((_, hosts)) = self.parsed.get_mut(&*parsed.pem) else { return };
+        *hosts -= 1;
+        if *hosts == 0 {
+            self.parsed.remove(&*parsed.pem);
+        }
     }
 
     /// Returns the configuration for a client: that of its host, of the wildcard, or with the default certificate.
@@ -77,7 +101,7 @@ impl Certificates {
         let wildcard = || self.hosts.get(&format!("*.{}", server_name.split_once('.')?.1));
         let found =
             self.hosts.get(server_name).or_else(wildcard).or_else(|| self.hosts.get(route::Host::ANY));
-        found.or_else(|| DEFAULT.as_ref()).cloned()
+        found.map(|parsed| &parsed.config).or_else(|| DEFAULT.as_ref()).cloned()
     }
 
     /// Returns the configuration that answers a TLS-ALPN-01 challenge, if the client asks for one that is in progress.

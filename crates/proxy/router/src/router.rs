@@ -1,7 +1,7 @@
 //! The table of routes.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use route::{Host, PathKind, PathMatch, Route, Scheme};
@@ -28,9 +28,9 @@ impl PathRefusal {
 
 /// The routes of all services. `U` is the upstream of a route: the replicas of its service.
 pub struct Router<U> {
-    /// By the pattern of the host; the most specific path is first.
-    hosts: HashMap<Box<[u8]>, Vec<Targets<U>>>,
-    /// A pattern is `*.NAME`. Looking for one costs an allocation.
+    /// By the pattern of the host; the most specific path is first. Persistent, so that a change copies no other host.
+    hosts: imbl::HashMap<Arc<[u8]>, Arc<[Targets<U>]>>,
+    /// A pattern is or was `*.NAME`. Looking for one costs an allocation.
     has_wildcards: bool,
 }
 
@@ -49,37 +49,34 @@ struct Candidates<'r, U>([&'r [Targets<U>]; 3]);
 
 impl<U> Default for Router<U> {
     fn default() -> Router<U> {
-        Router { hosts: HashMap::new(), has_wildcards: false }
+        Router { hosts: imbl::HashMap::new(), has_wildcards: false }
     }
 }
 
 impl<U> Router<U> {
-    /// Returns a router with these routes. Targets that this one has too keep their state, such as rate limits.
+    /// Returns a router in which these routes replace those of their hosts. Targets that this one has too keep their
+    /// state, such as rate limits.
     pub fn with_routes(&self, routes: impl IntoIterator<Item = (Route, Arc<U>)>) -> Router<U> {
-        let mut groups: BTreeMap<(Host, Scheme, PathMatch), Vec<_>> = BTreeMap::new();
+        let mut by_host: BTreeMap<Host, Vec<_>> = BTreeMap::new();
         for (route, upstream) in routes {
-            let key = (route.host.clone(), route.scheme, route.path.clone());
-            let previous = self.hosts.get(route.host.as_str().as_bytes()).into_iter().flatten();
-            let mut previous = previous.flat_map(|group| &group.targets);
-            let same =
-                previous.find(|target| Arc::ptr_eq(&target.upstream, &upstream) && target.route == route);
-            groups
-                .entry(key)
-                .or_default()
-                .push(same.cloned().unwrap_or_else(|| Arc::new(Target::new(route, upstream))));
+            by_host.entry(route.host.clone()).or_default().push((route, upstream));
         }
-        let mut router = Router::default();
-        for ((host, scheme, path), targets) in groups {
-            router.has_wildcards |= host.as_str().starts_with("*.");
-            let group = Targets::new(scheme, path, targets);
-            router.hosts.entry(host.as_str().as_bytes().into()).or_default().push(group);
-        }
-        for groups in router.hosts.values_mut() {
-            groups.sort_by_key(|group| {
-                (Reverse(group.path.path.len()), group.path.kind != PathKind::Exact, group.scheme)
-            });
+        let mut router = Router { hosts: self.hosts.clone(), has_wildcards: self.has_wildcards };
+        for (host, routes) in by_host {
+            let pattern = host.as_str().as_bytes();
+            router.has_wildcards |= pattern.starts_with(b"*.");
+            router.hosts.insert(pattern.into(), group_by_url(routes, self.of_pattern(pattern)));
         }
         router
+    }
+
+    /// Removes the routes with this pattern of the host.
+    pub fn remove_host(&mut self, pattern: &str) {
+        self.hosts.remove(pattern.as_bytes());
+    }
+
+    fn of_pattern(&self, pattern: &[u8]) -> &[Targets<U>] {
+        self.hosts.get(pattern).map_or(&[], |groups| groups)
     }
 
     /// Returns the targets of a request, or the reply if it has none.
@@ -120,11 +117,32 @@ impl<U> Router<U> {
 
     fn candidates(&self, host: &[u8]) -> Candidates<'_, U> {
         let host = host::normalize(host);
-        let of = |pattern: &[u8]| self.hosts.get(pattern).map(Vec::as_slice).unwrap_or_default();
+        let of = |pattern: &[u8]| self.of_pattern(pattern);
         let parent = host.iter().position(|byte| *byte == b'.').filter(|_| self.has_wildcards);
         let of_wildcard = parent.map(|dot| of(&[b"*", &host[dot..]].concat())).unwrap_or_default();
         Candidates([of(&host), of_wildcard, of(Host::ANY.as_bytes())])
     }
+}
+
+/// Groups the routes of a host, the most specific first. Unchanged targets are taken from `previous`.
+fn group_by_url<U>(routes: Vec<(Route, Arc<U>)>, previous: &[Targets<U>]) -> Arc<[Targets<U>]> {
+    let mut known: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for target in previous.iter().flat_map(Targets::iter) {
+        known.entry(Arc::as_ptr(&target.upstream)).or_default().push(target);
+    }
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (route, upstream) in routes {
+        let key = (route.scheme, route.path.clone());
+        let mut of_upstream = known.get(&Arc::as_ptr(&upstream)).into_iter().flatten().copied();
+        let same = of_upstream.find(|target| target.route == route).cloned();
+        groups.entry(key).or_default().push(same.unwrap_or_else(|| Arc::new(Target::new(route, upstream))));
+    }
+    let mut groups: Vec<_> =
+        groups.into_iter().map(|((scheme, path), targets)| Targets::new(scheme, path, targets)).collect();
+    groups.sort_by_key(|group| {
+        (Reverse(group.path.path.len()), group.path.kind != PathKind::Exact, group.scheme)
+    });
+    groups.into()
 }
 
 impl<'r, U> Candidates<'r, U> {
