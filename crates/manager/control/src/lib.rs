@@ -39,6 +39,7 @@ mod registry_auth;
 mod reserved_ports;
 mod restore;
 mod rollback;
+mod route_auth;
 mod route_problem;
 mod route_status;
 mod route_warning;

@@ -55,7 +55,7 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             let version = version_of(service);
             let entry = of_nodes.entry((route.scheme, version));
             problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme, version)));
-            if route.policy.redirect.is_none() && !has_running_task(view, service) {
+            if !route.is_redirect() && !has_running_task(view, service) {
                 problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
             }
             problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
@@ -178,7 +178,7 @@ fn node_problems(view: &View, scheme: Scheme, required: FormatVersion) -> Vec<Ro
     problems.take(NODES_MAX).collect()
 }
 
-fn has_running_task(view: &View, service: &Service) -> bool {
+pub(crate) fn has_running_task(view: &View, service: &Service) -> bool {
     view.tasks_of_service(service.id)
         .any(|task| task.status.state == TaskState::Running && !task.desired_state.is_stop())
 }

@@ -258,7 +258,7 @@ fn published(spec: &ServiceSpec) -> impl Iterator<Item = &PortSpec> {
 
 /// Returns the ports of routes. The proxy answers redirects itself.
 fn routed_ports(spec: &ServiceSpec) -> PortSet {
-    spec.routes().iter().filter(|route| route.policy.redirect.is_none()).map(|route| route.port).collect()
+    spec.routes().iter().filter(|route| !route.is_redirect()).map(|route| route.port).collect()
 }
 
 fn contains(ports: &PortSet, port: u16) -> bool {
