@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use ingress::{
-    ContainerListener, EndpointDelta, Load, PortCounters, RouteDelta, Routing, ServiceCounters, Span, Table,
-    Transport, VirtualIpDelta,
+    ContainerListener, EndpointDelta, Load, PortCounters, RouteDelta, Routing, RoutingChange,
+    ServiceCounters, Span, Table, Transport, VirtualIpDelta,
 };
 
 use crate::containers::{self, Containers};
@@ -139,6 +139,14 @@ impl Dataplane {
     pub fn apply_virtual_ip_deltas(&self, deltas: Vec<VirtualIpDelta>) -> Result<Vec<ListenFailure>, Error> {
         let change = |table: &mut Table| deltas.iter().for_each(|delta| table.apply_virtual_ip_delta(delta));
         self.change(change, &Request::ApplyVirtualIpDeltas(deltas.clone()))
+    }
+
+    /// Changes single services with routes, and certificates: see [`ingress::Ingress::change_routing`].
+    pub fn change_routing(&self, change: &RoutingChange) -> Result<Vec<ListenFailure>, Error> {
+        self.change(
+            |table| table.routing.apply_change(change.clone()),
+            &Request::ChangeRouting(change.clone()),
+        )
     }
 
     /// Retries the requests that wait for removed tasks whose nodes are down.

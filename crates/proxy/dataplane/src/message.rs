@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, Policy, PortCounters, PublishedPort, RouteDelta,
-    RoutedService, Routing, ServiceCounters, Span, Table, Transport, VirtualIp, VirtualIpDelta,
+    RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, Transport, VirtualIp,
+    VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +35,8 @@ pub(crate) enum Request {
     ApplyDeltas(Vec<EndpointDelta>),
     /// Add and remove backends of services with routes.
     ApplyRouteDeltas(Vec<RouteDelta>),
+    /// Replace and remove single services with routes, and certificates.
+    ChangeRouting(RoutingChange),
     /// Add and remove backends of virtual IPs.
     ApplyVirtualIpDeltas(Vec<VirtualIpDelta>),
     /// Change the containers that call virtual IPs.

@@ -12,7 +12,9 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use ingress::{HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, Table, VirtualIpDelta};
+use ingress::{
+    HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, RoutingChange, Table, VirtualIpDelta,
+};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tracing_subscriber::EnvFilter;
@@ -267,6 +269,7 @@ fn execute(
             ingress.apply_deltas(&deltas)
         }
         Request::ApplyRouteDeltas(deltas) => apply_route_deltas(&deltas, table, ingress),
+        Request::ChangeRouting(change) => change_routing(change, table, ingress),
         Request::ApplyVirtualIpDeltas(deltas) => apply_virtual_ip_deltas(&deltas, table, ingress),
         Request::Containers(change) => change.apply(sockets, ingress).map(|()| Vec::new())?,
         Request::MarkLost(tasks) => {
@@ -321,6 +324,12 @@ fn execute(
 
 fn reply(reply: Reply) -> io::Result<NextStep> {
     Ok(NextStep::Reply(reply))
+}
+
+fn change_routing(change: RoutingChange, table: &mut Table, ingress: &Ingress) -> Vec<ListenError> {
+    table.routing.apply_change(change.clone());
+    ingress.change_routing(change);
+    ingress.problems()
 }
 
 fn apply_route_deltas(deltas: &[RouteDelta], table: &mut Table, ingress: &Ingress) -> Vec<ListenError> {

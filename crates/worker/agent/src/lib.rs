@@ -35,7 +35,7 @@ pub use agent::{Agent, OpenError};
 pub use attachment::{AttachError, AttachedContainer, Attachments};
 pub use config::{Config, Connection, DesiredCertificate};
 pub use journal::Error as JournalError;
-pub use network_change::{EndpointDelta, NetworkChange, OverlayChange};
+pub use network_change::{EndpointDelta, NetworkChange, OverlayChange, RoutingChange};
 pub use network_state::{
     Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
 };

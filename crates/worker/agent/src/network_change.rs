@@ -1,6 +1,6 @@
-//! The difference between two network states, for changes of tasks. Pure.
+//! The difference between two network states, for changes of tasks, routes and certificates. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use model::{NetworkId, NodeId, Protocol, ServiceId, TaskId};
@@ -8,7 +8,7 @@ use wire::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignmentItem, AssignmentItems, ItemKey, differences,
 };
 
-use crate::network_state::{Backend, Peer, ServiceEndpoint};
+use crate::network_state::{Backend, Peer, Routing, ServiceEndpoint};
 
 /// The difference between two network states with the same networks, services and ports. Its size depends on the
 /// changes, not on the number of tasks.
@@ -18,10 +18,21 @@ pub struct NetworkChange {
     pub log_index: u64,
     pub overlays: BTreeMap<NetworkId, OverlayChange>,
     pub ports: BTreeMap<(u16, Protocol), EndpointDelta<Backend>>,
-    /// The backends of services with routes.
+    pub routing: RoutingChange,
+    /// The backends of the services whose routes are unchanged.
     pub routes: BTreeMap<ServiceId, EndpointDelta<Backend>>,
     /// The tasks whose nodes have gone down.
     pub lost_tasks: Vec<TaskId>,
+}
+
+/// The changes of routes and certificates.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RoutingChange {
+    /// Those that are new or replaced.
+    pub put: Routing,
+    pub removed_services: Vec<ServiceId>,
+    /// The hosts of removed certificates.
+    pub removed_certificates: Vec<String>,
 }
 
 /// The changes of an overlay network.
@@ -68,7 +79,9 @@ impl NetworkChange {
     ) -> Option<Self> {
         let mut change = Self { log_index, ..Self::default() };
         let context = NetworkContext { own_node, items: after };
+        let mut route_ports = BTreeSet::new();
         for (old, new) in differences(before, after) {
+            route_ports.extend(old.into_iter().chain(new).flat_map(listen_ports));
             match (old, new) {
                 (
                     Some(
@@ -89,11 +102,49 @@ impl NetworkChange {
                 (None, Some(AssignmentItem::Endpoint(added))) => change.add(&context, None, Some(added)),
                 (Some(AssignmentItem::Node(old)), Some(AssignmentItem::Node(new)))
                     if has_same_addresses(old, new) => {}
+                (_, Some(AssignmentItem::Routes(new))) => {
+                    change.routing.put.services.push((new.clone(), Vec::new()))
+                }
+                (Some(AssignmentItem::Routes(old)), None) if !context.has_port_or_policy(old.service) => {
+                    change.routing.removed_services.push(old.service);
+                }
+                (_, Some(AssignmentItem::Certificate(new))) => {
+                    change.routing.put.certificates.push(new.clone())
+                }
+                (Some(AssignmentItem::Certificate(old)), None) => {
+                    change.routing.removed_certificates.push(old.host.clone())
+                }
                 (_, _) => return None,
             }
         }
+        // The first route of a port opens it, and the last one closes it.
+        if route_ports.into_iter().any(|port| has_route_on(before, port) != has_route_on(after, port)) {
+            return None;
+        }
+        if change.routing != RoutingChange::default() {
+            change.add_all_backends(after, context.ingress()?);
+        }
         change.overlays.retain(|_, overlay| *overlay != OverlayChange::default());
         Some(change)
+    }
+
+    /// Gives the services with changed routes all their backends, in place of a delta.
+    fn add_all_backends(&mut self, items: &AssignmentItems, ingress: NetworkId) {
+        let services = self.routing.put.services.iter_mut();
+        let mut changed: BTreeMap<_, _> =
+            services.map(|(routes, backends)| (routes.service, backends)).collect();
+        if changed.is_empty() {
+            return;
+        }
+        self.routes.retain(|service, _| !changed.contains_key(service));
+        let key = |bits| ItemKey::Endpoint(ingress, TaskId::from_bits(bits));
+        for (_, item) in items.range(key(0)..=key(u128::MAX)) {
+            if let AssignmentItem::Endpoint(endpoint) = item
+                && let Some(backends) = changed.get_mut(&endpoint.service).filter(|_| endpoint.serving)
+            {
+                backends.push(Backend::of_routes(endpoint));
+            }
+        }
     }
 
     fn add(
@@ -161,6 +212,18 @@ impl NetworkChange {
     }
 }
 
+/// Returns the ports that the routes in an item need.
+fn listen_ports(item: &AssignmentItem) -> BTreeSet<u16> {
+    let AssignmentItem::Routes(assigned) = item else { return BTreeSet::new() };
+    let routes = assigned.labels.routes().unwrap_or_default();
+    routes.iter().flat_map(|route| route.scheme.listen_ports()).copied().collect()
+}
+
+fn has_route_on(items: &AssignmentItems, port: u16) -> bool {
+    let key = |bits| ItemKey::Routes(ServiceId::from_bits(bits));
+    items.range(key(0)..=key(u128::MAX)).any(|(_, item)| listen_ports(item).contains(&port))
+}
+
 /// Returns `true` if containers on the node are reachable in the same way as before.
 fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
     let AssignedNode { id: _, address, number, manager_address: _, bound_volumes: _ } = new;
@@ -196,6 +259,11 @@ impl<'a> NetworkContext<'a> {
         }
     }
 
+    /// Returns `true` if the proxy has state of a service even without its routes.
+    fn has_port_or_policy(&self, service: ServiceId) -> bool {
+        self.items.contains_key(&ItemKey::Policy(service)) || self.ports().any(|port| port.service == service)
+    }
+
     /// Returns the ingress network.
     fn ingress(&self) -> Option<NetworkId> {
         let range =
@@ -217,8 +285,6 @@ impl<'a> NetworkContext<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use model::{ForwardingMode, PortTimeouts};
     use proptest::prelude::*;
     use wire::assignment::{AssignedPort, AssignedRoutes, AssignedService};
@@ -379,18 +445,43 @@ mod tests {
         }
     }
 
-    #[test]
-    fn task_of_a_node_that_goes_down_leaves_its_routes_and_is_lost() {
-        let (service, task) = (ServiceId::from_bits(1), (5, 2, 1, true, false));
+    fn with_route(items: &AssignmentItems, service: ServiceId, url: &str) -> AssignmentItems {
         let labels = model::RouteLabels {
             format: model::LabelFormat::Drover,
-            labels: model::ServiceLabels::default(),
+            labels: [("drover.route".to_owned(), url.to_owned())].into_iter().collect(),
             default_port: None,
         };
         let routes =
             AssignedRoutes { service, service_name: String::new(), labels, secrets: BTreeMap::new() };
-        let before = items(&[((true, 5), task)].into())
-            .update(ItemKey::Routes(service), AssignmentItem::Routes(routes.into()));
+        items.update(ItemKey::Routes(service), AssignmentItem::Routes(routes.into()))
+    }
+
+    #[test]
+    fn route_is_a_change_of_its_service_alone_unless_it_opens_or_closes_a_port() {
+        let [published, first, added] = [1, 7, 8].map(ServiceId::from_bits);
+        let with_tasks = |count| {
+            let tasks = (0..count).map(|task| ((true, task), (task, 2, 8, task != 2, false)));
+            with_route(&items(&tasks.collect()), first, "http://a.test")
+        };
+        let between = |before, after| NetworkChange::between(NodeId::from_bits(1), 2, before, after);
+        let (before, after) = (with_tasks(1), with_route(&with_tasks(3), added, "http://b.test"));
+        let with_tls = with_route(&before, added, "https://b.test");
+        let with_port = with_route(&before, published, "http://b.test");
+
+        let change = between(&before, &after).unwrap();
+
+        let complete = NetworkState::from_items(NodeId::from_bits(1), 2, &after).routing.unwrap();
+        assert_eq!(change.routing.put.services, complete.services[1..]);
+        assert!(change.routes.is_empty());
+        assert_eq!(between(&after, &before).unwrap().routing.removed_services, [added]);
+        assert_eq!((between(&before, &with_tls), between(&with_tls, &before)), (None, None));
+        assert_eq!(between(&with_port, &before), None);
+    }
+
+    #[test]
+    fn task_of_a_node_that_goes_down_leaves_its_routes_and_is_lost() {
+        let (service, task) = (ServiceId::from_bits(1), (5, 2, 1, true, false));
+        let before = with_route(&items(&[((true, 5), task)].into()), service, "http://a.test");
         let AssignmentItem::Endpoint(live) = endpoint(INGRESS, task) else { panic!("an endpoint") };
         let down =
             AssignmentItem::Endpoint(AssignedEndpoint { serving: false, is_node_down: true, ..live.clone() });

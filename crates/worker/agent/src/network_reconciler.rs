@@ -53,7 +53,7 @@ pub(crate) async fn reconcile(
     }
 }
 
-/// Applies the state of the networks. If only tasks differ from the previous state, only the difference is applied.
+/// Applies the state of the networks. If only tasks, routes or certificates differ, only the difference is applied.
 async fn apply(
     own_node: NodeId,
     runtime: &dyn Runtime,

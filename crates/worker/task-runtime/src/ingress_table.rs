@@ -146,6 +146,12 @@ pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
     routing
 }
 
+pub(crate) fn routing_change(change: agent::RoutingChange) -> ingress::RoutingChange {
+    let agent::RoutingChange { put, removed_services, removed_certificates } = change;
+    let removed_services = removed_services.iter().map(ServiceId::to_string).collect();
+    ingress::RoutingChange::new(routing(&put), removed_services, removed_certificates)
+}
+
 fn pem(data: &SecretData) -> Pem {
     Pem(String::from_utf8_lossy(&data.0).into_owned())
 }

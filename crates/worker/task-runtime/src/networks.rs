@@ -284,9 +284,9 @@ impl Networks {
         Ok(redirected?)
     }
 
-    /// Applies added and removed tasks to the networks and published ports.
+    /// Applies changes of tasks, routes and certificates to the networks and published ports.
     pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
-        let NetworkChange { log_index, overlays, ports, routes, lost_tasks } = change;
+        let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks } = change;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
         if !deltas.is_empty() {
@@ -299,6 +299,10 @@ impl Networks {
         if *has_proxy_table {
             if !ports.is_empty() {
                 self.change_table(move |dataplane| dataplane.apply_deltas(ports)).await?;
+            }
+            if routing != agent::RoutingChange::default() {
+                let routing = ingress_table::routing_change(routing);
+                self.change_table(move |dataplane| dataplane.change_routing(&routing)).await?;
             }
             if !routes.is_empty() {
                 self.change_table(move |dataplane| dataplane.apply_route_deltas(routes)).await?;
