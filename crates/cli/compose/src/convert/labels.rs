@@ -84,6 +84,10 @@ mod tests {
             let example = label.example;
             let (yaml, expected) = match key.split_once('.').unwrap_or((key, "")) {
                 ("routes", "url") => (format!("routes: [{{url: '{example}'}}]"), example),
+                ("routes", option) if option.starts_with("forward_auth_") => (
+                    format!("routes: [{{url: a.test, forward_auth: 'http://b', {option}: '{example}'}}]"),
+                    example,
+                ),
                 ("routes", option) => (format!("routes: [{{url: a.test, {option}: '{example}'}}]"), example),
                 ("ports", option) => (format!("ports: [{{target: 80, {option}: '{example}'}}]"), example),
                 ("deploy", option) => (format!("deploy: {{{option}: '{example}'}}"), example),

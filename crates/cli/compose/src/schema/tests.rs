@@ -12,6 +12,9 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("services.web.env_file", "required") => (&[("path", "missing.env")], &[]),
         ("services.web.env_file", _) => (&[("path", "app.env")], &[]),
         ("services.web.ports", _) => (&[("target", "99")], &[]),
+        ("services.web.routes", "forward_auth_headers" | "forward_auth_cookies") => {
+            (&[("url", "a.test"), ("forward_auth", "\"http://auth\"")], &[])
+        }
         ("services.web.routes", _) => (&[("url", "\"https://a.test/b\"")], &[]),
         ("services.web.volumes", _) => (&[("target", "/x")], &[]),
         ("services.web.volumes.bind", _) => (&[], &[("type", "bind"), ("source", "/srv")]),
