@@ -1,6 +1,7 @@
 //! The usage of the last hour.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use extension_json::{INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries};
 pub use extension_json::{SeriesSubject, UsageQuery};
@@ -47,8 +48,8 @@ impl StoredPoint {
 pub(crate) struct History {
     last_slot: u64,
     subjects: BTreeMap<Subject, VecDeque<StoredPoint>>,
-    /// By the names of services.
-    ingress: BTreeMap<String, VecDeque<(u64, IngressPoint)>>,
+    /// By the names of services. Consecutive slots with equal traffic share an entry, so that an idle service has one.
+    ingress: BTreeMap<String, VecDeque<(Range<u64>, IngressPoint)>>,
 }
 
 impl History {
@@ -68,11 +69,18 @@ impl History {
             !points.is_empty()
         });
         for (service, point) in usage.ingress {
-            self.ingress.entry(service).or_default().push_back((slot, point));
+            let points = self.ingress.entry(service).or_default();
+            match points.back_mut() {
+                Some((slots, last)) if slots.end == slot && *last == point => slots.end += 1,
+                Some(_) | None => points.push_back((slot..slot + 1, point)),
+            }
         }
         self.ingress.retain(|_, points| {
-            while points.front().is_some_and(|(slot, _)| *slot < oldest) {
+            while points.front().is_some_and(|(slots, _)| slots.end <= oldest) {
                 points.pop_front();
+            }
+            if let Some((slots, _)) = points.front_mut() {
+                slots.start = slots.start.max(oldest);
             }
             !points.is_empty()
         });
@@ -98,7 +106,7 @@ impl History {
     /// Returns the traffic of all services in the last slot, without durations.
     pub fn last_traffic(&self) -> BTreeMap<String, IngressPoint> {
         let last = self.ingress.iter().filter_map(|(service, points)| {
-            let (_, point) = points.back().filter(|(slot, _)| *slot == self.last_slot)?;
+            let (_, point) = points.back().filter(|(slots, _)| slots.contains(&self.last_slot))?;
             Some((service.clone(), IngressPoint { durations: Vec::new(), ..*point }))
         });
         last.collect()
@@ -107,7 +115,8 @@ impl History {
     /// Returns the traffic of a service.
     pub fn ingress(&self, subject: &SeriesSubject) -> IngressSeries {
         let SeriesSubject::Service { name, .. } = subject else { return IngressSeries::new() };
-        self.ingress.get(name).into_iter().flatten().cloned().collect()
+        let points = self.ingress.get(name).into_iter().flatten();
+        points.flat_map(|(slots, point)| slots.clone().map(move |slot| (slot, point.clone()))).collect()
     }
 }
 
@@ -176,5 +185,15 @@ mod tests {
 
         assert!(history.series(&SeriesSubject::Task("further".into())).is_empty());
         assert_eq!(history.series(&SeriesSubject::Task("4999".into())).len(), 2);
+    }
+
+    #[test]
+    fn hour_of_an_idle_service_is_one_entry() {
+        let mut history = History::default();
+
+        (0..2 * SLOTS_MAX as u64).for_each(|slot| history.add(slot, usage(&[], 0)));
+
+        let series = history.ingress(&SeriesSubject::Service { id: "s1".into(), name: "web".into() });
+        assert_eq!((history.ingress["web"].len(), series.len()), (1, SLOTS_MAX));
     }
 }
