@@ -74,6 +74,7 @@ mod revisions;
 mod roles;
 mod rolling_update;
 mod root_rotation;
+mod route_options;
 mod routes;
 mod runbooks;
 mod scheduled_jobs;

@@ -26,7 +26,7 @@ fn curl(node: Ipv4Addr, args: &str) -> Result<String, String> {
     CommandOutput::run(command.args(args.split_whitespace())).into_result()
 }
 
-fn wait_for(node: Ipv4Addr, args: &str, expected: &str) -> String {
+pub fn wait_for(node: Ipv4Addr, args: &str, expected: &str) -> String {
     let respond =
         || curl(node, args).and_then(|text| if text.contains(expected) { Ok(text) } else { Err(text) });
     eventually(120, &format!("{args} prints {expected:?}"), respond).0
