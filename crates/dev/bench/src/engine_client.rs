@@ -72,6 +72,11 @@ impl EngineClient {
 
     fn create_with(&mut self, name: &str, template: &Value, replicas: usize) -> Result<String> {
         let body = json!({ "Name": name, "TaskTemplate": template, "Mode": { "Replicated": { "Replicas": replicas } } });
+        self.create_from(&body)
+    }
+
+    /// Creates a service from its spec, and returns its id.
+    pub fn create_from(&mut self, body: &Value) -> Result<String> {
         let created = self.request_json("POST", "/services/create", &Body::Json(&body.to_string()))?;
         string_field(&created, "ID")
     }

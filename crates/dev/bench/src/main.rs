@@ -21,6 +21,7 @@ mod net;
 mod raft;
 mod remote;
 mod report;
+mod routes;
 mod scaling;
 mod side;
 mod simulated_nodes;
@@ -68,6 +69,8 @@ enum Bench {
     Spike(spike::Arguments),
     /// Measure how fast a new replica becomes known to all nodes of a large cluster
     Cluster(cluster::Arguments),
+    /// The time to add a routed service to a cluster with 10 and with 5,000
+    Routes(routes::Arguments),
     /// Start a large image on five nodes, each for itself and as a cluster
     Distribution(distribution::Arguments),
     /// Access containers of other nodes, and list those of a hundred
@@ -132,6 +135,7 @@ fn main() -> Result<()> {
         Bench::Net(arguments) => net::run(&arguments),
         Bench::Spike(arguments) => spike::run(&arguments),
         Bench::Cluster(arguments) => cluster::run(&arguments),
+        Bench::Routes(arguments) => routes::run(&arguments),
         Bench::Distribution(arguments) => distribution::run(&arguments),
         Bench::Remote(arguments) => remote::run(&arguments),
         Bench::Monitoring(arguments) => monitoring::run(&arguments),

@@ -1,4 +1,4 @@
-//! Network benchmarks: published ports and routes against HAProxy, nginx and Caddy, virtual IPs against direct connections, and
+//! Network benchmarks: published ports and routes against HAProxy, nginx, Caddy and Traefik, virtual IPs against direct connections, and
 //! overlays against a plain VXLAN.
 //!
 //! Each part creates its own hosts, which are network namespaces, and measures all competitors in interleaved rounds.
@@ -57,6 +57,8 @@ enum Part {
     Ingress,
     /// Routes with TLS
     Https,
+    /// One route and 5,000
+    Routes,
     /// With daemons: the time until HTTPS works, and the cost of client addresses
     Daemons,
     /// Memory of idle connections
@@ -77,6 +79,7 @@ type Measure = fn(&NetEnvironment) -> Result<()>;
 const PARTS: &[(Part, Measure)] = &[
     (Part::Ingress, ingress::measure),
     (Part::Https, ingress::measure_https),
+    (Part::Routes, ingress::measure_routes),
     (Part::Idle, idle::measure),
     (Part::Vip, virtual_ip::measure),
     (Part::Overlay, overlay::measure),

@@ -318,7 +318,11 @@ impl Runtime for SimulatedHost {
             nano_cpus: 8_000_000_000,
             memory_bytes: 64 << 30,
             generic: Vec::new(),
-            engine: EngineDescription { labels, ..EngineDescription::default() },
+            engine: EngineDescription {
+                labels,
+                plugins: vec![model::Plugin::format(model::FormatVersion::CURRENT)],
+                ..EngineDescription::default()
+            },
             tls_info: TlsInfo::default(),
             volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),

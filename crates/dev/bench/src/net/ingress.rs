@@ -1,4 +1,4 @@
-//! Published ports: Drover's proxy compared with HAProxy, nginx and Caddy.
+//! Published ports: Drover's proxy compared with HAProxy, nginx, Caddy and Traefik.
 
 use anyhow::Result;
 
@@ -45,6 +45,12 @@ pub fn measure_https(environment: &NetEnvironment) -> Result<()> {
     compare(environment, &DataPath::TLS, &TLS_LOADS)
 }
 
+/// Measures the cost of choosing among routes.
+pub fn measure_routes(environment: &NetEnvironment) -> Result<()> {
+    println!("\nroutes: the same hosts; wrk. One route is compared with Traefik, 5,000 routes with one");
+    compare(environment, &DataPath::ROUTES, &[KEEP_ALIVE])
+}
+
 /// Measures data paths under loads, and prints a table per load.
 fn compare(environment: &NetEnvironment, paths: &[DataPath], loads: &[Load]) -> Result<()> {
     let testbed = Testbed::new(environment)?;
@@ -78,7 +84,11 @@ fn competitors(data_path: DataPath) -> &'static [DataPath] {
         DataPath::DroverTcp => &[DataPath::HaproxyTcp],
         DataPath::DroverHttp => &[DataPath::HaproxyHttp, DataPath::NginxHttp, DataPath::CaddyHttp],
         DataPath::DroverHttps => &DataPath::TLS[1..],
+        DataPath::DroverOneRoute | DataPath::TraefikManyRoutes => &[DataPath::TraefikOneRoute],
+        DataPath::DroverManyRoutes => &[DataPath::DroverOneRoute],
         DataPath::Direct
+        | DataPath::TraefikHttps
+        | DataPath::TraefikOneRoute
         | DataPath::Dnat
         | DataPath::HaproxyTcp
         | DataPath::HaproxyHttp

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
+use serde_json::json;
 
 use super::NetEnvironment;
 use super::hosts::Host;
@@ -15,6 +16,9 @@ use super::processes::{BackgroundProcess, InteractiveProcess, wait_for_port};
 /// The paths of a small and of a large response.
 pub const SMALL: &str = "/small";
 pub const LARGE: &str = "/large";
+
+/// The number of routed services in a large cluster.
+pub const MANY_ROUTES: usize = 5000;
 
 const LARGE_BYTES: usize = 1 << 20;
 const SERVERS: [&str; 2] = ["10.2.0.2:80", "10.2.0.3:80"];
@@ -39,16 +43,26 @@ pub enum DataPath {
     NginxHttp,
     /// Caddy balances HTTP requests.
     CaddyHttp,
-    /// The same four, behind TLS with an ECDSA key.
+    /// The same four and Traefik, behind TLS with an ECDSA key.
     DroverHttps,
     HaproxyHttps,
     NginxHttps,
     CaddyHttps,
+    TraefikHttps,
+    /// Routes without TLS: one, and [`MANY_ROUTES`].
+    DroverOneRoute,
+    DroverManyRoutes,
+    TraefikOneRoute,
+    TraefikManyRoutes,
 }
 
 impl DataPath {
     /// The data paths with TLS.
-    pub const TLS: [Self; 4] = [Self::DroverHttps, Self::HaproxyHttps, Self::NginxHttps, Self::CaddyHttps];
+    pub const TLS: [Self; 5] =
+        [Self::DroverHttps, Self::HaproxyHttps, Self::NginxHttps, Self::CaddyHttps, Self::TraefikHttps];
+    /// Those that choose among routes.
+    pub const ROUTES: [Self; 4] =
+        [Self::DroverOneRoute, Self::DroverManyRoutes, Self::TraefikOneRoute, Self::TraefikManyRoutes];
     /// The others; those of a kind are adjacent.
     pub const PLAIN: [Self; 8] = [
         Self::Direct,
@@ -75,6 +89,11 @@ impl DataPath {
             Self::HaproxyHttps => "haproxy https",
             Self::NginxHttps => "nginx https",
             Self::CaddyHttps => "caddy https",
+            Self::TraefikHttps => "traefik https",
+            Self::DroverOneRoute => "drover, 1 route",
+            Self::DroverManyRoutes => "drover, 5,000 routes",
+            Self::TraefikOneRoute => "traefik, 1 route",
+            Self::TraefikManyRoutes => "traefik, 5,000 routes",
         }
     }
 
@@ -168,6 +187,10 @@ impl<'s> Testbed<'s> {
             DataPath::HaproxyHttp | DataPath::HaproxyHttps => self.haproxy(data_path, "http", capacity)?,
             DataPath::NginxHttp | DataPath::NginxHttps => Proxy::Other(self.nginx(data_path, capacity)?),
             DataPath::CaddyHttp | DataPath::CaddyHttps => self.caddy(data_path)?,
+            DataPath::DroverOneRoute => self.drover(data_path, "routes=1")?,
+            DataPath::DroverManyRoutes => self.drover(data_path, &format!("routes={MANY_ROUTES}"))?,
+            DataPath::TraefikHttps | DataPath::TraefikOneRoute => self.traefik(data_path, 1)?,
+            DataPath::TraefikManyRoutes => self.traefik(data_path, MANY_ROUTES)?,
         };
         wait_for_port(&self.node.path(), data_path.port())
             .with_context(|| format!("start {}", data_path.name()))?;
@@ -238,6 +261,49 @@ impl<'s> Testbed<'s> {
             &rules,
             capacity.connections(),
         )
+    }
+
+    fn traefik(&self, data_path: DataPath, routes: usize) -> Result<Proxy> {
+        let servers = SERVERS.map(|server| json!({ "url": format!("http://{server}") }));
+        let mut rules = json!({});
+        for number in 0..routes {
+            // Traefik tries its routers in order, so the measured one is in the middle.
+            let host = if number == routes / 2 { NODE.to_owned() } else { format!("site{number}.test") };
+            let (name, rule) = (format!("s{number}"), format!("Host(`{host}`)"));
+            rules["http"]["routers"][&name] =
+                json!({ "rule": rule, "service": name, "priority": number + 1 });
+            rules["http"]["services"][&name] = json!({ "loadBalancer": { "servers": servers } });
+        }
+        let pem = self.environment.pem();
+        rules["tls"]["stores"]["default"]["defaultCertificate"] = json!({ "certFile": pem, "keyFile": pem });
+        let path = self.environment.work_dir.join(format!("traefik-{}.yaml", data_path.port()));
+        write(&path, &rules.to_string())?;
+        let mut command = self.node.command("traefik");
+        command.args([
+            "--global.checknewversion=false",
+            "--global.sendanonymoususage=false",
+            "--log.level=fatal",
+        ]);
+        command.arg(format!("--entrypoints.web.address=:{}", data_path.port()));
+        command.args(data_path.has_tls().then_some("--entrypoints.web.http.tls=true"));
+        command.arg(format!("--providers.file.filename={}", path.display()));
+        command.arg("--providers.file.watch=false").env("GOMAXPROCS", "2");
+        let process = BackgroundProcess::start(&mut command)?;
+        // It listens before it has read its routes.
+        let mut request = self.client.command("curl");
+        request.args([
+            "-ksSf",
+            "--noproxy",
+            "*",
+            "--retry",
+            "60",
+            "--retry-delay",
+            "1",
+            "--retry-all-errors",
+        ]);
+        xtask::program::output(request.arg(data_path.url() + SMALL))
+            .context("start `traefik` of the PATH")?;
+        Ok(Proxy::Other(process))
     }
 
     fn caddy(&self, data_path: DataPath) -> Result<Proxy> {
