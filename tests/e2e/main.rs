@@ -37,6 +37,7 @@ mod golden_output;
 mod host_addresses;
 mod image_build;
 mod image_distribution;
+mod ingress_overflow;
 mod invalid_input;
 mod isolation;
 mod jobs;
