@@ -29,7 +29,6 @@ mod counters;
 mod datagram;
 mod final_write;
 mod http;
-mod http_metrics;
 mod ingress;
 mod listen;
 mod port;
@@ -42,21 +41,19 @@ mod table;
 mod timeouts;
 mod timer;
 mod tls;
-mod trace_context;
-mod tracer;
 mod virtual_ip;
 mod worker;
 mod worker_pool;
 mod worker_state;
 
 pub use counters::PortCounters;
-pub use http_metrics::HttpCounters;
+pub use forwarded::proxy_protocol::ProxyVersion;
 pub use ingress::{Config, Error, Ingress};
 pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, ServiceCounters};
+pub use request_telemetry::{HttpCounters, Span};
 pub use router::{HostCertificate, Pem};
 pub use table::{
-    AppProtocol, EndpointDelta, ListenError, ListeningSockets, ProxyVersion, PublishedPort, RouteDelta,
-    RoutedService, Routing, RoutingChange, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
+    AppProtocol, EndpointDelta, ListenError, ListeningSockets, PublishedPort, RouteDelta, RoutedService,
+    Routing, RoutingChange, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
-pub use tracer::Span;
 pub use virtual_ip::ContainerListener;

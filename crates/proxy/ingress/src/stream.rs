@@ -1,7 +1,6 @@
 //! TCP ports: a connection is forwarded to one backend.
 
 mod connection;
-mod proxy_protocol;
 mod relay;
 mod retry_safety;
 

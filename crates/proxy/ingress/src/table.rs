@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use forwarded::proxy_protocol::ProxyVersion;
 use load_balancer::{Backend, Policy};
 use route::Route;
 use router::{HostCertificate, Pem};
@@ -171,15 +172,6 @@ pub enum AppProtocol {
     RoutedHttp,
     /// The same with TLS.
     RoutedHttps,
-}
-
-/// The version of the PROXY protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ProxyVersion {
-    /// The text header.
-    V1,
-    /// The binary header.
-    V2,
 }
 
 /// The backends that were added to and removed from a published port.

@@ -2,11 +2,11 @@
 
 use std::net::SocketAddr;
 
+use forwarded::proxy_protocol::header;
 use load_balancer::{Attempts, BackendGuard, PickError, Unit};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-use super::proxy_protocol::header;
 use super::relay::{BufferedData, RelayEnd, RetryBuffer, relay};
 use crate::AppProtocol;
 use crate::accept::ConnectionGuard;

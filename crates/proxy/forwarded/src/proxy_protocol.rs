@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::ProxyVersion;
+use serde::{Deserialize, Serialize};
 
 /// The signature of a binary header, with which no other protocol begins.
 const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
@@ -11,8 +11,17 @@ const VERSION_AND_COMMAND: u8 = 0x21;
 const TCP_OVER_IPV4: u8 = 0x11;
 const TCP_OVER_IPV6: u8 = 0x21;
 
+/// The version of the PROXY protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ProxyVersion {
+    /// The text header.
+    V1,
+    /// The binary header.
+    V2,
+}
+
 /// Returns the header for a connection from `client` that was accepted at `local`.
-pub(crate) fn header(version: ProxyVersion, client: SocketAddr, local: SocketAddr) -> Vec<u8> {
+pub fn header(version: ProxyVersion, client: SocketAddr, local: SocketAddr) -> Vec<u8> {
     // A dual-stack listener reports IPv4 addresses as IPv4-mapped IPv6 addresses.
     let (from, to) = (client.ip().to_canonical(), local.ip().to_canonical());
     match version {
