@@ -116,6 +116,7 @@ impl Options {
             certificate_secrets,
             policy,
             priority: None,
+            conditions: Vec::new(),
         })
     }
 }

@@ -9,6 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod condition;
 mod error;
 mod htpasswd;
 mod labels;
@@ -21,10 +22,11 @@ mod traefik;
 mod url;
 mod values;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use traefik::Mode;
 
+pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};
 pub use labels::{STACK_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls, stack_of};
@@ -100,7 +102,7 @@ impl LabelFormat {
 #[derive(Default)]
 struct Routes {
     list: Vec<Route>,
-    urls: BTreeSet<(Scheme, Host, PathMatch)>,
+
     size_bytes: usize,
 }
 
@@ -111,10 +113,11 @@ impl Routes {
         }
         route.policy.check_limits().map_err(|reason| Error::new(label, reason))?;
         self.size_bytes += route.path.path.len() + route.policy.size_bytes();
+        self.size_bytes += route.conditions.iter().map(Condition::size_bytes).sum::<usize>();
         if self.size_bytes > ROUTES_BYTES_MAX {
             return Err(Error::new(label, Reason::OptionsTooLarge));
         }
-        if !self.urls.insert((route.scheme, route.host.clone(), route.path.clone())) {
+        if self.list.iter().any(|other| other.has_same_requests(&route) && other.priority == route.priority) {
             return Err(Error::new(label, Reason::Duplicate { url: route.to_string() }));
         }
         if self.list.iter().any(|other| other.conflict_with(&route) == Some(Conflict::Passthrough)) {

@@ -46,7 +46,7 @@ impl Default for Budget {
 }
 
 impl Budget {
-    fn deduct(&mut self, steps: usize) -> Result<(), BudgetExceeded> {
+    pub fn deduct(&mut self, steps: usize) -> Result<(), BudgetExceeded> {
         self.0 = self.0.checked_sub(steps).ok_or(BudgetExceeded)?;
         Ok(())
     }

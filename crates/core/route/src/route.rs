@@ -2,14 +2,16 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Serialize, Serializer};
 
-use crate::{HTTP_PORT, HTTPS_PORT, Policy};
+use crate::{Condition, HTTP_PORT, HTTPS_PORT, Policy};
 
 /// The requests that go to one port of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Route {
     pub scheme: Scheme,
+    #[serde(alias = "conditional_host")]
     pub host: Host,
     pub path: PathMatch,
     /// The port inside the containers.
@@ -21,8 +23,11 @@ pub struct Route {
     pub policy: Policy,
     /// The priority of Traefik's router, if the route is in Traefik's order: where the most specific route of a request has
     /// one, the matching route with the highest wins.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub priority: Option<i64>,
+    /// What else must hold for a request. Only routes with a priority have any.
+    #[serde(default)]
+    pub conditions: Vec<Condition>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -59,13 +64,19 @@ pub enum PathKind {
 /// The reason why two services cannot have their routes at the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conflict {
-    /// They have the same URL, and not both have a weight.
+    /// They have the same URL and conditions, and neither weights nor different priorities.
     SameUrl,
     /// The proxy would have to terminate TLS for a host, and to pass it through.
     Passthrough,
 }
 
 impl Route {
+    /// Returns `true` if both have the same URL and conditions.
+    pub fn has_same_requests(&self, other: &Self) -> bool {
+        (self.scheme, &self.host, &self.path, &self.conditions)
+            == (other.scheme, &other.host, &other.path, &other.conditions)
+    }
+
     /// Returns the reason why another service cannot have the other route.
     pub fn conflict_with(&self, other: &Self) -> Option<Conflict> {
         if self.host != other.host {
@@ -75,7 +86,9 @@ impl Route {
             return (self.scheme.port() == other.scheme.port()).then_some(Conflict::Passthrough);
         }
         let is_weighted = self.weight.is_some() && other.weight.is_some();
-        (self.path.overlaps(&other.path) && !is_weighted).then_some(Conflict::SameUrl)
+        let is_ordered = self.priority.zip(other.priority).is_some_and(|(own, others)| own != others);
+        let is_same = self.path.overlaps(&other.path) && self.conditions == other.conditions;
+        (is_same && !is_weighted && !is_ordered).then_some(Conflict::SameUrl)
     }
 
     /// Returns `true` if this route can take a request that the other one would get without it.
@@ -105,6 +118,31 @@ impl Route {
     /// Returns `true` if the certificate of the route has to be ordered.
     pub fn needs_acme(&self) -> bool {
         self.scheme == Scheme::Https && self.certificate_secrets.is_empty() && !self.host.is_wildcard()
+    }
+}
+
+impl Serialize for Route {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { scheme, host, path, port, weight, certificate_secrets, policy, priority, conditions } =
+            self;
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("scheme", scheme)?;
+        if conditions.is_empty() {
+            map.serialize_entry("host", host)?;
+        } else {
+            // An older build would skip the conditions and serve the route to all. Without `host`, it cannot read it.
+            map.serialize_entry("conditional_host", host)?;
+            map.serialize_entry("conditions", conditions)?;
+        }
+        map.serialize_entry("path", path)?;
+        map.serialize_entry("port", port)?;
+        map.serialize_entry("weight", weight)?;
+        map.serialize_entry("certificate_secrets", certificate_secrets)?;
+        map.serialize_entry("policy", policy)?;
+        if let Some(priority) = priority {
+            map.serialize_entry("priority", priority)?;
+        }
+        map.end()
     }
 }
 
@@ -164,13 +202,13 @@ impl Host {
 
     /// Returns `true` if a host name matches both.
     pub fn overlaps(&self, other: &Self) -> bool {
-        let includes = |pattern: &str, name: &str| {
-            let parent = name.split_once('.').map(|(_, parent)| parent);
-            pattern == name
-                || pattern == Self::ANY
-                || parent.is_some() && pattern.strip_prefix("*.") == parent
-        };
-        includes(&self.0, &other.0) || includes(&other.0, &self.0)
+        self.includes(&other.0) || other.includes(&self.0)
+    }
+
+    /// Returns `true` if a name in lower case matches.
+    pub fn includes(&self, name: &str) -> bool {
+        let parent = name.split_once('.').map(|(_, parent)| parent);
+        self.0 == name || self.0 == Self::ANY || parent.is_some() && self.0.strip_prefix("*.") == parent
     }
 }
 

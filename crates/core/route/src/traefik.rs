@@ -329,6 +329,7 @@ impl Router {
             certificate_secrets: Vec::new(),
             policy: policy.clone(),
             priority: (mode == Mode::Strict).then(|| self.priority()),
+            conditions: Vec::new(),
         })
     }
 }
