@@ -9,15 +9,21 @@ use crate::{Host, ROUTES_BYTES_MAX, ROUTES_MAX, shorten};
 
 /// An error in a label.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid label {label}: {reason}")]
+#[error("invalid label {label}: {reason}{}", .further.iter().map(|error| format!("\n{error}")).collect::<String>())]
 pub struct Error {
     pub label: String,
     pub reason: Reason,
+    /// The errors in other labels, each on a line of the message.
+    pub further: Vec<Error>,
 }
 
 impl Error {
     pub(crate) fn new(label: &str, reason: impl Into<Reason>) -> Self {
-        Self { label: shorten(label), reason: reason.into() }
+        Self { label: shorten(label), reason: reason.into(), further: Vec::new() }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.further)
     }
 }
 
