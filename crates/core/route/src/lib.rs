@@ -19,6 +19,7 @@ mod pattern;
 mod policy;
 mod route;
 mod traefik;
+mod trusted_proxies;
 mod url;
 mod values;
 
@@ -40,8 +41,9 @@ pub use policy::{MIDDLEWARES_MAX, Policy};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
 pub use traefik::{
     RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares, has_traefik_routes,
-    strict_traefik_routes,
+    strict_traefik_routes, traefik_middlewares, traefik_warnings,
 };
+pub use trusted_proxies::{ProxyHeader, TrustedProxies};
 pub use url::UrlError;
 
 /// The port of `http` routes, of redirects to HTTPS, and of the HTTP-01 challenge.

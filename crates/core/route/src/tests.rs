@@ -140,15 +140,12 @@ fn other_labels_of_traefik_are_refused_by_name() {
             "traefik.http.middlewares.m.ipallowlist.sourcerange: Drover does not",
         ),
         ("routers.a.rule=Host(`a`) | routers.a.priority=1", "traefik.http.routers.a.priority"),
-        ("routers.a.rule=HostRegexp(`.+`)", "and not HostRegexp"),
+        ("routers.a.rule=HostRegexp(`.+`)", "--traefik-strict"),
         ("routers.a.rule=Host(`a`) && !Path(`/b`)", "negation"),
         ("routers.a.rule=Host(a)", "expected a value between backticks before a)"),
         ("routers.a.rule=Host(`a`) && Host(`b`)", "use ||"),
         ("routers.a.rule=Host(`a`) | routers.a.entrypoints=internal", "and not internal"),
-        (
-            "routers.a.rule=Host(`a`) | routers.a.middlewares=sso@file",
-            "the middleware sso@file must be defined",
-        ),
+        ("routers.a.rule=Host(`a`) | routers.a.middlewares=sso@file", "the middleware sso must be defined"),
         ("routers.a.rule=Host(`a`) | routers.a.service=api@internal", "the service api@internal"),
         ("routers.a.tls=true", "traefik.http.routers.a.rule: it is missing"),
     ] {
@@ -241,7 +238,7 @@ fn options_and_rules_that_multiply_are_refused() {
 
     let errors = [
         parse(ROUTE_LABEL, &users),
-        parse("traefik.http.routers.", &format!("a.rule={rule} | b.rule={rule} | c.unknown=1")),
+        parse("traefik.http.routers.", &format!("a.rule={rule} | b.rule={rule} | b.tls=true")),
     ];
 
     let [options, rules] = errors.map(|result| result.unwrap_err().reason.to_string());

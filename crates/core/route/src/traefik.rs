@@ -1,15 +1,23 @@
-//! The common labels of Traefik 2 and 3. All others are refused: one that is ignored may be the one that restricts
-//! access.
+//! The labels of Traefik 2 and 3. Those that Traefik reads and Drover does not are refused: one that is ignored may be the
+//! one that restricts access.
 
+mod chain;
+mod headers;
+mod matcher;
+mod middleware;
+mod reader;
+mod router;
 mod rule;
+mod support;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::{
-    BasicAuth, Error, Host, Labels, Middleware, PathKind, PathMatch, Policy, ROUTES_MAX, Reason, Redirect,
-    Route, Routes, Scheme, User, htpasswd, shorten, url, values,
+    Error, Labels, Middleware, ROUTES_MAX, Reason, Route, Routes, Scheme, shorten, stack_of, values,
 };
-use rule::Matcher;
+use chain::Middlewares;
+use reader::{Allowance, Object, Reader};
+use router::{Router, Service};
 pub use rule::RuleError;
 
 const PREFIX: &str = "traefik.";
@@ -19,26 +27,38 @@ const IF_LENIENT: &str = "until `drover swarm update --traefik-strict`";
 /// An error in Traefik's labels.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TraefikError {
-    #[error("{UNSUPPORTED}")]
-    Unsupported,
+    #[error("{UNSUPPORTED}: {remedy}")]
+    Unsupported { remedy: &'static str },
+    #[error("Drover supports only the value {}", .supported.join(" or "))]
+    OtherValue { supported: &'static [&'static str] },
     #[error("{UNSUPPORTED} {IF_LENIENT}")]
     StrictLabel,
     #[error("use true or false {IF_LENIENT}")]
     StrictBoolean,
+    #[error("the middleware {name} must be defined in the labels of this service {IF_LENIENT}")]
+    StrictReference { name: String },
+    #[error("Drover supports one basicauth and one stripprefix for each router {IF_LENIENT}")]
+    RepeatedMiddleware,
+    #[error("another label differs from it only in case: remove one of them")]
+    RepeatedLabel,
     #[error("it is missing, and Drover has no default rule: add it, or traefik.enable=false")]
     NoRouter,
     #[error("it is missing")]
-    MissingRule,
+    Missing,
     #[error("it is missing, and the labels define several services")]
     AmbiguousService,
-    #[error("Drover supports one basicauth and one stripprefix for each router")]
-    RepeatedMiddleware,
+    #[error("the service {name} must be defined in the labels of this service")]
+    UndefinedService { name: String },
     #[error(
         "Drover has the entry points web or http (port 80) and websecure or https (port 443), and not {name}"
     )]
     EntryPoint { name: String },
-    #[error("the {kind} {name} must be defined in the labels of this service")]
-    Undefined { kind: &'static str, name: String },
+    #[error("the middleware also has the type {other}: give each type its own name")]
+    SeveralTypes { other: &'static str },
+    #[error("a chain contains itself, or has more than {} levels", chain::DEPTH_MAX)]
+    DeepChain,
+    #[error("a client would need more than a year to regain its burst: raise the rate, or lower the burst")]
+    SlowRate,
 }
 
 /// The way in which the labels are read.
@@ -48,42 +68,10 @@ pub(crate) enum Mode {
     Strict,
 }
 
-/// The objects that the labels of one service define, by their names in lower case.
-#[derive(Default)]
+/// What the labels of one service define.
 struct Definitions {
-    routers: BTreeMap<String, Router>,
-    services: BTreeMap<String, Service>,
-    middlewares: BTreeMap<String, Options>,
-    /// The alternatives of all rules.
-    matcher_count: usize,
-}
-
-#[derive(Default)]
-struct Router {
-    matchers: Vec<Matcher>,
-    /// The length of the rule, which is its default priority.
-    rule_bytes: usize,
-    /// 0 for the default.
-    priority: i64,
-    /// The schemes of its entry points.
-    schemes: BTreeSet<Scheme>,
-    has_tls: bool,
-    service: Option<String>,
-    middlewares: Vec<String>,
-}
-
-#[derive(Default)]
-struct Options {
-    redirect: Option<Redirect>,
-    users: Vec<User>,
-    strip_prefixes: Vec<String>,
-    compresses: bool,
-}
-
-#[derive(Default)]
-struct Service {
-    port: Option<u16>,
-    sticky_cookie: Option<String>,
+    routers: Vec<Router>,
+    middlewares: Middlewares,
 }
 
 /// Returns a label of Traefik without its prefix.
@@ -116,22 +104,53 @@ pub fn has_traefik_middlewares(labels: &Labels) -> bool {
     options.any(|option| option.eq_ignore_ascii_case("middlewares"))
 }
 
+/// Returns the labels without their prefix and in lower case, each with the label itself and its value.
+fn keys(labels: &Labels) -> impl Iterator<Item = (String, &str, &str)> {
+    labels
+        .iter()
+        .filter_map(|(label, value)| Some((strip_prefix(label)?.to_ascii_lowercase(), &**label, &**value)))
+}
+
+/// Returns warnings about the labels that a strict cluster accepts without effect.
+pub fn traefik_warnings(labels: &Labels) -> Vec<String> {
+    const NAMES_MAX: usize = 20;
+    let warning = |is_selected: fn(&str) -> bool, text: &str| {
+        let selected = keys(labels).filter(|(key, ..)| is_selected(key));
+        let names: Vec<String> = selected.take(NAMES_MAX).map(|(_, label, _)| shorten(label)).collect();
+        (!names.is_empty()).then(|| format!("ignoring {}: {text}", names.join(", ")))
+    };
+    let warnings = [
+        warning(
+            support::is_ignored,
+            "Traefik 3 has no such options, and Drover no constraints that select services",
+        ),
+        warning(
+            support::is_certificate_domain,
+            "each host gets its own certificate; for wildcards, see `drover swarm update --acme-dns`",
+        ),
+    ];
+    warnings.into_iter().flatten().collect()
+}
+
+/// Returns the middlewares that a service of a strict cluster defines, by their names in lower case. References remain only
+/// to those that it does not define. Invalid labels define none.
+pub fn traefik_middlewares(labels: &Labels) -> BTreeMap<String, Vec<Middleware>> {
+    Definitions::of(labels, Mode::Strict).map(|definitions| definitions.middlewares).unwrap_or_default()
+}
+
 /// Returns for each route of [`LabelFormat::Traefik`](crate::LabelFormat::Traefik), in the same order, what it is in a
 /// strict cluster. Invalid labels have none.
 pub fn strict_traefik_routes(labels: &Labels) -> Vec<Route> {
     let mut routes = Routes::default();
     let Ok(definitions) = Definitions::of(labels, Mode::Lenient) else { return Vec::new() };
     let mut strict = Vec::new();
-    for (name, router) in &definitions.routers {
-        let added = definitions.routes(name, router, Mode::Lenient, None).and_then(|mut lenient| {
-            lenient.try_for_each(|route| {
-                let scheme = if router.has_default_scheme() { Scheme::Https } else { route.scheme };
-                strict.push(Route { scheme, priority: Some(router.priority()), ..route.clone() });
-                routes.add(name, route)
-            })
-        });
-        if added.is_err() {
-            return Vec::new();
+    for router in &definitions.routers {
+        for route in router.routes(Mode::Lenient, None) {
+            let scheme = if router.has_default_scheme() { Scheme::Https } else { route.scheme };
+            strict.push(Route { scheme, priority: Some(router.priority), ..route.clone() });
+            if routes.add(&router.rule_label, route).is_err() {
+                return Vec::new();
+            }
         }
     }
     strict
@@ -143,43 +162,56 @@ pub(crate) fn parse(
     default_port: Option<u16>,
     routes: &mut Routes,
 ) -> Result<(), Error> {
-    let definitions = Definitions::of(labels, mode)?;
-    if definitions.routers.is_empty() {
+    let Definitions { routers, middlewares } = Definitions::of(labels, mode).map_err(|error| match mode {
+        Mode::Strict => error,
+        Mode::Lenient => with_strict_reasons(error, labels),
+    })?;
+    if routers.is_empty() && (mode == Mode::Lenient || middlewares.is_empty()) {
         return Err(Error::new("traefik.http.routers.NAME.rule", TraefikError::NoRouter));
     }
-    let is_implied = |router: &Router| mode == Mode::Strict && router.has_default_scheme();
-    let (implied, stated): (Vec<_>, Vec<_>) =
-        definitions.routers.iter().partition(|(_, router)| is_implied(router));
-    for (name, router) in stated {
-        let label = router_label(name, "rule");
-        definitions
-            .routes(name, router, mode, default_port)?
-            .try_for_each(|route| routes.add(&label, route))?;
-    }
-    let stated_count = routes.list.len();
-    for (name, router) in implied {
-        for route in definitions.routes(name, router, mode, default_port)? {
-            // A common pair: one router with `tls`, and one with the same rule for the requests without TLS.
-            if !routes.list[..stated_count].iter().any(|stated| replaces(stated, &route)) {
-                routes.add(&router_label(name, "rule"), route)?;
+    let is_implied = |router: &&Router| mode == Mode::Strict && router.has_default_scheme();
+    let (implied, stated): (Vec<_>, Vec<_>) = routers.iter().partition(is_implied);
+    let mut alternatives = 0;
+    for routers in [stated, implied] {
+        let stated_count = routes.list.len();
+        for router in routers {
+            for route in router.routes(mode, default_port) {
+                alternatives += 1;
+                // A common pair: one router with `tls`, and one with the same rule for the requests without TLS.
+                let is_replaced = routes.list[..stated_count].iter().any(|stated| replaces(stated, &route));
+                let is_repeated = mode == Mode::Strict && routes.list.contains(&route);
+                if alternatives > ROUTES_MAX {
+                    return Err(Error::new(&router.rule_label, Reason::TooManyRoutes));
+                }
+                if !is_replaced && !is_repeated {
+                    routes.add(&router.rule_label, route)?;
+                }
             }
         }
     }
     Ok(())
 }
 
-/// Returns `true` if a route has the URL of an `implied` one, and its passwords and priority if it has passwords.
+/// Returns `true` if a route has the requests of an `implied` one, and its protection and priority if it is protected.
 fn replaces(stated: &Route, implied: &Route) -> bool {
     let is_as_protected = || {
         !implied.policy.is_protected()
             || !stated.policy.lacks_protection_of(&implied.policy) && stated.priority >= implied.priority
     };
-    (stated.scheme, &stated.host, &stated.path) == (implied.scheme, &implied.host, &implied.path)
-        && is_as_protected()
+    stated.has_same_requests(implied) && is_as_protected()
 }
 
-fn router_label(name: &str, option: &str) -> String {
-    format!("traefik.http.routers.{name}.{option}")
+/// Replaces the advice to make the cluster strict, for the labels that it would refuse then too.
+fn with_strict_reasons(mut error: Error, labels: &Labels) -> Error {
+    let Err(strict) = Definitions::of(labels, Mode::Strict) else { return error };
+    let correct = |error: &mut Error| {
+        if let Some(same) = strict.iter().find(|it| it.label == error.label) {
+            error.reason = same.reason.clone();
+        }
+    };
+    error.further.iter_mut().for_each(correct);
+    correct(&mut error);
+    error
 }
 
 impl Mode {
@@ -197,191 +229,67 @@ impl Mode {
 
 impl Definitions {
     fn of(labels: &Labels, mode: Mode) -> Result<Self, Error> {
-        let mut definitions = Self::default();
-        for (label, value) in labels {
-            let Some(key) = strip_prefix(label) else { continue };
-            definitions
-                .set(&key.to_ascii_lowercase(), value, mode)
-                .map_err(|reason| Error::new(label, reason))?;
-        }
-        Ok(definitions)
-    }
-
-    fn set(&mut self, key: &str, text: &str, mode: Mode) -> Result<(), Reason> {
-        let value = text.trim();
-        match key.splitn(4, '.').collect::<Vec<_>>()[..] {
-            ["enable"] => mode.boolean(value).map(drop),
-            // These tell Traefik how to reach tasks, which the proxy does over the ingress network.
-            ["docker" | "swarm", "network" | "lbswarm"] => Ok(()),
-            ["http", "routers", name, "rule"] => {
-                let router = self.routers.entry(name.into()).or_default();
-                (router.matchers, router.rule_bytes) = (rule::parse(value)?, text.len());
-                self.matcher_count += router.matchers.len();
-                match self.matcher_count {
-                    0..=ROUTES_MAX => Ok(()),
-                    _ => Err(Reason::TooManyRoutes),
-                }
-            }
-            ["http", "routers", name, option] => {
-                self.routers.entry(name.into()).or_default().set(option, value, mode)
-            }
-            ["http", "services", name, option] => {
-                self.services.entry(name.into()).or_default().set(option, value)
-            }
-            ["http", "middlewares", name, option] => {
-                set_middleware(self.middlewares.entry(name.into()).or_default(), option, value, mode)
-            }
-            _ => Err(TraefikError::Unsupported.into()),
-        }
-    }
-
-    fn routes<'r>(
-        &self,
-        name: &str,
-        router: &'r Router,
-        mode: Mode,
-        default_port: Option<u16>,
-    ) -> Result<impl Iterator<Item = Route> + use<'r>, Error> {
-        let error = |option: &str, reason: Reason| Error::new(&router_label(name, option), reason);
-        if router.matchers.is_empty() {
-            return Err(error("rule", TraefikError::MissingRule.into()));
-        }
-        let service = self.service_of(router).map_err(|reason| error("service", reason))?;
-        let mut policy = self.policy_of(router).map_err(|reason| error("middlewares", reason))?;
-        policy.sticky_cookie = service.and_then(|service| service.sticky_cookie.clone());
-        Ok(router.routes(mode, service.and_then(|service| service.port).or(default_port), policy))
-    }
-
-    fn service_of(&self, router: &Router) -> Result<Option<&Service>, Reason> {
-        match &router.service {
-            Some(name) => self.services.get(name).map(Some).ok_or_else(|| undefined("service", name)),
-            None if self.services.len() > 1 => Err(TraefikError::AmbiguousService.into()),
-            None => Ok(self.services.values().next()),
-        }
-    }
-
-    fn policy_of(&self, router: &Router) -> Result<Policy, Reason> {
-        let mut policy = Options::default();
-        for name in &router.middlewares {
-            let middleware = self.middlewares.get(name).ok_or_else(|| undefined("middleware", name))?;
-            if !policy.users.is_empty() && !middleware.users.is_empty()
-                || !policy.strip_prefixes.is_empty() && !middleware.strip_prefixes.is_empty()
-            {
-                return Err(TraefikError::RepeatedMiddleware.into());
-            }
-            policy.users.extend_from_slice(&middleware.users);
-            policy.strip_prefixes.extend_from_slice(&middleware.strip_prefixes);
-            policy.redirect = policy.redirect.or_else(|| middleware.redirect.clone());
-            policy.compresses |= middleware.compresses;
-        }
-        let Options { redirect, users, strip_prefixes, compresses } = policy;
-        let middlewares = [
-            redirect.map(Middleware::Redirect),
-            (!users.is_empty()).then(|| Middleware::BasicAuth(BasicAuth::new(users))),
-            (!strip_prefixes.is_empty()).then_some(Middleware::StripPrefix(strip_prefixes)),
-            compresses.then_some(Middleware::Compress),
-        ];
-        Ok(Policy { middlewares: middlewares.into_iter().flatten().collect(), sticky_cookie: None })
-    }
-}
-
-impl Router {
-    fn set(&mut self, option: &str, value: &str, mode: Mode) -> Result<(), Reason> {
-        match option {
-            "priority" if mode == Mode::Lenient => return Err(TraefikError::StrictLabel.into()),
-            "priority" => self.priority = values::priority(value)?,
-            "entrypoints" => self.schemes = values::list(value).map(entry_point).collect::<Result<_, _>>()?,
-            "tls" => self.has_tls |= value.is_empty() || values::boolean_word(value)?,
-            // The cluster has one resolver.
-            "tls.certresolver" => self.has_tls = true,
-            "service" => self.service = Some(reference(value)),
-            "middlewares" => self.middlewares = values::list(value).map(reference).collect(),
-            _ => return Err(TraefikError::Unsupported.into()),
-        }
-        Ok(())
-    }
-
-    /// Returns `true` if the scheme depends on the entry points in Traefik's static configuration.
-    fn has_default_scheme(&self) -> bool {
-        !self.has_tls && self.schemes.is_empty()
-    }
-
-    fn priority(&self) -> i64 {
-        match self.priority {
-            0 => i64::try_from(self.rule_bytes).unwrap_or(i64::MAX),
-            priority => priority,
-        }
-    }
-
-    fn routes(&self, mode: Mode, port: Option<u16>, policy: Policy) -> impl Iterator<Item = Route> {
-        let schemes = match (self.has_tls, self.schemes.is_empty(), mode) {
-            (true, _, _) | (false, true, Mode::Strict) => [Scheme::Https].into(),
-            (false, true, Mode::Lenient) => [Scheme::Http].into(),
-            (false, false, _) => self.schemes.clone(),
+        let (reader, stack) = (Reader::new(mode), stack_of(labels));
+        let Objects { routers, services, middlewares } = Objects::of(labels, &reader);
+        let defined: Middlewares =
+            middlewares.into_iter().map(|(name, it)| (name, middleware::read(it, stack))).collect();
+        let expand = |(name, steps): (&String, &Vec<Middleware>)| {
+            let label = format!("traefik.http.middlewares.{name}.chain.middlewares");
+            (name.clone(), reader.check(&label, chain::expand(steps, &defined, &reader)).unwrap_or_default())
         };
-        let urls = schemes.into_iter().flat_map(|scheme| self.matchers.iter().map(move |it| (scheme, it)));
-        urls.map(move |(scheme, Matcher { host, path })| Route {
-            scheme,
-            host: host.clone().unwrap_or_else(|| Host(Host::ANY.to_owned())),
-            path: path.clone().unwrap_or(PathMatch::ALL),
-            port: port.unwrap_or(scheme.default_target_port()),
-            weight: None,
-            certificate_secrets: Vec::new(),
-            policy: policy.clone(),
-            priority: (mode == Mode::Strict).then(|| self.priority()),
-            conditions: Vec::new(),
-        })
+        let middlewares = defined.iter().map(expand).collect();
+        let services = services.into_iter().map(|(name, it)| (name, Service::read(it))).collect();
+        let routers =
+            routers.into_values().filter_map(|it| Router::read(it, &services, &middlewares)).collect();
+        reader.finish().map(|()| Self { routers, middlewares })
     }
 }
 
-impl Service {
-    fn set(&mut self, option: &str, value: &str) -> Result<(), Reason> {
-        match (option, value) {
-            ("loadbalancer.server.port", _) => self.port = Some(values::port(value)?),
-            ("loadbalancer.server.scheme", "http" | "h2c") | ("loadbalancer.passhostheader", "true") => {}
-            ("loadbalancer.sticky.cookie", _) if self.sticky_cookie.is_some() => {}
-            ("loadbalancer.sticky.cookie" | "loadbalancer.sticky.cookie.name", _) => {
-                self.sticky_cookie = values::sticky_cookie(value)?;
+/// The labels of one service, by the names of their objects in lower case.
+#[derive(Default)]
+struct Objects<'r> {
+    routers: BTreeMap<String, Object<'r>>,
+    services: BTreeMap<String, Object<'r>>,
+    middlewares: BTreeMap<String, Object<'r>>,
+}
+
+impl<'r> Objects<'r> {
+    fn of(labels: &'r Labels, reader: &'r Reader) -> Self {
+        let (mut objects, is_strict) = (Self::default(), reader.mode == Mode::Strict);
+        let is_read = |option: &str| is_strict || support::LENIENT_OPTIONS.contains(&option);
+        for (key, label, value) in keys(labels) {
+            let insert = |objects: &mut BTreeMap<String, Object<'r>>, name: &str, option: &str| {
+                let prefix = &label[..label.len() - option.len()];
+                let object = objects.entry(name.to_owned()).or_insert_with(|| Object::new(reader, prefix));
+                object.insert(option, label, value);
+            };
+            match key.splitn(4, '.').collect::<Vec<_>>()[..] {
+                ["enable"] => _ = reader.check(label, reader.mode.boolean(value.trim())),
+                // These tell Traefik how to reach tasks, which the proxy does over the ingress network.
+                ["docker" | "swarm", "network" | "lbswarm"] => {}
+                ["http", "routers", name, option] if is_read(option) => {
+                    insert(&mut objects.routers, name, option)
+                }
+                ["http", "services", name, option] if is_read(option) => {
+                    insert(&mut objects.services, name, option)
+                }
+                ["http", "middlewares", name, option] if is_read(option) => {
+                    insert(&mut objects.middlewares, name, option)
+                }
+                _ if is_strict && support::is_ignored(&key) => {}
+                _ if is_strict => reader.refuse(label, support::refusal(&key)),
+                _ => reader.refuse(label, TraefikError::StrictLabel),
             }
-            _ => return Err(TraefikError::Unsupported.into()),
         }
-        Ok(())
-    }
-}
-
-fn set_middleware(policy: &mut Options, option: &str, value: &str, mode: Mode) -> Result<(), Reason> {
-    match (option, value) {
-        ("redirectscheme.scheme", "https") | ("redirectscheme.port", "443") => {
-            policy.redirect.get_or_insert(Redirect::Https { is_permanent: false });
-        }
-        ("redirectscheme.permanent", _) => {
-            policy.redirect = Some(Redirect::Https { is_permanent: mode.boolean(value)? });
-        }
-        ("basicauth.users", _) => policy.users = htpasswd::parse(value)?,
-        ("stripprefix.prefixes", _) => {
-            let prefix = |text| url::path(text, PathKind::Prefix).map(|prefix| prefix.path);
-            policy.strip_prefixes = values::list(value).map(prefix).collect::<Result<_, _>>()?;
-        }
-        ("compress", _) => policy.compresses = values::boolean_word(value)?,
-        _ => return Err(TraefikError::Unsupported.into()),
-    }
-    Ok(())
-}
-
-fn entry_point(name: &str) -> Result<Scheme, Reason> {
-    match name.to_ascii_lowercase().as_str() {
-        "web" | "http" => Ok(Scheme::Http),
-        "websecure" | "web-secure" | "https" => Ok(Scheme::Https),
-        _ => Err(TraefikError::EntryPoint { name: shorten(name) }.into()),
+        objects
     }
 }
 
 /// Returns the name of an object without the provider of labels.
-fn reference(text: &str) -> String {
+fn without_provider(text: &str) -> String {
     let name = text.strip_suffix("@docker").or_else(|| text.strip_suffix("@swarm"));
     name.unwrap_or(text).to_ascii_lowercase()
 }
 
-fn undefined(kind: &'static str, name: &str) -> Reason {
-    TraefikError::Undefined { kind, name: shorten(name) }.into()
-}
+#[cfg(test)]
+mod tests;

@@ -7,7 +7,7 @@ use label::value;
 use crate::{OptionError, RateLimit, Reason, shorten};
 
 /// The name of the cookie of sticky sessions, unless the user has chosen one.
-const STICKY_COOKIE: &str = "drover_replica";
+pub(crate) const STICKY_COOKIE: &str = "drover_replica";
 /// A year, the minimum of the preload lists of browsers.
 const HSTS_SECONDS: u64 = 365 * 24 * 3600;
 
@@ -29,8 +29,8 @@ pub(crate) fn go_boolean(text: &str) -> Result<bool, Reason> {
     format::boolean::parse_go(text).map_err(|_| expected(text, "true or false"))
 }
 
-/// Parses the priority of a router. Go takes a number with a leading zero for octal.
-pub(crate) fn priority(text: &str) -> Result<i64, Reason> {
+/// Parses a number in Traefik's labels. Go takes a number with a leading zero for octal.
+pub(crate) fn go_integer<T: std::str::FromStr>(text: &str) -> Result<T, Reason> {
     let is_octal = matches!(text.trim_start_matches(['+', '-']).as_bytes(), [b'0', _, ..]);
     text.parse()
         .ok()

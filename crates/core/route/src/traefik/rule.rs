@@ -1,8 +1,10 @@
-//! The rules of Traefik's routers: `Host`, `Path` and `PathPrefix`, combined by `&&`, `||` and parentheses.
+//! The rules of Traefik's routers: matchers, combined by `&&`, `||`, `!` and parentheses.
 
-use crate::{Host, PathKind, PathMatch, ROUTES_MAX, shorten, url};
+use super::{Allowance, IF_LENIENT, Mode, matcher};
+use crate::{Condition, Host, Matcher, PathKind, PathMatch, ROUTES_MAX, Reason, shorten};
 
 const DEPTH_MAX: u32 = 16;
+const CONDITIONS_MAX: usize = 32;
 
 /// An error in a rule.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -11,100 +13,205 @@ pub enum RuleError {
     TooDeep,
     #[error("it has more than {ROUTES_MAX} alternatives")]
     TooManyAlternatives,
-    #[error("Drover does not support negation with !")]
-    Negation,
-    #[error("Drover supports Host, Path and PathPrefix, and not {name}")]
+    #[error("it combines more than {CONDITIONS_MAX} matchers by &&")]
+    TooManyConditions,
+    #[error("Drover supports one Host with one Path or PathPrefix, and no negation, {IF_LENIENT}")]
+    Strict,
+    #[error(
+        "{name} is no matcher: use Host, HostRegexp, Path, PathPrefix, PathRegexp, Method, Header, HeaderRegexp, Query, \
+         QueryRegexp or ClientIP"
+    )]
     UnknownMatcher { name: String },
+    #[error("write {name}(`NAME`, `VALUE`)")]
+    Pair { name: String },
+    #[error(
+        "{{NAME:PATTERN}} is the syntax of Traefik 2, and matches no host in Traefik 3: write a regular expression such as \
+         ^.+\\.example\\.com$"
+    )]
+    Template,
     #[error("expected {expected} at the end")]
     UnexpectedEnd { expected: &'static str },
     #[error("expected {expected} before {rest}")]
     UnexpectedText { expected: &'static str, rest: String },
-    #[error("&& combines two hosts or two paths: use ||")]
+    #[error("&& combines two hosts or two paths that no request has: use ||")]
     Contradiction,
-    #[error(transparent)]
-    Url(#[from] url::UrlError),
 }
 
-/// One alternative of a rule.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Matcher {
-    pub(super) host: Option<Host>,
-    pub(super) path: Option<PathMatch>,
+/// A rule in disjunctive normal form.
+pub(super) struct Rule {
+    conditions: Vec<Condition>,
+    terms: Terms,
 }
 
-/// Returns the alternatives of a rule (its disjunctive normal form).
-pub(super) fn parse(rule: &str) -> Result<Vec<Matcher>, RuleError> {
-    let mut parser = Parser { rest: rule };
-    let matchers = parser.disjunction(0)?;
-    if parser.rest.trim().is_empty() { Ok(matchers) } else { Err(parser.expected("&& or ||")) }
+/// For each alternative, the indexes of the conditions that must all hold. Copies of them could take much memory.
+type Terms = Vec<Vec<usize>>;
+
+/// One alternative of a rule. The proxy finds it by its host and path.
+pub(super) struct Alternative {
+    pub(super) host: Host,
+    pub(super) path: PathMatch,
+    pub(super) conditions: Vec<Condition>,
+}
+
+impl Rule {
+    pub(super) fn parse(text: &str, mode: Mode, allowance: &Allowance) -> Result<Self, Reason> {
+        let mut parser = Parser { rest: text, is_negated: false, conditions: Vec::new(), mode, allowance };
+        let mut terms = parser.disjunction(0)?;
+        if !parser.rest.trim().is_empty() {
+            return Err(parser.expected("&& or ||"));
+        }
+        allowance.deduct(terms.iter().map(|term| size_of_val(term) + size_of_val(term.as_slice())).sum())?;
+        let conditions = parser.conditions;
+        let parts = |term: &Vec<usize>| Parts::of(term, &conditions);
+        if mode == Mode::Lenient && !terms.iter().all(|term| parts(term).is_url()) {
+            return Err(RuleError::Strict.into());
+        }
+        terms.retain(|term| parts(term).is_satisfiable());
+        if terms.is_empty() { Err(RuleError::Contradiction.into()) } else { Ok(Self { conditions, terms }) }
+    }
+
+    pub(super) fn alternatives(&self) -> impl Iterator<Item = Alternative> {
+        self.terms.iter().map(|term| {
+            let parts = Parts::of(term, &self.conditions);
+            let mut conditions: Vec<Condition> = parts.others.iter().copied().cloned().collect();
+            conditions.sort();
+            conditions.dedup();
+            Alternative {
+                host: parts.narrowest_host().cloned().unwrap_or_else(|| Host(Host::ANY.to_owned())),
+                path: parts.narrowest_path().cloned().unwrap_or(PathMatch::ALL),
+                conditions,
+            }
+        })
+    }
+}
+
+/// The conditions of one alternative, by kind.
+#[derive(Default)]
+struct Parts<'r> {
+    hosts: Vec<&'r Host>,
+    paths: Vec<&'r PathMatch>,
+    others: Vec<&'r Condition>,
+}
+
+impl<'r> Parts<'r> {
+    fn of(term: &[usize], conditions: &'r [Condition]) -> Self {
+        let mut parts = Self::default();
+        for index in term {
+            match &conditions[*index] {
+                Condition { matcher: Matcher::Host(host), is_negated: false } => parts.hosts.push(host),
+                Condition { matcher: Matcher::Path(path), is_negated: false } => parts.paths.push(path),
+                other => parts.others.push(other),
+            }
+        }
+        parts
+    }
+
+    fn is_url(&self) -> bool {
+        self.hosts.len() <= 1 && self.paths.len() <= 1 && self.others.is_empty()
+    }
+
+    fn narrowest_host(&self) -> Option<&'r Host> {
+        self.hosts.iter().copied().max_by_key(|host| (!host.is_wildcard(), host.as_str().len()))
+    }
+
+    fn narrowest_path(&self) -> Option<&'r PathMatch> {
+        self.paths.iter().copied().max_by_key(|path| (path.kind == PathKind::Exact, path.path.len()))
+    }
+
+    /// Two hosts or paths are either disjoint or one includes the other, so that the narrowest stands for all.
+    fn is_satisfiable(&self) -> bool {
+        self.narrowest_host().is_none_or(|inner| self.hosts.iter().all(|host| host.overlaps(inner)))
+            && self
+                .narrowest_path()
+                .is_none_or(|inner| self.paths.iter().all(|path| path.matches(inner.path.as_bytes())))
+    }
 }
 
 struct Parser<'t> {
     rest: &'t str,
+    /// Inside an odd number of negations, `&&` and `||` change places (De Morgan's laws).
+    is_negated: bool,
+    conditions: Vec<Condition>,
+    mode: Mode,
+    allowance: &'t Allowance,
 }
 
 impl<'t> Parser<'t> {
-    fn disjunction(&mut self, depth: u32) -> Result<Vec<Matcher>, RuleError> {
-        let mut matchers = self.conjunction(depth)?;
+    fn disjunction(&mut self, depth: u32) -> Result<Terms, Reason> {
+        let mut terms = self.conjunction(depth)?;
         while self.take("||") {
-            matchers.extend(self.conjunction(depth)?);
-            check_count(matchers.len())?;
+            let others = self.conjunction(depth)?;
+            terms = self.either(terms, others)?;
         }
-        Ok(matchers)
+        Ok(terms)
     }
 
-    fn conjunction(&mut self, depth: u32) -> Result<Vec<Matcher>, RuleError> {
-        let mut matchers = self.operand(depth)?;
+    fn conjunction(&mut self, depth: u32) -> Result<Terms, Reason> {
+        let mut terms = self.operand(depth)?;
         while self.take("&&") {
             let others = self.operand(depth)?;
-            check_count(matchers.len() * others.len())?;
-            let pairs = matchers.iter().flat_map(|left| others.iter().map(|right| intersect(left, right)));
-            matchers = pairs.collect::<Result<_, _>>()?;
+            terms = if self.is_negated { sum(terms, others)? } else { product(&terms, &others)? };
         }
-        Ok(matchers)
+        Ok(terms)
     }
 
-    fn operand(&mut self, depth: u32) -> Result<Vec<Matcher>, RuleError> {
+    fn either(&self, left: Terms, right: Terms) -> Result<Terms, RuleError> {
+        if self.is_negated { product(&left, &right) } else { sum(left, right) }
+    }
+
+    fn operand(&mut self, depth: u32) -> Result<Terms, Reason> {
         if depth == DEPTH_MAX {
-            return Err(RuleError::TooDeep);
+            return Err(RuleError::TooDeep.into());
         }
-        if self.take("!") {
-            return Err(RuleError::Negation);
+        let was_negated = self.is_negated;
+        while self.take("!") {
+            if self.mode == Mode::Lenient {
+                return Err(RuleError::Strict.into());
+            }
+            self.is_negated = !self.is_negated;
         }
-        let matchers = if self.take("(") { self.disjunction(depth + 1)? } else { self.call()? };
-        if self.take(")") { Ok(matchers) } else { Err(self.expected(")")) }
+        let terms = if self.take("(") { self.disjunction(depth + 1)? } else { self.call()? };
+        self.is_negated = was_negated;
+        if self.take(")") { Ok(terms) } else { Err(self.expected(")")) }
     }
 
     /// Parses a matcher up to its closing parenthesis.
-    fn call(&mut self) -> Result<Vec<Matcher>, RuleError> {
+    fn call(&mut self) -> Result<Terms, Reason> {
         let end = self.rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(self.rest.len());
         let name;
         (name, self.rest) = self.rest.split_at(end);
-        let path_kind = match name.to_ascii_lowercase().as_str() {
-            "" => return Err(self.expected("Host, Path or PathPrefix")),
-            "host" => None,
-            "path" => Some(PathKind::Exact),
-            "pathprefix" => Some(PathKind::Prefix),
-            _ => return Err(RuleError::UnknownMatcher { name: shorten(name) }),
-        };
+        if name.is_empty() {
+            return Err(self.expected("a matcher such as Host"));
+        }
         if !self.take("(") {
             return Err(self.expected("("));
         }
-        let mut matchers = Vec::new();
-        while matchers.is_empty() || self.take(",") {
-            let text = self.quoted()?;
-            matchers.push(match path_kind {
-                None => Matcher { host: Some(url::host(text)?), path: None },
-                Some(kind) => Matcher { host: None, path: Some(url::path(text, kind)?) },
-            });
-            check_count(matchers.len())?;
+        let mut arguments = vec![self.quoted()?];
+        while self.take(",") {
+            arguments.push(self.quoted()?);
         }
-        Ok(matchers)
+        let (first, further) =
+            arguments.split_at(if matcher::takes_pair(name) { arguments.len() } else { 1 });
+        let mut terms = self.condition(name, first)?;
+        for argument in further {
+            let others = self.condition(name, &[argument])?;
+            terms = self.either(terms, others)?;
+        }
+        Ok(terms)
     }
 
-    fn quoted(&mut self) -> Result<&'t str, RuleError> {
+    fn condition(&mut self, name: &str, arguments: &[&str]) -> Result<Terms, Reason> {
+        let condition = Condition { matcher: matcher::parse(name, arguments)?, is_negated: self.is_negated };
+        self.allowance.deduct(condition.size_bytes())?;
+        self.conditions.push(condition);
+        Ok(vec![vec![self.conditions.len() - 1]])
+    }
+
+    /// Between double quotes, a backslash would begin an escape sequence of Go.
+    fn quoted(&mut self) -> Result<&'t str, Reason> {
         let quote = ["`", "\""].into_iter().find(|quote| self.take(quote));
         let parts = quote.and_then(|quote| self.rest.split_once(quote));
+        let parts = parts.filter(|(text, _)| quote == Some("`") || !text.contains('\\'));
         let (text, rest) = parts.ok_or_else(|| self.expected("a value between backticks"))?;
         self.rest = rest;
         Ok(text)
@@ -116,22 +223,26 @@ impl<'t> Parser<'t> {
         self.rest.strip_prefix(token).map(|rest| self.rest = rest).is_some()
     }
 
-    fn expected(&self, expected: &'static str) -> RuleError {
+    fn expected(&self, expected: &'static str) -> Reason {
         match self.rest.trim() {
-            "" => RuleError::UnexpectedEnd { expected },
-            rest => RuleError::UnexpectedText { expected, rest: shorten(rest) },
+            "" => RuleError::UnexpectedEnd { expected }.into(),
+            rest => RuleError::UnexpectedText { expected, rest: shorten(rest) }.into(),
         }
     }
 }
 
-fn intersect(left: &Matcher, right: &Matcher) -> Result<Matcher, RuleError> {
-    if left.host.is_some() && right.host.is_some() || left.path.is_some() && right.path.is_some() {
-        return Err(RuleError::Contradiction);
-    }
-    Ok(Matcher {
-        host: left.host.as_ref().or(right.host.as_ref()).cloned(),
-        path: left.path.as_ref().or(right.path.as_ref()).cloned(),
-    })
+fn sum(mut left: Terms, right: Terms) -> Result<Terms, RuleError> {
+    check_count(left.len() + right.len())?;
+    left.extend(right);
+    Ok(left)
+}
+
+fn product(left: &Terms, right: &Terms) -> Result<Terms, RuleError> {
+    check_count(left.len() * right.len())?;
+    let terms = left.iter().flat_map(|left| right.iter().map(move |right| [&left[..], right].concat()));
+    terms
+        .map(|term| if term.len() > CONDITIONS_MAX { Err(RuleError::TooManyConditions) } else { Ok(term) })
+        .collect()
 }
 
 fn check_count(count: usize) -> Result<(), RuleError> {

@@ -1,0 +1,74 @@
+//! Lists of middlewares, in routers and chains.
+
+use std::collections::BTreeMap;
+
+use super::{Mode, Reader, TraefikError, without_provider};
+use crate::{MIDDLEWARES_MAX, Middleware, OptionError, Reason, Reference, shorten, values};
+
+pub(super) const DEPTH_MAX: usize = 8;
+
+/// The middlewares that one service defines, by their names in lower case.
+pub(super) type Middlewares = BTreeMap<String, Vec<Middleware>>;
+
+/// Parses names between commas. Those of the file provider are option sets.
+pub(super) fn references(text: &str) -> Result<Vec<Middleware>, Reason> {
+    let reference = |text: &str| {
+        let name = without_provider(text);
+        match name.split_once('@') {
+            None if !name.contains(char::is_control) => Ok(Reference::Middleware(name)),
+            Some((set, "file")) if values::is_name(set) => Ok(Reference::Set(set.to_owned())),
+            None | Some(_) => Err(values::expected(text, "NAME, NAME@swarm, NAME@docker or NAME@file")),
+        }
+    };
+    values::list(text).map(|text| reference(text).map(Middleware::Reference)).collect()
+}
+
+/// Replaces the references to middlewares of the same service. The cluster resolves the others.
+pub(super) fn expand(
+    steps: &[Middleware],
+    defined: &Middlewares,
+    reader: &Reader,
+) -> Result<Vec<Middleware>, Reason> {
+    let (mut expanded, mut stack) = (Vec::new(), vec![steps.iter()]);
+    while let Some(chain) = stack.last_mut() {
+        let Some(step) = chain.next() else {
+            stack.pop();
+            continue;
+        };
+        reader.allowance.deduct(step.size_bytes())?;
+        if let Middleware::Reference(Reference::Middleware(name)) = step
+            && let Some(members) = defined.get(name)
+        {
+            if stack.len() > DEPTH_MAX {
+                return Err(TraefikError::DeepChain.into());
+            }
+            stack.push(members.iter());
+        } else if expanded.len() == MIDDLEWARES_MAX {
+            return Err(OptionError::TooManyMiddlewares.into());
+        } else {
+            expanded.push(step.clone());
+        }
+    }
+    match reader.mode {
+        Mode::Strict => Ok(expanded),
+        Mode::Lenient => in_fixed_order(expanded),
+    }
+}
+
+/// Returns middlewares as nodes of format version 3 apply them.
+fn in_fixed_order(steps: Vec<Middleware>) -> Result<Vec<Middleware>, Reason> {
+    let [mut redirect, mut auth, mut strip, mut compress] = [None, None, None, None];
+    for step in steps {
+        match step {
+            Middleware::Reference(Reference::Set(name) | Reference::Middleware(name)) => {
+                return Err(TraefikError::StrictReference { name: shorten(&name) }.into());
+            }
+            Middleware::Redirect(_) => redirect = redirect.or(Some(step)),
+            Middleware::BasicAuth(_) if auth.is_none() => auth = Some(step),
+            Middleware::StripPrefix(_) if strip.is_none() => strip = Some(step),
+            Middleware::Compress => compress = Some(step),
+            _repeated => return Err(TraefikError::RepeatedMiddleware.into()),
+        }
+    }
+    Ok([redirect, auth, strip, compress].into_iter().flatten().collect())
+}
