@@ -78,6 +78,7 @@ impl TryFrom<EndpointSpec> for model::EndpointSpec {
         };
         Ok(Self {
             route_format: None,
+            shares_middlewares: false,
             mode,
             ports: ports.into_iter().map(PortSpec::try_from).collect::<Result<_, _>>()?,
         })
@@ -85,7 +86,9 @@ impl TryFrom<EndpointSpec> for model::EndpointSpec {
 }
 
 impl From<&model::EndpointSpec> for EndpointSpec {
-    fn from(model::EndpointSpec { mode, ports, route_format: _ }: &model::EndpointSpec) -> Self {
+    fn from(
+        model::EndpointSpec { mode, ports, route_format: _, shares_middlewares: _ }: &model::EndpointSpec,
+    ) -> Self {
         let mode = match mode {
             EndpointMode::Vip => "vip",
             EndpointMode::Dnsrr => "dnsrr",

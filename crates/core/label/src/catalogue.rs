@@ -525,6 +525,39 @@ catalogue! {
         example: "true",
         summary: "reads Traefik's labels [strictly](../routes.md#clusters-that-are-not-strict)",
     };
+    TRUSTED_PROXIES = Label {
+        name: "drover.trusted_proxies",
+        object: Object::Cluster,
+        value: Type::Text("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--trusted-proxies"),
+        compose_key: None,
+        example: "10.0.0.0/24",
+        summary: "the [load balancers](../load-balancers.md) that may name the client of a request",
+    };
+    TRUSTED_PROXY_HEADER = Label {
+        name: "drover.trusted_proxy_header",
+        object: Object::Cluster,
+        value: Type::Choice(&["x-forwarded-for", "forwarded"]),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--trusted-proxy-header"),
+        compose_key: None,
+        example: "forwarded",
+        summary: "the header in which they do so",
+    };
+    OPTION_SET = Label {
+        name: "drover.options.NAME.OPTION",
+        object: Object::Cluster,
+        value: Type::Text("as for routes"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "true",
+        summary: "an option of an [option set](../option-sets.md)",
+    };
     CRONJOB_LABELS = Label {
         name: "drover.cronjob_labels",
         object: Object::Cluster,

@@ -42,7 +42,9 @@ use std::collections::BTreeMap;
 use format_version::FormatVersion;
 
 pub use catalogue::*;
-pub use name::{Group, NAMED_ROUTE_PREFIX, find, reserved, split_port, split_route};
+pub use name::{
+    Group, NAMED_ROUTE_PREFIX, find, of_option_set, reserved, split_option_set, split_port, split_route,
+};
 pub use value::Type;
 pub use warning::{Suggestion, Warning, probable_mistakes, warnings};
 

@@ -2,10 +2,11 @@
 
 use std::ops::Bound;
 
-use crate::{CATALOGUE, Label, Labels, ROUTE};
+use crate::{CATALOGUE, Label, Labels, OPTION_SET, ROUTE};
 
 pub(crate) const PREFIX: &str = "drover.";
 const PORT_PREFIX: &str = "drover.port.";
+const OPTION_SET_PREFIX: &str = "drover.options.";
 const ACME_PREFIX: &str = "drover.acme.";
 /// The start of the labels with further URLs: `drover.routes.NAME` can stand wherever `drover.route` does.
 pub const NAMED_ROUTE_PREFIX: &str = "drover.routes.";
@@ -63,6 +64,9 @@ pub fn find(name: &str) -> Option<&'static Label> {
         let (target, option) = split_port(name)?;
         return Group::Port.find(option).filter(|label| label.for_port(target) == name);
     }
+    if split_option_set(name).is_some() {
+        return Some(&OPTION_SET);
+    }
     CATALOGUE.iter().find(|label| label.name == name)
 }
 
@@ -72,6 +76,16 @@ pub fn reserved(labels: &Labels) -> impl Iterator<Item = (&str, &str)> {
         .range::<str, _>((Bound::Included(PREFIX), Bound::Unbounded))
         .map(|(name, text)| (name.as_str(), text.as_str()))
         .take_while(|(name, _)| name.starts_with(PREFIX))
+}
+
+/// Returns the option set and the option in the name of a label.
+pub fn split_option_set(name: &str) -> Option<(&str, &str)> {
+    name.strip_prefix(OPTION_SET_PREFIX)?.split_once('.')
+}
+
+/// Returns the name of the label with an option of a set.
+pub fn of_option_set(set: &str, option: &str) -> String {
+    format!("{OPTION_SET_PREFIX}{set}.{option}")
 }
 
 /// Returns the port and the option in the name of a label.

@@ -13,6 +13,8 @@ pub struct EndpointSpec {
     pub ports: Vec<PortSpec>,
     /// The labels of the service that have routes, if any. Written by `control` with each spec, never by users.
     pub route_format: Option<LabelFormat>,
+    /// Set if other stacks may use the middlewares in these labels. Written in the same way.
+    pub shares_middlewares: bool,
 }
 
 /// The way a service's name resolves.

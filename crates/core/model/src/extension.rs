@@ -4,6 +4,7 @@ pub(crate) mod autoscale;
 pub(crate) mod cluster;
 pub(crate) mod container;
 mod cronjob;
+pub(crate) mod definitions;
 pub(crate) mod dependency;
 pub(crate) mod error;
 pub(crate) mod fencing;

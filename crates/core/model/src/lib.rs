@@ -64,6 +64,7 @@ pub use extension::ParsedLabels;
 pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};
 pub use extension::cluster::{AcmeRefusal, AcmeSettings, ChallengeType, ClusterExtensions, ClusterLabels};
 pub use extension::container::{ContainerExtensions, ContainerLabels, DeviceError, HostDevice, is_cdi_name};
+pub use extension::definitions::Definitions;
 pub use extension::dependency::{Condition, Dependency};
 pub use extension::error::LabelError;
 pub use extension::fencing::fencing_delay;

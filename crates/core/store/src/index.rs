@@ -10,6 +10,7 @@ use model::{
 
 use crate::address_index::AddressIndex;
 use crate::load::{self, Loads};
+use crate::reference_index::ReferenceIndex;
 use crate::service_index::ServiceIndex;
 use crate::table::Set;
 use crate::tasks_by_node::{NodeTaskChanges, TasksByNode};
@@ -28,6 +29,7 @@ pub(crate) struct Indexes {
     manifest_references: Set<(RepositoryName, ManifestReferenceId)>,
     pub(crate) tasks_by_node: TasksByNode,
     pub(crate) loads: Loads,
+    pub(crate) references: ReferenceIndex,
     pub(crate) addresses: AddressIndex,
     pub(crate) services: ServiceIndex,
 }
@@ -95,6 +97,7 @@ impl Indexes {
         let stack = |service: &Service| Some((Arc::from(service.requested_spec().stack()?), service.id));
         self.addresses.update_service(before, after);
         self.services.update(before, after);
+        self.references.update(before, after);
         replace_entry(&mut self.services_by_stack, before.and_then(stack), after.and_then(stack));
         replace_entry(&mut self.services_by_name, before.map(name), after.map(name));
         replace_entry(

@@ -23,6 +23,7 @@ mod index;
 mod load;
 mod object;
 mod plan;
+mod reference_index;
 mod referential_integrity;
 mod revisions;
 mod service_index;

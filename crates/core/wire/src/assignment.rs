@@ -149,6 +149,8 @@ pub struct AssignedRoutes {
     pub labels: RouteLabels,
     /// The secrets with certificates, by their names in the labels.
     pub secrets: BTreeMap<String, SecretData>,
+    /// What the references in the labels stand for, as the crate `route-resolution` encodes it.
+    pub definitions: SecretData,
 }
 
 /// The certificate of a host from an ACME server.
@@ -184,6 +186,8 @@ pub struct AssignedNode {
     pub manager_address: Option<String>,
     /// Only for the node itself: its volumes that existing services are bound to, with the names of these.
     pub bound_volumes: model::Labels,
+    /// Only for the node itself.
+    pub trusted_proxies: route::TrustedProxies,
 }
 
 /// A port published on every node.
@@ -427,6 +431,7 @@ mod tests {
                     number: Some(0),
                     manager_address: None,
                     bound_volumes: Default::default(),
+                    trusted_proxies: Default::default(),
                 }),
                 items(&[(8080, 80)])[&ItemKey::Port(8080, Protocol::Udp)].clone(),
                 AssignmentItem::Service(AssignedService {

@@ -53,7 +53,7 @@ fn listener_count(endpoint: &EndpointSpec) -> usize {
 }
 
 fn tcp_ports(endpoint: &EndpointSpec) -> BTreeSet<u16> {
-    let EndpointSpec { mode: _, ports, route_format: _ } = endpoint;
+    let EndpointSpec { mode: _, ports, route_format: _, shares_middlewares: _ } = endpoint;
     let published =
         |PortSpec { name: _, protocol, target: _, published, mode: _, host_ips: _ }: &PortSpec| {
             (*protocol == Protocol::Tcp && *published != 0).then_some(*published)

@@ -102,6 +102,8 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         host_ips: _,
         // Checked by `routes`.
         routes: _,
+        // Checked by `middlewares`.
+        middlewares: _,
     } = labels.extensions();
     // A later release may give an unknown label a meaning. Unknown options are refused to all users.
     let is_known = |name: &str| {

@@ -358,7 +358,7 @@ mod tests {
             task,
             update: None,
             rollback: None,
-            endpoint: EndpointSpec { mode: EndpointMode::Vip, ports, route_format: None },
+            endpoint: EndpointSpec { mode: EndpointMode::Vip, ports, ..Default::default() },
         }
     }
 

@@ -79,8 +79,9 @@ pub(crate) fn with_unrecorded_values(spec: &ServiceSpec, current: &ServiceSpec) 
         *total_completions = *present;
     }
     spec.task.force_update = current.task.force_update;
-    // Managers derive it from the labels.
+    // Managers derive these from the labels.
     spec.endpoint.route_format = current.endpoint.route_format;
+    spec.endpoint.shares_middlewares = current.endpoint.shares_middlewares;
     // The docker client rewrites an absent window as 0.
     if let (Some(policy), Some(current)) = (&mut spec.task.restart, &current.task.restart)
         && policy.finite_window() == current.finite_window()

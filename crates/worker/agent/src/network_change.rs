@@ -224,10 +224,10 @@ fn has_route_on(items: &AssignmentItems, port: u16) -> bool {
     items.range(key(0)..=key(u128::MAX)).any(|(_, item)| listen_ports(item).contains(&port))
 }
 
-/// Returns `true` if containers on the node are reachable in the same way as before.
+/// Returns `true` if containers on the node are reachable in the same way as before, and it trusts the same proxies.
 fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
-    let AssignedNode { id: _, address, number, manager_address: _, bound_volumes: _ } = new;
-    old.address == *address && old.number == *number
+    let AssignedNode { id: _, address, number, manager_address: _, bound_volumes: _, trusted_proxies } = new;
+    old.address == *address && old.number == *number && old.trusted_proxies == *trusted_proxies
 }
 
 /// The items of a node beside endpoints.
@@ -324,6 +324,7 @@ mod tests {
             number: Some(id as u32),
             manager_address,
             bound_volumes: Default::default(),
+            trusted_proxies: Default::default(),
         })
     }
 
@@ -451,8 +452,13 @@ mod tests {
             labels: [("drover.route".to_owned(), url.to_owned())].into_iter().collect(),
             default_port: None,
         };
-        let routes =
-            AssignedRoutes { service, service_name: String::new(), labels, secrets: BTreeMap::new() };
+        let routes = AssignedRoutes {
+            service,
+            service_name: String::new(),
+            labels,
+            secrets: BTreeMap::new(),
+            definitions: model::SecretData(Vec::new()),
+        };
         items.update(ItemKey::Routes(service), AssignmentItem::Routes(routes.into()))
     }
 

@@ -100,6 +100,7 @@ mod tests {
             number: Some(2),
             manager_address: None,
             bound_volumes: Default::default(),
+            trusted_proxies: Default::default(),
         };
         let endpoint = |task: u8| AssignedEndpoint {
             network: NET,

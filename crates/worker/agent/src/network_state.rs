@@ -397,6 +397,7 @@ mod tests {
             number: Some(number),
             manager_address: None,
             bound_volumes: Default::default(),
+            trusted_proxies: Default::default(),
         })
     }
 

@@ -3,6 +3,9 @@
 
 use label::Group;
 
+use route::{ProxyHeader, TrustedProxies};
+
+use super::definitions::{self, Definitions};
 use super::{Extensions, ParsedLabels, Reader};
 use crate::{LabelError, Labels};
 
@@ -43,6 +46,8 @@ pub struct ClusterExtensions {
     pub accepts_cronjob_labels: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
+    pub trusted_proxies: TrustedProxies,
+    pub option_sets: Definitions,
 }
 
 impl Extensions for ClusterExtensions {
@@ -53,6 +58,11 @@ impl Extensions for ClusterExtensions {
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
+            trusted_proxies: TrustedProxies {
+                header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),
+                ..reader.value(&label::TRUSTED_PROXIES, TrustedProxies::parse).unwrap_or_default()
+            },
+            option_sets: definitions::read_sets(reader),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }

@@ -2,6 +2,7 @@
 
 use label::{Group, Label, Object, Suggestion};
 
+use super::definitions::{NAME_BYTES_MAX, SETS_BYTES_MAX};
 use crate::{Condition, DeviceError, Invalid};
 
 /// An error in a `drover.*` label.
@@ -40,6 +41,14 @@ pub enum LabelError {
     UnknownAcmeSetting { name: String },
     #[error("invalid label {name}: {reason}")]
     Schedule { name: &'static str, reason: schedule::Error },
+    #[error("invalid option {} of the set {name}: {}", error.label, error.reason)]
+    OptionSet { name: String, error: Box<route::Error> },
+    #[error(
+        "invalid name {name:?} of an option set: use up to {NAME_BYTES_MAX} lower-case letters, digits, - and _"
+    )]
+    OptionSetName { name: String },
+    #[error("all option sets together can have {} KiB: remove some", SETS_BYTES_MAX >> 10)]
+    OptionSetsTooLarge,
     #[error("invalid label {name}: use {expected}")]
     Cronjob { name: &'static str, expected: &'static str },
 }

@@ -1,11 +1,12 @@
 //! The extensions of a service.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, job_schedule, port, traffic};
 use crate::{
-    AutoscaleSettings, Dependency, HostIps, PortOptions, RouteCache, ScheduleSettings, TaskExtensions,
-    TrafficPolicy,
+    AutoscaleSettings, Definitions, Dependency, HostIps, PortOptions, RouteCache, ScheduleSettings,
+    TaskExtensions, TrafficPolicy,
 };
 
 /// The labels of a service.
@@ -29,6 +30,8 @@ pub struct ServiceExtensions {
     pub host_ips: BTreeMap<u16, HostIps>,
     /// Read through [`ServiceSpec::routes`](crate::ServiceSpec::routes).
     pub routes: RouteCache,
+    /// Read through [`ServiceSpec::middlewares`](crate::ServiceSpec::middlewares).
+    pub middlewares: OnceLock<Definitions>,
 }
 
 impl Extensions for ServiceExtensions {
@@ -48,6 +51,7 @@ impl Extensions for ServiceExtensions {
             has_auto_rebalance: reader.boolean(&label::REBALANCE),
             schedule: job_schedule::read(reader),
             routes: RouteCache::default(),
+            middlewares: OnceLock::new(),
         }
     }
 }

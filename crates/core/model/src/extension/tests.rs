@@ -19,8 +19,9 @@ fn has_effect<E: Extensions + fmt::Debug>(label: &Label) -> bool {
 
 fn check_types<E: Extensions + fmt::Debug>() {
     // The crate `route` checks its own labels.
-    for label in CATALOGUE.iter().filter(|it| it.object == E::OBJECT && label::split_route(it.name).is_none())
-    {
+    for label in CATALOGUE.iter().filter(|it| {
+        it.object == E::OBJECT && label::split_route(it.name).is_none() && **it != label::OPTION_SET
+    }) {
         let spellings: &[&str] = match label.value {
             Type::Boolean | Type::BooleanOrDuration => &["yes", "0", "True"],
             Type::Duration => &["1.5m"],

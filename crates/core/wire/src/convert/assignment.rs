@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use model::{ForwardingMode, PortTimeouts, ProxyProtocolVersion, Timestamp};
+use route::{ProxyHeader, TrustedProxies};
 
 use crate::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPort, AssignedService, Assignment,
@@ -283,13 +284,15 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
 
 impl From<&AssignedNode> for pb::AssignedNode {
     fn from(node: &AssignedNode) -> Self {
-        let AssignedNode { id, address, number, manager_address, bound_volumes } = node;
+        let AssignedNode { id, address, number, manager_address, bound_volumes, trusted_proxies } = node;
         Self {
             id: Some((*id).into()),
             address: address.map(|address| address.to_string()).unwrap_or_default(),
             number: *number,
             manager_address: manager_address.clone(),
             bound_volumes: bound_volumes.clone(),
+            trusted_proxies: trusted_proxies.ranges.iter().map(ToString::to_string).collect(),
+            proxies_use_forwarded: trusted_proxies.header == ProxyHeader::Forwarded,
         }
     }
 }
@@ -298,7 +301,15 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
     type Error = Error;
 
     fn try_from(node: pb::AssignedNode) -> Result<Self, Error> {
-        let pb::AssignedNode { id, address, number, manager_address, bound_volumes } = node;
+        let pb::AssignedNode {
+            id,
+            address,
+            number,
+            manager_address,
+            bound_volumes,
+            trusted_proxies,
+            proxies_use_forwarded,
+        } = node;
         let address = match address.as_str() {
             "" => None,
             text => Some(
@@ -306,7 +317,21 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
                     .map_err(|_| Error::field("address", format!("{text:?} is no address")))?,
             ),
         };
-        Ok(Self { id: convert_required(id, "id")?, address, number, manager_address, bound_volumes })
+        let range = |text: &String| {
+            text.parse().map_err(|_| Error::field("trusted_proxies", format!("{text:?} is no range")))
+        };
+        let trusted_proxies = TrustedProxies {
+            ranges: trusted_proxies.iter().map(range).collect::<Result<_, _>>()?,
+            header: if proxies_use_forwarded { ProxyHeader::Forwarded } else { ProxyHeader::XForwardedFor },
+        };
+        Ok(Self {
+            id: convert_required(id, "id")?,
+            address,
+            number,
+            manager_address,
+            bound_volumes,
+            trusted_proxies,
+        })
     }
 }
 

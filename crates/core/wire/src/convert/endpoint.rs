@@ -13,11 +13,12 @@ use crate::{Error, pb};
 
 impl From<&EndpointSpec> for pb::EndpointSpec {
     fn from(spec: &EndpointSpec) -> Self {
-        let EndpointSpec { mode, ports, route_format } = spec;
+        let EndpointSpec { mode, ports, route_format, shares_middlewares } = spec;
         Self {
             mode: pb::EndpointMode::from(*mode).into(),
             ports: to_messages(ports),
             route_format: pb::RouteFormat::from(*route_format).into(),
+            shares_middlewares: *shares_middlewares,
             is_strict: *route_format == Some(LabelFormat::StrictTraefik),
         }
     }
@@ -27,12 +28,13 @@ impl TryFrom<pb::EndpointSpec> for EndpointSpec {
     type Error = Error;
 
     fn try_from(spec: pb::EndpointSpec) -> Result<Self, Error> {
-        let pb::EndpointSpec { mode, ports, route_format, is_strict } = spec;
+        let pb::EndpointSpec { mode, ports, route_format, is_strict, shares_middlewares } = spec;
         let format: Option<LabelFormat> = convert_enum(route_format, "route_format")?;
         Ok(Self {
             mode: convert_enum(mode, "mode")?,
             ports: convert_list(ports, "ports")?,
             route_format: if is_strict { format.map(routes::strict) } else { format },
+            shares_middlewares,
         })
     }
 }

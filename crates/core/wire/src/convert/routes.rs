@@ -41,6 +41,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             service_name,
             labels: RouteLabels { format, labels, default_port },
             secrets,
+            definitions,
         } = routes;
         Self {
             service: Some((*service).into()),
@@ -48,6 +49,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             format: pb::RouteFormat::from(Some(*format)).into(),
             is_strict: *format == LabelFormat::StrictTraefik,
             labels: labels.to_map(),
+            definitions: definitions.0.clone().into(),
             default_port: default_port.map(u32::from),
             secrets: secrets.iter().map(|(name, data)| (name.clone(), data.0.clone().into())).collect(),
         }
@@ -58,8 +60,16 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
     type Error = Error;
 
     fn try_from(routes: pb::AssignedRoutes) -> Result<Self, Error> {
-        let pb::AssignedRoutes { service, service_name, format, is_strict, labels, default_port, secrets } =
-            routes;
+        let pb::AssignedRoutes {
+            service,
+            service_name,
+            format,
+            is_strict,
+            labels,
+            default_port,
+            secrets,
+            definitions,
+        } = routes;
         let format = required(convert_enum(format, "format")?, "format")?;
         let format = if is_strict { strict(format) } else { format };
         let default_port = default_port.map(|port| convert_number(port, "default_port")).transpose()?;
@@ -67,6 +77,7 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
             service: convert_required(service, "service")?,
             service_name,
             labels: RouteLabels { format, labels: labels.into(), default_port },
+            definitions: SecretData(definitions.into()),
             secrets: secrets.into_iter().map(|(name, data)| (name, SecretData(data.into()))).collect(),
         })
     }

@@ -39,13 +39,16 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             assignment::AssignedService { network, service, name, aliases, stack, virtual_ip, ports }
         });
     let node = (node_id(), maybe(any::<u32>().prop_map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)))));
-    let node = (node, any::<Option<u32>>(), maybe(text()), labels()).prop_map(
-        |((id, address), number, manager_address, bound_volumes)| assignment::AssignedNode {
+    let trusted = route::TrustedProxies::parse("10.0.0.0/8,::1").unwrap();
+    let trusted = route::TrustedProxies { header: route::ProxyHeader::Forwarded, ..trusted };
+    let node = (node, any::<Option<u32>>(), maybe(text()), labels(), maybe(Just(trusted))).prop_map(
+        |((id, address), number, manager_address, bound_volumes, trusted)| assignment::AssignedNode {
             id,
             address,
             number,
             manager_address,
             bound_volumes,
+            trusted_proxies: trusted.unwrap_or_default(),
         },
     );
     prop_oneof![

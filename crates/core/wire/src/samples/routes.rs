@@ -55,8 +55,14 @@ pub(super) fn assigned_routes() -> impl Strategy<Value = AssignedRoutes> {
     let labels = (format(), labels(), any::<Option<u16>>()).prop_map(|(format, labels, default_port)| {
         RouteLabels { format, labels: labels.into(), default_port }
     });
-    (service_id(), text(), labels, btree_map(text(), data(), 0..3)).prop_map(
-        |(service, service_name, labels, secrets)| AssignedRoutes { service, service_name, labels, secrets },
+    (service_id(), text(), labels, btree_map(text(), data(), 0..3), data()).prop_map(
+        |(service, service_name, labels, secrets, definitions)| AssignedRoutes {
+            service,
+            service_name,
+            labels,
+            secrets,
+            definitions,
+        },
     )
 }
 

@@ -22,8 +22,18 @@ pub(super) fn port() -> BoxedStrategy<PortSpec> {
 }
 
 pub(super) fn endpoint_spec() -> BoxedStrategy<EndpointSpec> {
-    (select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]), vec(port(), 0..3), maybe(routes::format()))
-        .prop_map(|(mode, ports, route_format)| EndpointSpec { mode, ports, route_format })
+    (
+        select(vec![EndpointMode::Vip, EndpointMode::Dnsrr]),
+        vec(port(), 0..3),
+        maybe(routes::format()),
+        any::<bool>(),
+    )
+        .prop_map(|(mode, ports, route_format, is_shared)| EndpointSpec {
+            mode,
+            ports,
+            route_format,
+            shares_middlewares: is_shared && route_format == Some(model::LabelFormat::StrictTraefik),
+        })
         .boxed()
 }
 

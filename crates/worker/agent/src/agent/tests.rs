@@ -63,7 +63,14 @@ async fn nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
     let ids = [1, 2, 3].map(NodeId::from_bits);
     let node = |id| {
         let bound_volumes = Default::default();
-        let node = AssignedNode { id, address: None, number: None, manager_address: None, bound_volumes };
+        let node = AssignedNode {
+            id,
+            address: None,
+            number: None,
+            manager_address: None,
+            bound_volumes,
+            trusted_proxies: Default::default(),
+        };
         AssignmentItem::Node(node)
     };
     let known = |agent: &Agent| ids.map(|id| agent.cluster_nodes().borrow().contains(&id.to_string()));

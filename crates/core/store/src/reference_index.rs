@@ -1,0 +1,67 @@
+//! The services that define a middleware, and those that refer to one or to an option set.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::{Service, ServiceId};
+use route::Reference;
+
+use crate::View;
+use crate::table::Set;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Relation {
+    Defines,
+    RefersTo,
+}
+
+type Entry = (Relation, Reference, ServiceId);
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ReferenceIndex(Set<Entry>);
+
+impl ReferenceIndex {
+    pub(crate) fn update(&mut self, before: Option<&Service>, after: Option<&Service>) {
+        let [before, after] = [before, after].map(|service| service.map(entries).unwrap_or_default());
+        for entry in before.difference(&after) {
+            self.0.remove(entry);
+        }
+        for entry in after.difference(&before) {
+            self.0.insert(entry.clone());
+        }
+    }
+
+    fn services(&self, relation: Relation, reference: Reference) -> impl Iterator<Item = ServiceId> {
+        let entry = |bits| (relation, reference.clone(), ServiceId::from_bits(bits));
+        self.0.range(entry(0)..=entry(u128::MAX)).map(|(.., id)| *id)
+    }
+}
+
+fn entries(Service { id, spec, .. }: &Service) -> BTreeSet<Entry> {
+    let defined = spec.middlewares().keys().map(|name| (Relation::Defines, name.clone(), *id));
+    defined.chain(spec.references().into_iter().map(|name| (Relation::RefersTo, name, *id))).collect()
+}
+
+impl View {
+    /// Returns the services that define the middleware of a reference.
+    pub fn services_defining<'a>(
+        &'a self,
+        reference: &Reference,
+    ) -> impl Iterator<Item = &'a Arc<Service>> + use<'a> {
+        self.indexes
+            .references
+            .services(Relation::Defines, reference.clone())
+            .filter_map(|id| self.service(id))
+    }
+
+    /// Returns the services whose routes or middlewares have a reference.
+    pub fn services_referring_to<'a>(
+        &'a self,
+        reference: &Reference,
+    ) -> impl Iterator<Item = &'a Arc<Service>> + use<'a> {
+        self.indexes
+            .references
+            .services(Relation::RefersTo, reference.clone())
+            .filter_map(|id| self.service(id))
+    }
+}
