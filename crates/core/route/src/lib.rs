@@ -30,7 +30,9 @@ use traefik::Mode;
 pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};
-pub use labels::{STACK_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls, stack_of};
+pub use labels::{
+    STACK_LABEL, certificate_secret_names, closed_labels, rename_certificate_secrets, split_urls, stack_of,
+};
 pub use middleware::{
     AddressRange, AuthServer, BasicAuth, Cors, ForwardAuth, Header, HeaderName, Middleware, RateLimit,
     Redirect, Reference, Rewrite, is_connection_header,

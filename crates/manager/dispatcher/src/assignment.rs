@@ -142,6 +142,8 @@ impl ChangedItems {
     fn add(&mut self, difference: &Difference, before: &View, after: &View) {
         let (before_object, after_object) = difference.sides();
         let keys = &mut self.keys;
+        let definitions = route_resolution::changed_definitions(before_object, after_object);
+        keys.extend(route_resolution::dependents(after, definitions).into_iter().map(ItemKey::Routes));
         for object in [before_object, after_object].into_iter().flatten() {
             match object {
                 Object::Task(task) => {
@@ -187,7 +189,10 @@ impl ChangedItems {
                 Object::Certificate(certificate) => {
                     keys.insert(ItemKey::Certificate(certificate.id));
                 }
-                Object::Cluster(_) | Object::ManifestReference(_) | Object::Revision(_) => {}
+                Object::Cluster(_) => {
+                    keys.insert(ItemKey::Node(self.node));
+                }
+                Object::ManifestReference(_) | Object::Revision(_) => {}
                 Object::VolumeBinding(binding) => {
                     keys.extend(
                         after
@@ -289,6 +294,11 @@ impl<'a> NodeView<'a> {
                     number: node.number,
                     manager_address,
                     bound_volumes,
+                    trusted_proxies: if id == self.node {
+                        routes::trusted_proxies(view)
+                    } else {
+                        Default::default()
+                    },
                 })
             }),
             ItemKey::Port(published, protocol) => {

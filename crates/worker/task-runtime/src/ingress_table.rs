@@ -133,7 +133,8 @@ pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
             .inspect_err(|error| tracing::warn!(service = name, %error, "cannot serve routes"));
         let secrets = assigned.secrets.iter().map(|(name, data)| (name.clone(), pem(data))).collect();
         let backends = backends.iter().map(backend).collect();
-        let service = RoutedService { name, routes: routes.unwrap_or_default().to_vec(), backends, secrets };
+        let routes = route_resolution::assigned_routes(&routes.unwrap_or_default(), &assigned.definitions);
+        let service = RoutedService { name, routes, backends, secrets };
         routing.services.insert(assigned.service.to_string(), service);
     }
     for assigned in &assigned.certificates {

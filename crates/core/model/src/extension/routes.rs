@@ -27,6 +27,14 @@ impl RouteLabels {
         }
     }
 
+    /// Returns labels with which a node that lacks some options refuses all requests for these URLs, if access to one is
+    /// restricted. Without routes, the node would give the requests to less specific ones.
+    pub fn closed(&self) -> Option<Self> {
+        let is_protected = self.routes().ok()?.iter().any(|route| route.policy.is_protected());
+        (is_protected && self.format == LabelFormat::Drover)
+            .then(|| Self { labels: route::closed_labels(&self.labels).into(), ..*self })
+    }
+
     pub fn routes(&self) -> ParsedRoutes {
         self.labels.routes(self.format, self.default_port)
     }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use model::{FormatVersion, NodeId};
+use route::TrustedProxies;
+use route_resolution::Resolution;
 use store::{Feature, View};
 use wire::assignment::{AssignedCertificate, AssignedRoutes, AssignmentItem, ItemKey};
 
@@ -27,10 +29,10 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
 }
 
 pub(super) fn routes(view: &View, service: &model::Service, node: NodeId) -> Option<AssignmentItem> {
-    let labels = service.spec.route_labels()?;
+    let mut labels = service.spec.route_labels()?;
     // An earlier release would refuse them, or serve them with less protection.
     if version(view, node) < Some(labels.format_version()) {
-        return None;
+        labels = labels.closed()?;
     }
     let secrets =
         view.route_secrets(&service.spec).map(|(name, secret)| (name.to_owned(), secret.spec.data.clone()));
@@ -40,7 +42,12 @@ pub(super) fn routes(view: &View, service: &model::Service, node: NodeId) -> Opt
         service_name,
         labels,
         secrets: secrets.collect(),
+        definitions: Resolution::of(view, &service.spec).encode(),
     })))
+}
+
+pub(super) fn trusted_proxies(view: &View) -> TrustedProxies {
+    view.cluster().map(|cluster| cluster.spec.labels.extensions().trusted_proxies.clone()).unwrap_or_default()
 }
 
 pub(super) fn certificate(certificate: &model::Certificate) -> AssignmentItem {

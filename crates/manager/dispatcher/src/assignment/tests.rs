@@ -152,6 +152,23 @@ fn strict_routes_reach_no_node_that_would_read_them_otherwise() {
 }
 
 #[test]
+fn node_that_lacks_a_protection_refuses_the_requests_of_its_route() {
+    let mut view = notation::parse("node a plugin=Format:3 | web");
+    let mut web = (**view.service_by_name("web").unwrap()).clone();
+    web.spec.labels.insert("drover.route".into(), "https://a.test/admin".into());
+    web.spec.labels.insert("drover.route.allow".into(), "::1".into());
+    web.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+    view.apply_unchecked(&store::Change::Put(web.clone().into()));
+
+    let item = routes::routes(&view, &web, view.nodes().next().unwrap().id);
+
+    let Some(AssignmentItem::Routes(assigned)) = item else { panic!("{item:?}") };
+    let route = &assigned.labels.routes().unwrap()[0];
+    assert_eq!(assigned.labels.format_version(), model::FormatVersion::V3);
+    assert!(route.policy.is_protected() && route.to_string() == "https://a.test/admin");
+}
+
+#[test]
 fn routes_reach_no_node_that_cannot_read_their_options() {
     check_routes_require_version_4(
         model::LabelFormat::Drover,

@@ -1,0 +1,47 @@
+//! The services whose routes change with a definition.
+
+use std::collections::BTreeSet;
+
+use model::{Definitions, ServiceId};
+use route::Reference;
+use store::{Object, View};
+
+/// The definitions of an object, and what decides who may use them: its stack, and whether it shares them.
+fn definitions(object: &Object) -> Option<(&Definitions, Option<&str>, bool)> {
+    if let Object::Cluster(cluster) = object {
+        return Some((&cluster.spec.labels.extensions().option_sets, None, true));
+    }
+    let Object::Service(service) = object else { return None };
+    Some((service.spec.middlewares(), service.spec.stack(), service.spec.endpoint.shares_middlewares))
+}
+
+/// Returns the references whose meaning the write of an object may change.
+pub fn changed_definitions<'o>(
+    before: Option<&'o Object>,
+    after: Option<&'o Object>,
+) -> impl Iterator<Item = &'o Reference> {
+    let sides = [before, after].map(|object| object.and_then(definitions));
+    sides.into_iter().flatten().flat_map(|(all, ..)| all.keys()).filter(move |name| {
+        let [before, after] =
+            sides.map(|side| side.map(|(all, stack, is_shared)| (all.get(*name), stack, is_shared)));
+        before != after
+    })
+}
+
+/// Returns the services that may use these references, also through chains.
+pub fn dependents<'v>(
+    view: &'v View,
+    references: impl Iterator<Item = &'v Reference>,
+) -> BTreeSet<ServiceId> {
+    let mut pending: Vec<&Reference> = references.collect();
+    let (mut visited, mut services) = (BTreeSet::new(), BTreeSet::new());
+    while let Some(reference) = pending.pop() {
+        if !visited.insert(reference) {
+            continue;
+        }
+        for service in view.services_referring_to(reference).filter(|service| services.insert(service.id)) {
+            pending.extend(service.spec.middlewares().keys());
+        }
+    }
+    services
+}

@@ -1,0 +1,15 @@
+//! Resolves the references of routes to option sets and to the middlewares of other services.
+//!
+//! * [`Resolution`] has the meaning of the references of one service, or why they are [`Unresolved`].
+//! * [`routes`] returns the resulting routes on managers, and [`assigned_routes`] the same ones on nodes.
+//! * [`dependents`] finds the services that a change of definitions concerns.
+//!
+//! A reference that cannot be resolved stays in its route, which the proxy then closes. The crate does no I/O.
+
+mod dependents;
+mod lookup;
+mod resolution;
+
+pub use dependents::{changed_definitions, dependents};
+pub use lookup::Unresolved;
+pub use resolution::{Resolution, assigned_routes, routes};

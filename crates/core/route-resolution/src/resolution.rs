@@ -1,0 +1,96 @@
+//! Replaces the references in the routes of a service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{Definitions, SecretData, ServiceSpec};
+use route::{MIDDLEWARES_MAX, Middleware, Policy, Reference, Route};
+use store::View;
+
+use crate::{Unresolved, lookup};
+
+/// The limit of the definitions that one service uses, which are sent to each node.
+const DEFINITIONS_BYTES_MAX: usize = 1 << 20;
+/// The limit of their copies in its routes.
+const COPIES_BYTES_MAX: usize = 16 << 20;
+
+/// The meaning of the references in the routes of one service.
+#[derive(Debug, Default)]
+pub struct Resolution {
+    definitions: Definitions,
+    failures: BTreeMap<Reference, Unresolved>,
+}
+
+/// Returns the routes of a service as nodes serve them.
+pub fn routes(view: &View, spec: &ServiceSpec) -> Arc<[Route]> {
+    let resolution = Resolution::of(view, spec);
+    if resolution.definitions.is_empty() { spec.routes() } else { resolution.apply(&spec.routes()).into() }
+}
+
+/// Returns the routes that result from the [encoded](Resolution::encode) definitions. If this release cannot read them,
+/// the routes with references are closed.
+pub fn assigned_routes(routes: &[Route], definitions: &SecretData) -> Vec<Route> {
+    let decoded: Vec<_> = serde_json::from_slice(&definitions.0).unwrap_or_default();
+    Resolution { definitions: decoded.into_iter().collect(), ..Resolution::default() }.apply(routes)
+}
+
+impl Resolution {
+    pub fn of(view: &View, spec: &ServiceSpec) -> Self {
+        let routes = spec.routes();
+        let references: BTreeSet<&Reference> =
+            routes.iter().flat_map(|route| route.policy.references()).collect();
+        let (mut resolution, mut budget_bytes) = (Self::default(), DEFINITIONS_BYTES_MAX);
+        for reference in references {
+            match lookup::resolve(view, spec.stack(), reference)
+                .and_then(|found| copy(found, &mut budget_bytes))
+            {
+                Ok(middlewares) => drop(resolution.definitions.insert(reference.to_owned(), middlewares)),
+                Err(failure) => drop(resolution.failures.insert(reference.to_owned(), failure)),
+            }
+        }
+        resolution
+    }
+
+    /// Returns the definitions for the assignments of nodes.
+    pub fn encode(&self) -> SecretData {
+        if self.definitions.is_empty() {
+            return SecretData(Vec::new());
+        }
+        SecretData(serde_json::to_vec(&Vec::from_iter(&self.definitions)).unwrap_or_default())
+    }
+
+    /// Returns the reason why one of the resulting [`routes`] is closed, if it is.
+    pub fn failure(&self, route: &Route) -> Option<Unresolved> {
+        route.policy.is_closed().then(|| self.expand(route).err().unwrap_or(Unresolved::TooLarge))
+    }
+
+    fn apply(&self, routes: &[Route]) -> Vec<Route> {
+        let (mut routes, mut budget_bytes) = (routes.to_vec(), COPIES_BYTES_MAX);
+        for route in routes.iter_mut().filter(|route| route.policy.is_closed()) {
+            if let Ok(middlewares) = self.expand(route).and_then(|found| copy(found, &mut budget_bytes)) {
+                route.policy.middlewares = middlewares;
+            }
+        }
+        routes
+    }
+
+    fn expand<'a>(&'a self, route: &'a Route) -> Result<Vec<&'a Middleware>, Unresolved> {
+        let mut expanded = Vec::new();
+        for middleware in &route.policy.middlewares {
+            if let Middleware::Reference(name) = middleware {
+                let failure = || self.failures.get(name).cloned().unwrap_or(Unresolved::TooLarge);
+                expanded.extend(self.definitions.get(name).ok_or_else(failure)?);
+            } else {
+                expanded.push(middleware);
+            }
+        }
+        if expanded.len() > MIDDLEWARES_MAX { Err(Unresolved::TooMany) } else { Ok(expanded) }
+    }
+}
+
+fn copy(middlewares: Vec<&Middleware>, budget_bytes: &mut usize) -> Result<Vec<Middleware>, Unresolved> {
+    let size_bytes = middlewares.iter().map(|middleware| middleware.size_bytes()).sum();
+    *budget_bytes = budget_bytes.checked_sub(size_bytes).ok_or(Unresolved::TooLarge)?;
+    let policy = Policy { middlewares: middlewares.into_iter().cloned().collect(), ..Policy::default() };
+    policy.check_limits().map(|()| policy.middlewares).map_err(|_| Unresolved::TooLarge)
+}
