@@ -20,14 +20,15 @@ pub(crate) fn check(
     }
     // In Traefik's order, such a route would also precede those that other stacks add later.
     let takes_any_host = |route: &&Route| route.priority.is_some() && route.host.as_str() == Host::ANY;
-    let is_present =
-        |route: &Route| present.iter().any(|old| has_same_url(old, route) && old.priority >= route.priority);
+    let is_present = |route: &Route| {
+        present.iter().any(|old| old.has_same_requests(route) && old.priority >= route.priority)
+    };
     if let Some(route) =
         routes.iter().filter(takes_any_host).find(|route| scope.is_restricted() && !is_present(route))
     {
         return refuse(format!("has the route {route} for all hosts: add Host() to its rule"));
     }
-    let added = routes.iter().filter(|route| !present.iter().any(|old| has_same_url(old, route)));
+    let added = routes.iter().filter(|route| !present.iter().any(|old| old.has_same_requests(route)));
     check_registries(scope, &added.collect::<Vec<_>>())?;
     let others = scope.view.services_with_routes_on(routes.iter().map(|route| &route.host));
     let specs = others.iter().flat_map(|service| service.active_specs());
@@ -35,7 +36,7 @@ pub(crate) fn check(
         for taken in other.routes().iter() {
             let is_new = |route: &Route| {
                 !present.iter().any(|old| {
-                    has_same_url(old, route) && (old.may_precede(taken) || !route.may_precede(taken))
+                    old.has_same_requests(route) && (old.may_precede(taken) || !route.may_precede(taken))
                 })
             };
             if let Some(route) = routes.iter().find(|route| conflicts(route, taken) && is_new(route)) {
@@ -67,12 +68,9 @@ fn check_registries(scope: Scope<'_>, routes: &[&Route]) -> Result<(), Denied> {
     Ok(())
 }
 
-fn has_same_url(a: &Route, b: &Route) -> bool {
-    (a.scheme, &a.host, &a.path) == (b.scheme, &b.host, &b.path)
-}
-
 fn conflicts(route: &Route, taken: &Route) -> bool {
     // A route for all other hosts reserves none of them.
     route.host == taken.host
+        || route.host.overlaps(&taken.host) && taken.conditions.iter().any(|it| it.selects_host(&route.host))
         || taken.host.as_str() != Host::ANY && (route.host.overlaps(&taken.host) || route.may_precede(taken))
 }

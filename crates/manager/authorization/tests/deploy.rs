@@ -398,20 +398,31 @@ fn hosts_of_other_stacks_cannot_be_routed() {
     }
 }
 
+fn with_rule(mut service: Service, rule: &str) -> Service {
+    let added = labels(&[("traefik.enable", "true"), ("traefik.http.routers.a.rule", rule)]);
+    service.spec.labels.edit(|labels| labels.extend(added));
+    service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+    service
+}
+
 #[test]
 fn router_of_traefik_needs_a_host() {
-    for (rule, expected) in [("Host(`shop.test`)", ""), ("PathPrefix(`/login`)", "for all hosts")] {
-        let mut service = web();
-        let added = labels(&[
-            ("traefik.enable", "true"),
-            ("traefik.http.routers.a.rule", rule),
-            ("traefik.http.routers.a.entrypoints", "web"),
-            ("traefik.http.services.a.loadbalancer.server.port", "80"),
-        ]);
-        service.spec.labels.edit(|labels| labels.extend(added));
-        service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+    let mut view = notation::parse("node a");
+    put(
+        &mut view,
+        with_rule(notation::service("bank stack=bank"), "HostRegexp(`bank.test$`) || HostRegexp(`.+`)"),
+    );
+    put(&mut view, with_rule(web(), "HostRegexp(`shop.test$`)"));
 
-        check(&notation::parse("node a"), service, expected);
+    for (rule, expected) in [
+        ("Host(`shop.test`) && !Path(`/a`)", ""),
+        ("HostRegexp(`shop.test$`)", ""),
+        ("HostRegexp(`test$`)", "for all hosts"),
+        ("PathPrefix(`/login`)", "for all hosts"),
+        ("!Host(`shop.test`)", "for all hosts"),
+        ("Host(`www.bank.test`)", "belongs to the service bank"),
+    ] {
+        check(&view, with_rule(web(), rule), expected);
     }
 }
 
@@ -429,4 +440,43 @@ fn pending_specs_are_checked_and_hold_their_routes() {
     check(&view, with_pending(web(), notation::service("shop_web stack=bank")), "concerns the stack bank");
     check(&view, with_pending(web(), notation::service("shop_web stack=shop privileged=true")), "privileged");
     check(&view, with_pending(web(), routed(web(), "http://bank.test/a")), "belongs to the service bank");
+}
+
+#[test]
+fn middlewares_that_other_stacks_use_are_neither_changed_nor_removed() {
+    let with = |mut service: Service, added: &[(&str, &str)], is_shared| {
+        service.spec.labels.edit(|all| all.extend(labels(added)));
+        service.spec.labels.insert("traefik.enable".into(), "true".into());
+        service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+        service.spec.endpoint.shares_middlewares = is_shared;
+        service
+    };
+    let definer = |range, is_shared| {
+        with(web(), &[("traefik.http.middlewares.m.ipallowlist.sourcerange", range)], is_shared)
+    };
+    let router = [("traefik.http.routers.r.rule", "Host(`a`)"), ("traefik.http.routers.r.middlewares", "m")];
+    let mut view = notation::parse("node a");
+    put(&mut view, definer("::1", true));
+    check(&view, definer("::/0", false), "");
+
+    put(&mut view, with(notation::service("bank stack=bank"), &router, false));
+
+    check(&view, definer("::1", true), "");
+    check(&view, definer("::/0", true), "shares middlewares");
+    check(&view, definer("::/0", false), "the service bank uses");
+    let removal = Change::Delete(Key::Service(web().id), web().meta.version);
+    assert!(refusal(&view, Operation::Write(&removal)).contains("the service bank uses"));
+}
+
+#[test]
+fn forward_authentication_reaches_only_services_of_the_stacks() {
+    let view = notation::parse("node a | shop_other stack=bank");
+    for (host, expected) in
+        [("sso", ""), ("other", "outside"), ("bank_sso", "outside"), ("sso.test", "outside")]
+    {
+        let mut service = routed(web(), "a.test");
+        service.spec.labels.insert("drover.route.forward_auth".into(), format!("http://{host}/"));
+
+        check(&view, service, expected);
+    }
 }
