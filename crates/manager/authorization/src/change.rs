@@ -4,7 +4,7 @@ use model::{Secret, SecretSpec};
 use store::{Change, Object};
 
 use crate::scope::Scope;
-use crate::{Denied, network, refuse, service};
+use crate::{Denied, middlewares, network, refuse, service};
 
 /// Refuses a change unless both the present object and the new one are the user's.
 pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
@@ -15,6 +15,9 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         return Ok(());
     }
     current.as_ref().map_or(Ok(()), |current| check_owner(scope, current))?;
+    if let (Change::Delete(..), Some(Object::Service(removed))) = (change, &current) {
+        middlewares::check_removal(scope, &removed.spec)?;
+    }
     let Change::Put(object) = change else { return Ok(()) };
     check_owner(scope, object)?;
     match object {

@@ -11,6 +11,7 @@ mod aliases;
 mod change;
 mod container;
 mod log_driver;
+mod middlewares;
 mod network;
 mod placeholders;
 mod ports;

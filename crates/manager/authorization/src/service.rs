@@ -7,7 +7,7 @@ use model::{
 };
 
 use crate::scope::Scope;
-use crate::{Denied, aliases, container, log_driver, network, ports, refuse, routes, volumes};
+use crate::{Denied, aliases, container, log_driver, middlewares, network, ports, refuse, routes, volumes};
 
 /// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
 /// returns to what has run before.
@@ -48,6 +48,7 @@ fn check_spec(
     check_reserved_labels(labels)?;
     ports::check(scope, endpoint, current.map(|current| &current.endpoint))?;
     routes::check(scope, spec, current)?;
+    middlewares::check(scope, spec, current)?;
     networks.iter().try_for_each(|attachment| network::check_attachment(scope, attachment))?;
     for mount in &container.secrets {
         match scope.view.secret(mount.id) {

@@ -1,0 +1,70 @@
+//! The middlewares that the role `deploy` may define.
+
+use model::ServiceSpec;
+use route::{AuthServer, Middleware};
+
+use crate::scope::Scope;
+use crate::{Denied, refuse};
+
+pub(crate) fn check(
+    scope: Scope<'_>,
+    spec: &ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Result<(), Denied> {
+    let present = current.map(auth_servers).unwrap_or_default();
+    for server in auth_servers(spec).iter().filter(|server| !present.contains(server)) {
+        check_auth_server(scope, spec, server)?;
+    }
+    if !scope.is_restricted()
+        || spec.shared_middlewares() == current.and_then(ServiceSpec::shared_middlewares)
+    {
+        return Ok(());
+    }
+    // A rollback could return to a spec from before the user had the stack.
+    if spec.endpoint.shares_middlewares {
+        return refuse("shares middlewares with other stacks");
+    }
+    current.map_or(Ok(()), |current| check_removal(scope, current))
+}
+
+/// Refuses to take shared middlewares away from other stacks.
+pub(crate) fn check_removal(scope: Scope<'_>, current: &ServiceSpec) -> Result<(), Denied> {
+    let Some((_, shared)) = current.shared_middlewares() else { return Ok(()) };
+    let dependents = route_resolution::dependents(scope.view, shared.keys());
+    match dependents
+        .into_iter()
+        .filter_map(|id| scope.view.service(id))
+        .find(|other| !scope.includes(&other.spec.labels))
+    {
+        Some(other) => refuse(format!("changes middlewares that the service {} uses", other.spec.name)),
+        None => Ok(()),
+    }
+}
+
+fn auth_servers(spec: &ServiceSpec) -> Vec<AuthServer> {
+    let routes = spec.routes();
+    let lists = routes.iter().map(|route| &route.policy.middlewares).chain(spec.middlewares().values());
+    let server = |middleware: &Middleware| {
+        if let Middleware::ForwardAuth(auth) = middleware { Some(auth.server.clone()) } else { None }
+    };
+    let mut servers: Vec<_> = lists.flatten().filter_map(server).collect();
+    servers.dedup();
+    servers
+}
+
+/// Refuses a server that the user could not reach otherwise: nodes call it past the options of its own routes.
+fn check_auth_server(scope: Scope<'_>, spec: &ServiceSpec, server: &AuthServer) -> Result<(), Denied> {
+    let is_own = match server {
+        AuthServer::External { url: _ } => false,
+        AuthServer::Service { name, .. } => match scope.view.service_by_name(name) {
+            Some(service) => scope.includes(&service.spec.labels),
+            None => scope.check_prefix("service", name, &spec.labels).is_ok(),
+        },
+    };
+    if is_own {
+        return Ok(());
+    }
+    refuse(
+        "has forward authentication by a server outside of the user's stacks; use an option set of an administrator",
+    )
+}
