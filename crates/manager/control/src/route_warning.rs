@@ -10,15 +10,18 @@ use crate::routes::label_format;
 pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let mut spec = spec.clone();
     spec.endpoint.route_format = label_format(view, &spec, None);
-    let routes = spec.routes();
+    let routes = route_resolution::routes(view, &spec);
     let weighted: Vec<&Route> = routes.iter().filter(|route| route.weight.is_some()).collect();
     let mut warnings = Vec::new();
+    if spec.endpoint.route_format == Some(LabelFormat::StrictTraefik) {
+        warnings.extend(route::traefik_warnings(&spec.labels));
+    }
     if weighted.is_empty() {
         return warnings;
     }
     let others = view.services_with_routes_on(weighted.iter().map(|route| &route.host));
     for other in others.iter().map(|other| &other.spec).filter(|other| other.name != spec.name) {
-        for existing in other.routes().iter() {
+        for existing in route_resolution::routes(view, other).iter() {
             for &route in &weighted {
                 let (own, others) = ((route, &*spec.name), (existing, &*other.name));
                 warnings.extend(missing_password(own, others).or_else(|| missing_password(others, own)));
@@ -34,8 +37,7 @@ pub(crate) fn missing_password(
     (open, name): (&Route, &str),
     (protected, other): (&Route, &str),
 ) -> Option<String> {
-    let is_shared =
-        (open.scheme, &open.host, &open.path) == (protected.scheme, &protected.host, &protected.path);
+    let is_shared = open.has_same_requests(protected) && open.priority == protected.priority;
     let is_missing = |kind: &_| !protections(open).any(|own| own == *kind);
     let (what, option) = protections(protected).find(is_missing).filter(|_| is_shared)?;
     Some(format!(
