@@ -1,5 +1,7 @@
 //! `route`
 
+mod options;
+
 use std::collections::BTreeSet;
 
 use anyhow::Result;
@@ -29,6 +31,9 @@ pub enum Command {
     /// List routes, with their certificates and problems
     #[command(visible_alias = "list")]
     Ls(ListArguments),
+    /// Manage named sets of options, which routes share
+    #[command(subcommand)]
+    Options(options::Command),
 }
 
 /// Arguments of `route ls`.

@@ -44,6 +44,12 @@ pub struct Settings {
     /// [default: true, once Traefik's labels are enabled]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_strict: Option<bool>,
+    /// Addresses and ranges of the load balancers that may name the client of a request, between commas; empty for none
+    #[arg(long, value_name = "RANGES")]
+    trusted_proxies: Option<String>,
+    /// The header in which trusted proxies name the client [default: x-forwarded-for]
+    #[arg(long, value_name = "HEADER", value_parser = ["x-forwarded-for", "forwarded"])]
+    pub trusted_proxy_header: Option<String>,
     /// Create services with the labels of swarm-cronjob as scheduled jobs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     cronjob_labels: Option<bool>,
@@ -68,6 +74,8 @@ impl Settings {
             task_history_limit,
             traefik_labels,
             traefik_strict,
+            trusted_proxies,
+            trusted_proxy_header,
             cronjob_labels,
             webhook_url,
         } = self;
@@ -76,6 +84,8 @@ impl Settings {
             (label::ACME_CHALLENGE.name, acme_challenge),
             (label::ACME_DIRECTORY.name, acme_directory),
             (label::ACME_EMAIL.name, acme_email),
+            (label::TRUSTED_PROXIES.name, trusted_proxies),
+            (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),
         ] {
             match value.as_deref() {

@@ -28,6 +28,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     for warning in label::warnings(label::Object::Cluster, &spec.labels) {
         context.console.write_error_line(&format!("WARNING: {warning}"));
     }
+    if arguments.settings.trusted_proxy_header.is_some()
+        && !spec.labels.contains_key(label::TRUSTED_PROXIES.name)
+    {
+        context
+            .console
+            .write_error_line("WARNING: --trusted-proxy-header has no effect without --trusted-proxies");
+    }
     context.console.write_line("Swarm updated.")?;
     if spec.encryption_config.auto_lock_managers && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;

@@ -142,6 +142,18 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Print each route as a line of JSON", "drover route ls --format json")],
     },
     Examples {
+        commands: &["route options set"],
+        lines: &[("Admit only one network", "drover route options set office allow=192.0.2.0/24")],
+    },
+    Examples {
+        commands: &["route options ls"],
+        lines: &[("List the names of the sets", "drover route options ls --quiet")],
+    },
+    Examples {
+        commands: &["route options rm"],
+        lines: &[("Remove a set", "drover route options rm office")],
+    },
+    Examples {
         commands: &["secret create"],
         lines: &[
             ("Store the content of a file", "drover secret create tls-key server.key"),

@@ -1,0 +1,108 @@
+//! `route options`: the option sets in the labels of the cluster.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::{Args, Subcommand};
+use client::{Context, Route};
+use engine_json::{Labels, Swarm};
+use format::Listing;
+use serde_json::json;
+
+/// Commands on option sets.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Create an option set, or change some of its options
+    Set(SetArguments),
+    /// List option sets, with a line for each option
+    #[command(visible_alias = "list")]
+    Ls(ListArguments),
+    /// Remove option sets that no route uses
+    #[command(visible_alias = "remove")]
+    Rm(RemoveArguments),
+}
+
+/// Arguments of `route options set`.
+#[derive(Debug, Args)]
+pub struct SetArguments {
+    /// The name of the set
+    name: String,
+    /// The options of the set, as routes have them
+    #[arg(required_unless_present = "rm", value_name = "OPTION=VALUE")]
+    options: Vec<String>,
+    /// Remove an option from the set
+    #[arg(long, value_name = "OPTION")]
+    rm: Vec<String>,
+}
+
+/// Arguments of `route options ls`.
+#[derive(Debug, Args)]
+pub struct ListArguments {
+    /// Format each option with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+    /// Only display the names of the sets
+    #[arg(short, long)]
+    quiet: bool,
+}
+
+/// Arguments of `route options rm`.
+#[derive(Debug, Args)]
+pub struct RemoveArguments {
+    /// The names of the sets
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+}
+
+impl Command {
+    pub(super) async fn run(self, context: &mut Context) -> Result<()> {
+        let Swarm { mut spec, version, .. } = context.engine.get(Route::new("/swarm")).await?;
+        let names = match self {
+            Self::Ls(arguments) => return Ok(context.console.write(&list(&spec.labels, &arguments)?)?),
+            Self::Set(SetArguments { name, options, rm }) => {
+                rm.iter().try_for_each(|option| unset(&mut spec.labels, &name, option))?;
+                options.iter().try_for_each(|option| set(&mut spec.labels, &name, option))?;
+                vec![name]
+            }
+            Self::Rm(RemoveArguments { names }) => {
+                names.iter().try_for_each(|name| remove(&mut spec.labels, name))?;
+                names
+            }
+        };
+        let update = Route::new("/swarm/update").with("version", version.index.to_string());
+        context.engine.post_raw(update, &spec).await?;
+        Ok(names.iter().try_for_each(|name| context.console.write_line(name))?)
+    }
+}
+
+fn set(labels: &mut Labels, name: &str, assignment: &str) -> Result<()> {
+    ensure!(!name.contains('.'), "invalid name {name:?}: use lower-case letters, digits, - and _");
+    let (option, value) = assignment.split_once('=').with_context(|| {
+        format!("invalid option {assignment:?}: use OPTION=VALUE, such as rate_limit=100/s")
+    })?;
+    labels.insert(label::of_option_set(name, option), value.to_owned());
+    Ok(())
+}
+
+fn unset(labels: &mut Labels, name: &str, option: &str) -> Result<()> {
+    let removed = labels.remove(&label::of_option_set(name, option));
+    removed.map(drop).with_context(|| format!("the option set {name} has no option {option:?}"))
+}
+
+fn remove(labels: &mut Labels, name: &str) -> Result<()> {
+    let count = labels.len();
+    labels.retain(|label, _| label::split_option_set(label).is_none_or(|(set, _)| set != name));
+    ensure!(labels.len() < count, "option set {name} not found: `drover route options ls` lists them");
+    Ok(())
+}
+
+fn list(labels: &Labels, ListArguments { format, quiet }: &ListArguments) -> Result<String> {
+    const COLUMNS: &[(&str, &str)] = &[("Name", "NAME"), ("Option", "OPTION"), ("Value", "VALUE")];
+    let options: BTreeMap<_, _> =
+        labels.iter().filter_map(|(label, value)| Some((label::split_option_set(label)?, value))).collect();
+    let row = |((name, option), value)| json!({ "Name": name, "Option": option, "Value": value });
+    let mut rows: Vec<_> = options.into_iter().map(row).collect();
+    rows.dedup_by(|one, other| *quiet && one["Name"] == other["Name"]);
+    Ok(Listing { columns: COLUMNS, extra: &[], rows }
+        .render(format.as_deref().or(quiet.then_some("{{.Name}}")))?)
+}
