@@ -91,6 +91,7 @@ mod start_order;
 mod stored_data;
 mod support;
 mod terminal_interface;
+mod traefik_labels;
 mod tutorials;
 mod update_order;
 mod upgrade;

@@ -236,7 +236,7 @@ fn labels_of_traefik_are_routes(lab: &Lab) {
         lab.docker("m1", &format!("service create --detach --name old {labels} --label 'traefik.http.routers.old.rule={rule}' drover/whoami"))
     };
 
-    create("HostRegexp(`.*`)").fails_with(&["HostRegexp"]);
+    create("HostSNI(`*`)").fails_with(&["HostSNI"]);
     create("Host(`a.test`) || Host(`b.test`) && PathPrefix(`/old`)").success();
 
     let node = lab.address("w1");
