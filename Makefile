@@ -28,7 +28,7 @@ check: fmt clippy tidy test-pure ## What to run before a commit; no root
 test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
 
-test-clients: root packages-test ## Test with current docker, buildx and compose, from the PATH or conda-forge; needs root
+test-clients: root packages-test ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
 	@./tests/with-programs.sh clients $(CARGO) xtask test --clients
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root

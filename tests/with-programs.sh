@@ -4,7 +4,7 @@
 set -eu
 
 case $1 in
-clients) programs='docker docker-buildx docker-compose' packages='docker-cli>=29.5 docker-buildx>=0.34 docker-compose>=5.5' ;;
+clients) programs='docker docker-buildx docker-compose traefik' packages='docker-cli>=29.5 docker-buildx>=0.34 docker-compose>=5.5 traefik=3.7' ;;
 deny) programs=cargo-deny packages='cargo-deny=0.19' ;;
 *) echo "error: $1 is neither clients nor deny" >&2 && exit 2 ;;
 esac

@@ -1,4 +1,5 @@
-//! Builds with current releases of docker, buildx and compose, in their default settings. `make test-clients` runs these.
+//! Builds with current releases of docker, buildx and compose, in their default settings, and the comparison with Traefik.
+//! `make test-clients` runs these.
 
 mod access;
 mod bake;
@@ -8,3 +9,4 @@ mod contexts;
 mod project;
 mod secrets;
 mod service;
+mod traefik;

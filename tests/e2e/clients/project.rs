@@ -69,7 +69,7 @@ impl Project {
     }
 }
 
-fn find_program(name: &str) -> PathBuf {
+pub fn find_program(name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap();
     let found = std::env::split_paths(&path).find_map(|directory| directory.join(name).canonicalize().ok());
     found.unwrap_or_else(|| panic!("{name} is not on the PATH: `make test-clients` installs it"))
