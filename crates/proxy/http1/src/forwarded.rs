@@ -24,11 +24,23 @@ pub enum ProxyRole {
     EdgeHttp,
     /// The same with TLS.
     EdgeHttps,
+    /// The peer is a trusted proxy. Fields of proxies stay as they are, for the caller to interpret and replace.
+    BehindProxy,
 }
 
 impl ProxyRole {
     pub fn is_edge(self) -> bool {
-        self != ProxyRole::Intermediate
+        matches!(self, ProxyRole::EdgeHttp | ProxyRole::EdgeHttps)
+    }
+
+    /// Returns the port to which the client has connected, according to the valid host of its request.
+    pub fn port(self, host: &[u8]) -> &[u8] {
+        let digits = host.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+        match host.split_at(host.len() - digits) {
+            ([.., b':'], port @ [_, ..]) => port,
+            _ if self == ProxyRole::EdgeHttps => b"443",
+            _ => b"80",
+        }
     }
 
     /// Returns the scheme of the client's connection.
@@ -57,9 +69,13 @@ pub(crate) fn write_forwarded(
     kinds: &HeaderKinds,
     out: &mut Vec<u8>,
 ) {
+    if caller.role == ProxyRole::BehindProxy {
+        return;
+    }
     let headers = if caller.role.is_edge() { &[] } else { headers };
     let forwarded_values = |wanted| kinds.forwarded(headers, wanted);
     if caller.role.is_edge() {
+        write_field("X-Forwarded-Port", caller.role.port(host), out);
         out.extend_from_slice(b"X-Real-IP: ");
         caller.write_address(out);
         out.extend_from_slice(b"\r\n");

@@ -259,7 +259,9 @@ fn write_fields(
 ) {
     for (kind, header) in kinds.with(headers) {
         let is_forwarded = match kind {
-            _ if role.is_edge() && is_proxy_field(header.name) => false,
+            _ if role != ProxyRole::Intermediate && is_proxy_field(header.name) => {
+                role == ProxyRole::BehindProxy
+            }
             // Hop-by-hop, or written elsewhere.
             HeaderKind::Connection
             | HeaderKind::Host

@@ -7,7 +7,7 @@ use http::header::{
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{Uri, Version};
-use http1::ClientInfo;
+use http1::{ClientInfo, ProxyRole};
 use load_balancer::HttpVersion;
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
@@ -15,6 +15,7 @@ const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection")
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+const FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
 /// Returns the host of a request; `None` if it is missing or ambiguous.
@@ -35,6 +36,9 @@ pub(super) fn add_forwarded(parts: &mut Parts, caller: &ClientInfo, host: &Autho
     let headers = &mut parts.headers;
     headers.remove(HOST);
     remove_hop_by_hop(headers);
+    if caller.role == ProxyRole::BehindProxy {
+        return;
+    }
     let (mut address, mut element) = (Vec::new(), Vec::new());
     caller.write_address(&mut address);
     caller.write_element(host.as_str().as_bytes(), &mut element);
@@ -43,6 +47,9 @@ pub(super) fn add_forwarded(parts: &mut Parts, caller: &ClientInfo, host: &Autho
             headers.keys().filter(|name| http1::is_proxy_field(name.as_str())).cloned().collect();
         forged.into_iter().for_each(|name| drop(headers.remove(name)));
         append(headers, REAL_IP, &address);
+        if let Ok(port) = HeaderValue::from_bytes(caller.role.port(host.as_str().as_bytes())) {
+            headers.insert(FORWARDED_PORT, port);
+        }
     }
     append(headers, FORWARDED_FOR, &address);
     append(headers, FORWARDED, &element);
@@ -131,7 +138,7 @@ mod tests {
         let host = host(&parts).unwrap();
         add_forwarded(
             &mut parts,
-            &ClientInfo { client: "[fd00::1]:5".parse().unwrap(), role: http1::ProxyRole::Intermediate },
+            &ClientInfo { client: "[fd00::1]:5".parse().unwrap(), role: ProxyRole::Intermediate },
             &host,
         );
         convert(&mut parts, &host, http_version);
