@@ -1,9 +1,13 @@
 //! How proxies tell each other about their clients.
 //!
 //! * [`proxy_protocol`]: the header before the first byte of a connection.
+//! * [`resolve`]: the client of an HTTP request, according to the fields of trusted proxies.
 //!
 //! It does no I/O.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod origin;
 pub mod proxy_protocol;
+
+pub use origin::resolve;

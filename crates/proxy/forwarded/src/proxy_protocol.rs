@@ -1,8 +1,12 @@
 //! The PROXY protocol: a header before the first byte of a connection tells the backend the client's address. Pure.
 
+mod parse;
+
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
+
+pub use parse::{Parsed, parse};
 
 /// The signature of a binary header, with which no other protocol begins.
 const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
