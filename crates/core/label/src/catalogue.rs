@@ -523,7 +523,7 @@ catalogue! {
         flag: Some("--traefik-strict"),
         compose_key: None,
         example: "true",
-        summary: "reads Traefik's labels [strictly](../routes.md#clusters-that-are-not-strict)",
+        summary: "reads Traefik's labels [strictly](../traefik.md#clusters-that-are-not-strict)",
     };
     TRUSTED_PROXIES = Label {
         name: "drover.trusted_proxies",
