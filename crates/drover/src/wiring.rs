@@ -232,6 +232,7 @@ pub fn dataplane_handle(config: &Config, socket: &str, threads: usize) -> anyhow
         socket: config.exec_root.join(socket),
         threads,
         log_level: config.monitoring.log_level.clone(),
+        access_log: config.data_root.join("access.log"),
         trace_ratio: config.monitoring.traces.as_ref().map_or(0.0, |traces| traces.sample_ratio),
     }))
 }

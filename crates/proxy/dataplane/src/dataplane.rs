@@ -45,6 +45,8 @@ pub struct Config {
     pub log_level: String,
     /// The share of HTTP requests that begin a trace; 0 disables tracing.
     pub trace_ratio: f64,
+    /// The file for the requests of routes with an access log.
+    pub access_log: PathBuf,
 }
 
 /// The network name of a process without published ports.
@@ -384,8 +386,9 @@ impl Shared {
     }
 
     fn start(&self, hello: &Hello, namespace: &File, inherits: bool) -> io::Result<Child> {
-        let Config { program, build: _, socket, threads, log_level: _, trace_ratio: _ } = &self.config;
-        let arguments: [OsString; 5] = Arguments::to_args(socket, hello, *threads, inherits);
+        let Config { program, build: _, socket, threads, log_level: _, trace_ratio: _, access_log } =
+            &self.config;
+        let arguments: [OsString; 6] = Arguments::to_args(socket, hello, *threads, inherits, access_log);
         let mut command = Command::new(program);
         command.arg(SUBCOMMAND).args(arguments).stdin(namespace.try_clone()?).stdout(Stdio::null());
         // In a process group of its own, so that a signal from the terminal ends the daemon alone.

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, Policy, PortCounters, PublishedPort, RouteDelta,
-    RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, Transport, VirtualIp,
-    VirtualIpDelta,
+    RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, Transport, TrustedProxies,
+    VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
@@ -134,6 +134,9 @@ pub(crate) struct TableChange {
     policies: MapChange<String, Policy>,
     #[serde(default)]
     virtual_ips: MapChange<String, VirtualIp>,
+    /// `None` if they are unchanged.
+    #[serde(default)]
+    trusted_proxies: Option<TrustedProxies>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -144,13 +147,20 @@ struct MapChange<K: Ord, V> {
 
 /// Returns the request that turns one table into another.
 pub(crate) fn diff(before: &Table, after: &Table) -> Request {
-    let Table { ports, routing: Routing { services, certificates }, local_subnets, policies, virtual_ips } =
-        after;
+    let Table {
+        ports,
+        routing: Routing { services, certificates, trusted_proxies },
+        local_subnets,
+        policies,
+        virtual_ips,
+    } = after;
     Request::Change(TableChange {
         ports: MapChange::between(&before.ports, ports),
         services: MapChange::between(&before.routing.services, services),
         certificates: MapChange::between(&before.routing.certificates, certificates),
         local_subnets: local_subnets.clone(),
+        trusted_proxies: (before.routing.trusted_proxies != *trusted_proxies)
+            .then(|| trusted_proxies.clone()),
         policies: MapChange::between(&before.policies, policies),
         virtual_ips: MapChange::between(&before.virtual_ips, virtual_ips),
     })
@@ -164,13 +174,24 @@ pub(crate) fn removal(ports: Vec<u16>) -> Request {
 
 impl TableChange {
     pub(crate) fn apply(self, table: &mut Table) {
-        let TableChange { ports, services, certificates, local_subnets, policies, virtual_ips } = self;
+        let TableChange {
+            ports,
+            services,
+            certificates,
+            local_subnets,
+            policies,
+            virtual_ips,
+            trusted_proxies,
+        } = self;
         ports.apply(&mut table.ports);
         services.apply(&mut table.routing.services);
         certificates.apply(&mut table.routing.certificates);
         policies.apply(&mut table.policies);
         virtual_ips.apply(&mut table.virtual_ips);
         table.local_subnets = local_subnets;
+        if let Some(proxies) = trusted_proxies {
+            table.routing.trusted_proxies = proxies;
+        }
     }
 }
 

@@ -36,6 +36,8 @@ pub(crate) struct Arguments {
     hello: Hello,
     threads: usize,
     inherits: bool,
+    /// Daemons of older builds name none.
+    access_log: Option<PathBuf>,
 }
 
 /// An invalid command line.
@@ -90,11 +92,18 @@ impl Arguments {
             hello: Hello { build: text(next("BUILD")?)?, network: text(next("NETWORK")?)? },
             threads: text(next("THREADS")?)?.parse().map_err(|_| ArgumentError::Threads)?,
             inherits: next("INHERITS")? == "inherit",
+            access_log: next("ACCESS_LOG").ok().map(PathBuf::from),
         })
     }
 
     /// Returns the arguments in the form that [`Arguments::parse`] reads.
-    pub(crate) fn to_args(socket: &Path, hello: &Hello, threads: usize, inherits: bool) -> [OsString; 5] {
+    pub(crate) fn to_args(
+        socket: &Path,
+        hello: &Hello,
+        threads: usize,
+        inherits: bool,
+        access_log: &Path,
+    ) -> [OsString; 6] {
         let inherits = if inherits { "inherit" } else { "afresh" };
         [
             socket.into(),
@@ -102,6 +111,7 @@ impl Arguments {
             hello.network.clone().into(),
             threads.to_string().into(),
             inherits.into(),
+            access_log.into(),
         ]
     }
 }
@@ -110,7 +120,7 @@ impl Arguments {
 type SetLogLevel = Box<dyn Fn(&str) + Send>;
 
 fn run(arguments: Arguments, set_log_level: SetLogLevel) -> io::Result<()> {
-    let Arguments { socket, hello, threads, inherits } = arguments;
+    let Arguments { socket, hello, threads, inherits, access_log } = arguments;
     raise_open_files_limit();
     let (listening, stored_sockets) = if inherits { inherit(&socket)? } else { Default::default() };
     let namespace = File::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -122,6 +132,7 @@ fn run(arguments: Arguments, set_log_level: SetLogLevel) -> io::Result<()> {
         ..ingress::Config::default()
     };
     let ingress = Ingress::resume(config, listening).map_err(io::Error::other)?;
+    access_log.into_iter().for_each(|path| ingress.set_access_log(path));
     let listener = listen(&socket)?;
     let state = Arc::new(Mutex::new(State {
         ingress: Some(ingress),

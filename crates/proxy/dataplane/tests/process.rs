@@ -83,6 +83,7 @@ impl Host {
             threads: 2,
             log_level: "info".into(),
             trace_ratio: 0.0,
+            access_log: "/nowhere/access.log".into(),
         })
     }
 

@@ -1,7 +1,7 @@
 //! How proxies tell each other about their clients.
 //!
 //! * [`proxy_protocol`]: the header before the first byte of a connection.
-//! * [`resolve`]: the client of an HTTP request, according to the fields of trusted proxies.
+//! * [`Trust`]: the client of an HTTP request, according to the fields of trusted proxies.
 //!
 //! It does no I/O.
 
@@ -9,5 +9,6 @@
 
 mod origin;
 pub mod proxy_protocol;
+mod trust;
 
-pub use origin::resolve;
+pub use trust::Trust;

@@ -30,7 +30,7 @@ struct Origin<'f> {
 
 /// Returns the client of a request that `peer` has sent for `host`, and replaces the fields of proxies by what is
 /// believed of them.
-pub fn resolve(
+pub(crate) fn resolve(
     fields: &mut impl Fields,
     peer: ClientInfo,
     host: &[u8],

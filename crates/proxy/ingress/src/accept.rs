@@ -13,11 +13,11 @@ use tokio::sync::watch;
 
 use crate::client_stream::ClientStream;
 use crate::port::{Port, PortGuard, PortKind};
-use crate::timer::EvictionScope;
+use crate::timer::{EvictionScope, Timer};
 use crate::worker::Command;
 use crate::worker_pool::{ConnectionSlot, WorkerPool};
 use crate::worker_state::WorkerState;
-use crate::{AppProtocol, http, stream, timer, tls, virtual_ip};
+use crate::{AppProtocol, http, proxy_header, stream, timer, tls, virtual_ip};
 
 /// The context in which a worker serves connections.
 #[derive(Clone)]
@@ -175,11 +175,32 @@ pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGua
                 stream::serve(stream, address, &guard, protocol, &state).await;
             });
         }
-        AppProtocol::Http | AppProtocol::RoutedHttp => {
-            let role =
-                if protocol == AppProtocol::Http { ProxyRole::Intermediate } else { ProxyRole::EdgeHttp };
-            http::serve(ClientStream::Plain(stream), ClientInfo { client: address, role }, guard, state);
+        AppProtocol::RoutedHttp | AppProtocol::RoutedHttps if state.routes.trust.includes(address.ip()) => {
+            tokio::spawn(async move {
+                let (mut stream, port) = (stream, guard.port_guard.port());
+                let timer = Timer::idle(port.key.0, state.timeouts.of(port).head);
+                if let Some((client, received)) = proxy_header::read(&mut stream, address, timer).await {
+                    serve_http((stream, client), received, protocol, guard, state);
+                }
+            });
         }
-        AppProtocol::RoutedHttps => drop(tokio::spawn(tls::serve(stream, address, guard, state))),
+        AppProtocol::Http | AppProtocol::RoutedHttp | AppProtocol::RoutedHttps => {
+            serve_http((stream, address), Vec::new(), protocol, guard, state)
+        }
     }
+}
+
+/// Does the same for HTTP with or without TLS, of which the first bytes may have been `received`.
+fn serve_http(
+    (stream, client): (TcpStream, SocketAddr),
+    received: Vec<u8>,
+    protocol: AppProtocol,
+    guard: ConnectionGuard,
+    state: Arc<WorkerState>,
+) {
+    if protocol == AppProtocol::RoutedHttps {
+        return drop(tokio::spawn(tls::serve(stream, client, received, guard, state)));
+    }
+    let role = if protocol == AppProtocol::Http { ProxyRole::Intermediate } else { ProxyRole::EdgeHttp };
+    http::serve(ClientStream::Plain(stream), ClientInfo { client, role }, received, guard, state);
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::num::NonZero;
+use std::path::PathBuf;
 use std::sync::{Arc, Once, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
 use crate::{
-    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span, Table, VirtualIpDelta,
+    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span, Table,
+    VirtualIpDelta,
 };
 
 /// The interval at which ports that could not be opened are retried.
@@ -352,6 +354,11 @@ impl Ingress {
     /// share is 0: then there are no traces.
     pub fn set_trace_ratio(&self, ratio: f64) {
         self.shared.tracer.set_ratio(ratio);
+    }
+
+    /// Names the file for the requests of routes with an access log. Only the first call has an effect.
+    pub fn set_access_log(&self, path: PathBuf) {
+        self.shared.routes.access_log.get_or_init(|| Arc::new(request_telemetry::AccessLog::new(path)));
     }
 
     /// Removes and returns the spans of traced requests. If they are never taken, the oldest are lost.

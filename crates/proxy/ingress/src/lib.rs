@@ -33,6 +33,7 @@ mod ingress;
 mod listen;
 mod port;
 mod ports;
+mod proxy_header;
 mod read_buffer;
 mod routes;
 mod splice;
@@ -51,6 +52,7 @@ pub use forwarded::proxy_protocol::ProxyVersion;
 pub use ingress::{Config, Error, Ingress};
 pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, ServiceCounters};
 pub use request_telemetry::{HttpCounters, Span};
+pub use route::TrustedProxies;
 pub use router::{HostCertificate, Pem};
 pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, PublishedPort, RouteDelta, RoutedService,

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
+use forwarded::Trust;
 use load_balancer::BackendRegistry;
+use request_telemetry::AccessLog;
 use route::{Route, Scheme};
 use router::{Certificates, HostCertificate, Pem, Router};
 
@@ -18,6 +20,8 @@ use crate::{
 /// The routes of the last table, shared by all worker threads.
 #[derive(Default)]
 pub(crate) struct Routes {
+    pub(crate) trust: Trust,
+    pub(crate) access_log: OnceLock<Arc<AccessLog>>,
     snapshot: RwLock<Arc<RoutesSnapshot>>,
     sources: Mutex<Sources>,
 }
@@ -75,6 +79,7 @@ impl Routes {
 
     /// Replaces the routes. Backends that stay keep their counters and connections.
     pub(crate) fn apply(&self, routing: Routing, registry: &Arc<BackendRegistry>) {
+        self.trust.replace(routing.trusted_proxies.clone());
         let sources = self.sources();
         let services = sources.upstreams.keys().cloned().collect();
         let certificates = sources.certificates.keys().cloned().collect();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use forwarded::proxy_protocol::ProxyVersion;
 use load_balancer::{Backend, Policy};
-use route::Route;
+use route::{Route, TrustedProxies};
 use router::{HostCertificate, Pem};
 use serde::{Deserialize, Serialize};
 
@@ -65,6 +65,8 @@ pub struct Routing {
     pub services: BTreeMap<String, RoutedService>,
     /// The certificates from ACME, by host.
     pub certificates: BTreeMap<String, HostCertificate>,
+    #[serde(default)]
+    pub trusted_proxies: TrustedProxies,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,6 +33,7 @@ enum AcceptedConnection {
 pub(crate) async fn serve(
     stream: TcpStream,
     address: SocketAddr,
+    received: Vec<u8>,
     guard: ConnectionGuard,
     state: Arc<WorkerState>,
 ) {
@@ -41,7 +42,7 @@ pub(crate) async fn serve(
     let mut timer = Timer::idle(port.key.0, state.timeouts.of(port).head);
     let connection = tokio::select! {
         biased;
-        connection = Box::pin(open(stream, &state)) => connection,
+        connection = Box::pin(open(stream, received, &state)) => connection,
         () = poll_fn(|context| timer.poll(context)) => None,
     };
     drop(timer);
@@ -50,6 +51,7 @@ pub(crate) async fn serve(
             http::serve(
                 ClientStream::Tls(tls),
                 ClientInfo { client: address, role: ProxyRole::EdgeHttps },
+                Vec::new(),
                 guard,
                 state,
             );
@@ -62,9 +64,15 @@ pub(crate) async fn serve(
     }
 }
 
-async fn open(mut stream: TcpStream, state: &WorkerState) -> Option<AcceptedConnection> {
-    let (mut acceptor, mut received) = (Acceptor::default(), Vec::new());
-    let accepted = poll_fn(|context| poll_hello(&mut stream, &mut acceptor, &mut received, context)).await?;
+async fn open(
+    mut stream: TcpStream,
+    mut received: Vec<u8>,
+    state: &WorkerState,
+) -> Option<AcceptedConnection> {
+    let (mut acceptor, mut parsed_bytes) = (Acceptor::default(), 0);
+    let accepted =
+        poll_fn(|context| poll_hello(&mut stream, &mut acceptor, &mut received, &mut parsed_bytes, context))
+            .await?;
     let (config, is_challenge) = {
         let (routes, hello) = (state.routes.snapshot(), accepted.client_hello());
         let server_name = hello.server_name().unwrap_or_default();
@@ -90,14 +98,19 @@ fn poll_hello(
     stream: &mut TcpStream,
     acceptor: &mut Acceptor,
     received: &mut Vec<u8>,
+    parsed_bytes: &mut usize,
     context: &mut Context<'_>,
 ) -> Poll<Option<Accepted>> {
     loop {
-        let start = received.len();
-        let read = read_buffer::poll_read(stream, context, |_, bytes, _| received.extend_from_slice(bytes));
-        if ready!(read).is_err() || received.len() == start {
-            return Poll::Ready(None);
+        let start = *parsed_bytes;
+        if received.len() == start {
+            let read =
+                read_buffer::poll_read(stream, context, |_, bytes, _| received.extend_from_slice(bytes));
+            if ready!(read).is_err() || received.len() == start {
+                return Poll::Ready(None);
+            }
         }
+        *parsed_bytes = received.len();
         // Errors are sent as far as possible: the connection is closed in any case.
         if received[0] != HANDSHAKE_RECORD {
             let _ = stream.try_write(PLAIN_HTTP_REPLY);

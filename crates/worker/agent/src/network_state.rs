@@ -40,6 +40,7 @@ pub struct Routing {
     /// The routes of each service, with its backends. These have no port, since each route has its own.
     pub services: Vec<(Arc<AssignedRoutes>, Vec<Backend>)>,
     pub certificates: Vec<Arc<AssignedCertificate>>,
+    pub trusted_proxies: route::TrustedProxies,
 }
 
 /// An overlay network that the node participates in.
@@ -211,7 +212,13 @@ impl NetworkState {
             ports: ports(items, &serving),
             policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
-            routing: (log_index != JOURNAL_INDEX).then(|| routing(items, &serving)),
+            routing: (log_index != JOURNAL_INDEX).then(|| Routing {
+                trusted_proxies: nodes
+                    .get(&own_node)
+                    .map(|node| node.trusted_proxies.clone())
+                    .unwrap_or_default(),
+                ..routing(items, &serving)
+            }),
             task_stacks: task_stacks(items),
             lost_tasks: endpoints
                 .values()

@@ -123,7 +123,7 @@ pub(crate) fn route_delta(service: ServiceId, backends: &EndpointDelta<agent::Ba
 }
 
 pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
-    let mut routing = Routing::default();
+    let mut routing = Routing { trusted_proxies: assigned.trusted_proxies.clone(), ..Routing::default() };
     for (assigned, backends) in &assigned.services {
         let name = assigned.service_name.clone();
         // Managers of a later release may accept options that this one lacks. Serving without them could be unsafe.

@@ -2,7 +2,8 @@
 
 use std::task::{Context, Poll, ready};
 
-use http1::{ClientInfo, Request, RequestError, read_request};
+use forwarded::Trust;
+use http1::{ClientInfo, ProxyRole, Request, RequestError, read_request};
 
 use crate::client_stream::ClientStream;
 use crate::read_buffer;
@@ -23,6 +24,8 @@ pub(crate) struct RequestParser {
     /// Bytes that belong to no request yet, or to the body of the current one.
     pub(crate) buffered: Vec<u8>,
     pub(crate) caller: ClientInfo,
+    /// The role in which the last request was read.
+    pub(crate) role: ProxyRole,
     /// The client is known to speak HTTP/1.
     pub(crate) is_http1: bool,
 }
@@ -41,23 +44,24 @@ pub(crate) enum ClientEvent {
 
 impl ClientConnection {
     pub(crate) fn new(stream: ClientStream, caller: ClientInfo) -> ClientConnection {
-        let parser = RequestParser { buffered: Vec::new(), caller, is_http1: false };
+        let parser = RequestParser { buffered: Vec::new(), caller, role: caller.role, is_http1: false };
         ClientConnection { stream, parser }
     }
 
     /// Returns a pipelined request that was already read.
-    pub(crate) fn next_pipelined(&mut self) -> Option<ClientEvent> {
+    pub(crate) fn next_pipelined(&mut self, trust: &Trust) -> Option<ClientEvent> {
         if self.parser.buffered.is_empty() {
             return None;
         }
         let buffered = std::mem::take(&mut self.parser.buffered);
-        self.parser.take(&buffered)
+        self.parser.take(&buffered, trust)
     }
 
     /// Reads until there is an event; `on_begin` is called at the first bytes of an incomplete head.
     pub(crate) fn poll_next(
         &mut self,
         context: &mut Context<'_>,
+        trust: &Trust,
         mut on_begin: impl FnMut(),
     ) -> Poll<ClientEvent> {
         let ClientConnection { stream, parser } = self;
@@ -67,11 +71,11 @@ impl ClientConnection {
                 let buffered = std::mem::take(&mut parser.buffered);
                 match (bytes.is_empty(), buffered.is_empty()) {
                     (true, _) => Some(ClientEvent::Closed),
-                    (false, true) => parser.take(bytes).or_else(|| {
+                    (false, true) => parser.take(bytes, trust).or_else(|| {
                         on_begin();
                         None
                     }),
-                    (false, false) => parser.take(&[&buffered, bytes].concat()),
+                    (false, false) => parser.take(&[&buffered, bytes].concat(), trust),
                 }
             });
             match ready!(read) {
@@ -85,7 +89,7 @@ impl ClientConnection {
 
 impl RequestParser {
     /// Parses a request and buffers the remaining bytes. Returns `None` if the head is incomplete.
-    fn take(&mut self, bytes: &[u8]) -> Option<ClientEvent> {
+    fn take(&mut self, bytes: &[u8], trust: &Trust) -> Option<ClientEvent> {
         if !self.is_http1 {
             if bytes.starts_with(PREFACE) {
                 self.buffered = bytes.to_vec();
@@ -98,7 +102,8 @@ impl RequestParser {
             self.is_http1 = true;
         }
         let mut head = Vec::with_capacity(bytes.len().min(HEAD_BYTES_MAX) + 256);
-        match read_request(bytes, &self.caller, &mut head) {
+        self.role = trust.role_for(self.caller);
+        match read_request(bytes, &ClientInfo { role: self.role, ..self.caller }, &mut head) {
             Ok(Some(request)) if request.head_bytes > HEAD_BYTES_MAX => {
                 Some(ClientEvent::Invalid(RequestError::HeaderTooLong))
             }

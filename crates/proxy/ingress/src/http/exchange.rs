@@ -49,16 +49,18 @@ pub(crate) async fn exchange(
 ) -> Disposition {
     let _busy = state.begin();
     let keeps_alive = request.keeps_alive && !state.is_draining() && !port.is_closing();
-    let (mut route, mut attempts) = (None, Attempts::new(Unit::Request));
+    let (mut route, mut attempts, mut entry) = (None, Attempts::new(Unit::Request), None);
     if client.parser.caller.role.is_edge() {
         // Authentication takes time, and the connection must not be evicted meanwhile.
         timer.set_work(state.timeouts.of(port).stall);
-        match routing::route(&mut Head::new(&mut head, 0), client.parser.caller, state).await {
+        match routing::route(&mut Head::new(&mut head, 0), client.parser.caller, client.parser.role, state)
+            .await
+        {
             Ok(mut routed) => {
                 if request.version == Version::Http10 {
                     routed.admitted.disable_compression();
                 }
-                (route, attempts) = (Some(routed.admitted), routed.attempts);
+                (route, attempts, entry) = (Some(routed.admitted), routed.attempts, routed.entry);
             }
             Err(refused) => {
                 refused.record(port);
@@ -70,7 +72,7 @@ pub(crate) async fn exchange(
     let route = route.as_ref();
     let port = route.map_or(port, |route| &route.target.upstream);
     let span = state.tracer.begin(&mut head, client.parser.caller.role.scheme());
-    let observation = Observation::begin(port, &state.tracer, span);
+    let observation = Observation::begin(port, &state.tracer, span, entry);
     let whole_bytes_max = state.connect_policy.retry_buffer_bytes_max.max(head.len());
     let body_limit_bytes = route.and_then(AdmittedRequest::body_limit_bytes);
     let (request_stream, begin_result) = RequestStream::new(

@@ -1,14 +1,12 @@
-//! The observation of one request, for metrics and traces.
+//! The observation of one request, for metrics, traces and the access log.
 
 use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::port::Port;
-use crate::tracer::{Outcome, PendingSpan, Tracer};
+use request_telemetry::{AccessLogEntry, CLIENT_CLOSED_REQUEST, Outcome, PendingSpan, Tracer};
 
-/// The status of requests whose client left before there was a response, as in nginx.
-const CLIENT_CLOSED_REQUEST: u16 = 499;
+use crate::port::Port;
 
 /// The observation of one request. It is recorded when this is dropped.
 pub(super) struct Observation<P: Deref<Target = Port>> {
@@ -17,6 +15,7 @@ pub(super) struct Observation<P: Deref<Target = Port>> {
     status: u16,
     /// Boxed, since it is large and rare, and the state of a request is moved several times.
     trace: Option<Box<Trace>>,
+    entry: Option<Box<AccessLogEntry>>,
 }
 
 struct Trace {
@@ -27,18 +26,29 @@ struct Trace {
 
 impl<P: Deref<Target = Port>> Observation<P> {
     /// Begins with the head of a request.
-    pub(super) fn begin(port: P, tracer: &Arc<Tracer>, span: Option<PendingSpan>) -> Observation<P> {
+    pub(super) fn begin(
+        port: P,
+        tracer: &Arc<Tracer>,
+        span: Option<PendingSpan>,
+        entry: Option<Box<AccessLogEntry>>,
+    ) -> Observation<P> {
         let trace = span.map(|span| Box::new(Trace { tracer: tracer.clone(), span, task: String::new() }));
-        Observation { port, started_at: Instant::now(), status: CLIENT_CLOSED_REQUEST, trace }
+        Observation { port, started_at: Instant::now(), status: CLIENT_CLOSED_REQUEST, trace, entry }
     }
 
     /// Sets the status of the response.
     pub(super) fn set_status(&mut self, status: u16) {
         self.status = status;
+        if let Some(entry) = &mut self.entry {
+            entry.status = status;
+        }
     }
 
     /// Sets the task that answered.
     pub(super) fn set_task(&mut self, task: &str) {
+        if let Some(entry) = &mut self.entry {
+            task.clone_into(&mut entry.task);
+        }
         if let Some(trace) = &mut self.trace {
             task.clone_into(&mut trace.task);
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http1::{ClientInfo, ProxyRole};
 use load_balancer::{Attempts, PickError, PoolMember, Unit};
+use request_telemetry::AccessLogEntry;
 use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
@@ -16,6 +17,7 @@ use crate::worker_state::WorkerState;
 pub(super) struct RoutedRequest {
     pub(super) admitted: AdmittedRequest<Port>,
     pub(super) attempts: Attempts,
+    pub(super) entry: Option<Box<AccessLogEntry>>,
 }
 
 /// A request that the proxy answers itself.
@@ -39,39 +41,60 @@ impl RefusedRequest {
     }
 }
 
-/// Finds the route of a request, and applies it to the head.
+/// Finds the route of a request that was read in a `role`, and applies it to the head.
 pub(super) async fn route(
     head: &mut impl RequestHead,
     caller: ClientInfo,
+    role: ProxyRole,
     state: &WorkerState,
 ) -> Result<RoutedRequest, RefusedRequest> {
-    let scheme = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
-    let client = Client { scheme, address: caller.client.ip() };
+    let peer = client_of(caller);
+    let client = if role == ProxyRole::BehindProxy {
+        let host = head.request(peer).authority.to_vec();
+        client_of(state.routes.trust.resolve(head.fields_mut(), caller, &host))
+    } else {
+        peer
+    };
     let (Selection { target, sticky }, mut attempts) =
-        select_with_retry(&head.request(client), &state.routes)
+        select_with_retry(&head.request(client), peer.scheme, &state.routes)
             .map_err(|reply| RefusedRequest { reply, target: None })?;
     if target.route.policy.is_protected() {
         // Authentication takes time, in which strangers must neither occupy replicas nor add any.
         attempts.cancel_counted_reservation();
     }
+    let log = state.routes.access_log.get().filter(|_| target.route.policy.logs_access());
+    let mut entry = log.map(|log| {
+        // The upstreams of a service with several ports are named `SERVICE:PORT`.
+        let upstream = target.upstream.snapshot();
+        log.begin(upstream.service.split(':').next().unwrap_or_default(), &head.request(client))
+    });
     let admitted = target.admit(head, client, state).await;
+    if let (Some(entry), Err(reply)) = (&mut entry, &admitted) {
+        entry.status = reply.status;
+    }
     let mut admitted = admitted.map_err(|reply| RefusedRequest { reply, target: Some(target) })?;
     if let Some(member) = sticky {
         admitted.set_sticky_task(&member.backend.task);
     }
-    Ok(RoutedRequest { admitted, attempts })
+    Ok(RoutedRequest { admitted, attempts, entry })
+}
+
+fn client_of(caller: ClientInfo) -> Client {
+    let scheme = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
+    Client { scheme, address: caller.client.ip() }
 }
 
 /// Selects again if there is no backend: another thread may just have replaced the route, or removed the last backend of
 /// one of its services.
 fn select_with_retry<F: Fields>(
     request: &Request<'_, F>,
+    connection: Scheme,
     routes: &Routes,
 ) -> Result<(Selection, Attempts), Reply> {
     let mut previous = None;
     loop {
         let snapshot = routes.snapshot();
-        let selection = select(request, &snapshot)?;
+        let selection = select(request, connection, &snapshot)?;
         let mut attempts = selection.sticky.as_deref().map_or(Attempts::new(Unit::Request), Attempts::sticky);
         let port = &selection.target.upstream;
         let is_final = || previous.is_some_and(|previous| Arc::ptr_eq(&previous, &routes.snapshot()));
@@ -82,11 +105,23 @@ fn select_with_retry<F: Fields>(
     }
 }
 
-fn select<F: Fields>(request: &Request<'_, F>, routes: &RoutesSnapshot) -> Result<Selection, Reply> {
+fn select<F: Fields>(
+    request: &Request<'_, F>,
+    connection: Scheme,
+    routes: &RoutesSnapshot,
+) -> Result<Selection, Reply> {
     if let Some(reply) = routes.certificates.answer_http_challenge(request) {
         return Err(reply);
     }
-    let targets = routes.router.select(request)?;
+    let targets = match routes.router.select(request) {
+        // TLS has ended at a trusted proxy, so that the cluster needs no route with it.
+        Err(Reply { status: 404 | 421, .. })
+            if (request.scheme, connection) == (Scheme::Https, Scheme::Http) =>
+        {
+            routes.router.select(&Request { scheme: Scheme::Http, ..*request })?
+        }
+        found => found?,
+    };
     Ok(select_sticky(targets, request.fields).unwrap_or_else(|| {
         let target = targets.choose(|port| port.upstream.accepts_clients()).clone();
         Selection { target, sticky: None }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use forwarded::Trust;
 use http1::ClientInfo;
 use tokio::net::TcpStream;
 
@@ -51,13 +52,16 @@ enum WaitResult {
 pub(crate) fn serve(
     stream: ClientStream,
     caller: ClientInfo,
+    received: Vec<u8>,
     guard: ConnectionGuard,
     state: Arc<WorkerState>,
 ) {
     // A client that sends nothing has the same time as one with a slow head.
     let port = guard.port_guard.port();
     let timer = Timer::idle(port.key.0, state.timeouts.of(port).head);
-    begin(Session { client: ClientConnection::new(stream, caller), timer }, guard, state);
+    let mut client = ClientConnection::new(stream, caller);
+    client.parser.buffered = received;
+    begin(Session { client, timer }, guard, state);
 }
 
 /// Spawns a task for an idle connection that has become readable.
@@ -85,7 +89,7 @@ fn begin(mut session: Session, guard: ConnectionGuard, state: Arc<WorkerState>) 
 impl Session {
     async fn serve(&mut self, port: &Arc<Port>, state: &Arc<WorkerState>) -> SessionEnd {
         loop {
-            let next = match self.wait_for_event(state.timeouts.of(port).head).await {
+            let next = match self.wait_for_event(state.timeouts.of(port).head, &state.routes.trust).await {
                 WaitResult::Next(next) => Some(next),
                 WaitResult::TimedOut => None,
                 WaitResult::Inactive => return SessionEnd::Inactive,
@@ -142,16 +146,16 @@ impl Session {
     }
 
     /// Waits for a request. A connection with an incomplete head is among the first to be evicted.
-    async fn wait_for_event(&mut self, head_timeout: Duration) -> WaitResult {
+    async fn wait_for_event(&mut self, head_timeout: Duration, trust: &Trust) -> WaitResult {
         let Session { client, timer } = self;
-        if let Some(next) = client.next_pipelined() {
+        if let Some(next) = client.next_pipelined(trust) {
             return WaitResult::Next(next);
         }
         if !client.parser.buffered.is_empty() {
             timer.set_idle(head_timeout);
         }
         poll_fn(|context| {
-            if let Poll::Ready(next) = client.poll_next(context, || timer.set_idle(head_timeout)) {
+            if let Poll::Ready(next) = client.poll_next(context, trust, || timer.set_idle(head_timeout)) {
                 return Poll::Ready(WaitResult::Next(next));
             }
             if timer.poll(context).is_ready() {

@@ -20,4 +20,5 @@ mod spellings;
 mod stalled_clients;
 mod support;
 mod timeouts;
+mod trusted_proxies;
 mod virtual_ips;

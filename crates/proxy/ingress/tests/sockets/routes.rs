@@ -29,7 +29,7 @@ pub struct EdgeProxy {
 }
 
 /// The URLs of a service, its options as `name=value`, and its backends, which share a port.
-type Service<'a> = (&'a str, &'a str, &'a [SocketAddr]);
+pub type Service<'a> = (&'a str, &'a str, &'a [SocketAddr]);
 
 fn generate() -> (String, String) {
     let generated = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
@@ -76,7 +76,7 @@ impl EdgeProxy {
             (services.iter().enumerate().map(service).collect(), [(HOST.to_owned(), certificate)].into());
         let mut ports = table(self.http, AppProtocol::RoutedHttp, &[]).ports;
         ports.extend(table(self.https, AppProtocol::RoutedHttps, &[]).ports);
-        Table { ports, routing: Routing { services, certificates }, ..Table::default() }
+        Table { ports, routing: Routing { services, certificates, ..Routing::default() }, ..Table::default() }
     }
 
     /// Returns what curl prints, with the fields of responses.

@@ -141,6 +141,7 @@ impl Host {
             threads: 1,
             log_level: "info".into(),
             trace_ratio: 0.0,
+            access_log: "/nowhere/access.log".into(),
         });
         let dns_server = DnsServer::new(network.clone(), dataplane.clone(), DnsDefaults::default());
         (Networks::new(network, dns_server.clone(), dataplane), dns_server)

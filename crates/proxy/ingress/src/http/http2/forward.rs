@@ -47,11 +47,12 @@ pub(super) async fn forward(
             return Ok(local_reply(refused.reply, is_head));
         }
     };
-    let (route, attempts) = routed
-        .map_or((None, Attempts::new(Unit::Request)), |routed| (Some(routed.admitted), routed.attempts));
+    let (route, attempts, entry) = routed.map_or((None, Attempts::new(Unit::Request), None), |routed| {
+        (Some(routed.admitted), routed.attempts, routed.entry)
+    });
     let port = route.as_ref().map_or(port, |route| route.target.upstream.clone());
     let span = state.tracer.begin_http2(&mut parts, caller.role.scheme(), &host);
-    let mut observation = Observation::begin(port.clone(), &state.tracer, span);
+    let mut observation = Observation::begin(port.clone(), &state.tracer, span, entry);
     let timeouts = state.timeouts.of(&port).of_route(route.as_ref());
     let timer = StreamTimer::start(timeouts);
     let limit = route.as_ref().and_then(AdmittedRequest::body_limit_bytes).map(BodyLimit::new);
@@ -104,11 +105,12 @@ async fn prepare(
         return Err(refuse(RequestError::NotImplemented("CONNECT is not supported")));
     }
     let mut host = host(parts).ok_or_else(|| refuse(RequestError::Malformed("missing or invalid host")))?;
-    add_forwarded(parts, &caller, &host);
+    let role = state.routes.trust.role_for(caller);
+    add_forwarded(parts, &ClientInfo { role, ..caller }, &host);
     if !caller.role.is_edge() {
         return Ok((host, None));
     }
-    let routed = routing::route(&mut Http2Head { parts, host: &mut host }, caller, state).await?;
+    let routed = routing::route(&mut Http2Head { parts, host: &mut host }, caller, role, state).await?;
     Ok((host, Some(routed)))
 }
 
