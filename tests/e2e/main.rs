@@ -47,6 +47,7 @@ mod lab_isolation;
 mod leader_failure;
 mod limits_and_stop;
 mod live_restore;
+mod load_balancers;
 mod local_networks;
 mod log_drivers;
 mod manual;
