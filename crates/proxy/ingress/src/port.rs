@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use load_balancer::{BackendRegistry, Service, Services, Upstream, UpstreamCounters};
+use request_telemetry::HttpMetrics;
 use tokio::sync::watch;
 
-use crate::http_metrics::HttpMetrics;
 use crate::timeouts::PortTimeouts;
 use crate::virtual_ip::{AddressWatch, ClientContainer, Redirect};
 use crate::{AppProtocol, Backend, PortCounters, PublishedPort, TcpPort, Timeouts, Transport};

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use request_telemetry::Tracer;
 use tokio::sync::Notify;
 
 use crate::client_address::LocalSubnets;
 use crate::connect::ConnectPolicy;
 use crate::routes::Routes;
-use crate::tracer::Tracer;
 use crate::{datagram, http};
 
 /// The state that all workers share.

@@ -25,7 +25,7 @@ pub struct HttpCounters {
 
 /// The counters behind [`HttpCounters`], shared by all worker threads.
 #[derive(Debug)]
-pub(crate) struct HttpMetrics {
+pub struct HttpMetrics {
     statuses: Box<[AtomicU64]>,
     durations: DurationHistogram,
 }
@@ -40,13 +40,13 @@ impl Default for HttpMetrics {
 }
 
 impl HttpMetrics {
-    pub(crate) fn record(&self, status: u16, duration: Duration) {
+    pub fn record(&self, status: u16, duration: Duration) {
         let index = usize::from(status.saturating_sub(STATUS_MIN)).min(STATUSES - 1);
         self.statuses[index].fetch_add(1, Ordering::Relaxed);
         self.durations.observe(duration);
     }
 
-    pub(crate) fn counters(&self) -> HttpCounters {
+    pub fn counters(&self) -> HttpCounters {
         let counts = self.statuses.iter().map(|count| count.load(Ordering::Relaxed));
         HttpCounters {
             statuses: (STATUS_MIN..).zip(counts).filter(|(_, count)| *count > 0).collect(),

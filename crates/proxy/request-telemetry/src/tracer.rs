@@ -49,7 +49,7 @@ pub struct Span {
 
 /// The sampling of requests, and the spans that were not taken yet. Shared by all worker threads.
 #[derive(Debug, Default)]
-pub(crate) struct Tracer {
+pub struct Tracer {
     /// The share of requests that begin a trace, in parts of [`RATIO_UNITS`]. 0 disables tracing.
     ratio: AtomicU32,
     spans: Mutex<VecDeque<Span>>,
@@ -57,16 +57,16 @@ pub(crate) struct Tracer {
 
 /// How a traced request was answered.
 #[derive(Debug)]
-pub(crate) struct Outcome<'o> {
-    pub(crate) status: u16,
-    pub(crate) port: u16,
-    pub(crate) service: &'o str,
-    pub(crate) task: &'o str,
+pub struct Outcome<'o> {
+    pub status: u16,
+    pub port: u16,
+    pub service: &'o str,
+    pub task: &'o str,
 }
 
 /// A request that is being traced.
 #[derive(Debug)]
-pub(crate) struct PendingSpan {
+pub struct PendingSpan {
     context: TraceContext,
     parent_id: Option<u64>,
     method: String,
@@ -77,18 +77,18 @@ pub(crate) struct PendingSpan {
 
 impl Tracer {
     /// Sets the share of requests that begin a trace; 0 disables tracing.
-    pub(crate) fn set_ratio(&self, ratio: f64) {
+    pub fn set_ratio(&self, ratio: f64) {
         let units = (ratio.clamp(0.0, 1.0) * f64::from(RATIO_UNITS)).ceil() as u32;
         self.ratio.store(units, Ordering::Relaxed);
     }
 
     /// Removes and returns the spans.
-    pub(crate) fn take(&self) -> Vec<Span> {
+    pub fn take(&self) -> Vec<Span> {
         std::mem::take(&mut *self.spans()).into()
     }
 
     /// Begins the span of an HTTP/1 request if it is sampled, and makes it the parent of those of the backend.
-    pub(crate) fn begin(&self, head: &mut Vec<u8>, scheme: &'static str) -> Option<PendingSpan> {
+    pub fn begin(&self, head: &mut Vec<u8>, scheme: &'static str) -> Option<PendingSpan> {
         let (context, parent_id) = self.sample(|| trace_context::find(head))?;
         let mut words = head.split(|byte| *byte == b' ');
         let [method, target] = [(); 2].map(|()| words.next().unwrap_or_default());
@@ -100,7 +100,7 @@ impl Tracer {
     }
 
     /// Begins the span of an HTTP/2 request if it is sampled, and makes it the parent of those of the backend.
-    pub(crate) fn begin_http2(
+    pub fn begin_http2(
         &self,
         parts: &mut Parts,
         scheme: &'static str,
@@ -136,7 +136,7 @@ impl Tracer {
     }
 
     /// Records the end of a request.
-    pub(crate) fn end(&self, span: PendingSpan, duration: Duration, outcome: &Outcome<'_>) {
+    pub fn end(&self, span: PendingSpan, duration: Duration, outcome: &Outcome<'_>) {
         let Outcome { status, port, service, task } = *outcome;
         let PendingSpan { context, parent_id, method, scheme, host, path } = span;
         let ended_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
