@@ -142,6 +142,8 @@ impl Control {
             next.root_rotation = Some(ca_rotation::start_rotation(cluster, rotate.root_ca)?);
         }
         next.spec = spec;
+        crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
+        crate::trusted_proxies::check(&view, &cluster.spec.labels, &next.spec.labels)?;
         traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
         if let Some(token) = rotate.worker {
             next.join_tokens.worker = token;

@@ -18,6 +18,8 @@ pub enum RouteFault {
     Certificate(CertificateFault),
     /// Another service has the URL.
     Conflict,
+    /// It refuses all requests, since something that its options name is missing.
+    Closed,
     /// It has less protection than its labels suggest.
     Unsafe,
     /// The format version of a node is too low for it.

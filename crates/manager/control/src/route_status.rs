@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::{AcmeRefusal, CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
+use route_resolution::Resolution;
 use store::View;
 
 use crate::route_warning::missing_password;
@@ -29,7 +30,7 @@ pub struct RouteStatus<'v> {
 /// Returns all routes, ordered by host and path.
 pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     let mut all: Vec<ServiceRoute<'_>> =
-        view.services().flat_map(|service| ServiceRoute::all_of(service)).collect();
+        view.services().flat_map(|service| ServiceRoute::all_of(view, service)).collect();
     all.sort_by(|ServiceRoute { route: a, .. }, ServiceRoute { route: b, .. }| {
         (&a.host, &a.path, a.scheme).cmp(&(&b.host, &b.path, b.scheme))
     });
@@ -55,6 +56,9 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             let version = version_of(service);
             let entry = of_nodes.entry((route.scheme, version));
             problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme, version)));
+            problems.extend(
+                closure(view, service, &route).map(|text| RouteProblem::new(RouteFault::Closed, text)),
+            );
             if !route.is_redirect() && !has_running_task(view, service) {
                 problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
             }
@@ -62,6 +66,14 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             RouteStatus { service, route, expires_at: validity.map(|validity| validity.end), problems }
         };
     routes.into_iter().zip(conflicts).zip(warnings).map(status).collect()
+}
+
+/// Returns the reason why a resolved route refuses all requests.
+fn closure(view: &View, service: &Service, route: &Route) -> Option<String> {
+    match route.policy.is_closed() {
+        true => Some(format!("closed: {}", Resolution::of(view, &service.spec).failure(route)?)),
+        false => crate::route_auth::problem(view, &route.policy),
+    }
 }
 
 /// Returns for each route its conflict with another service, which two managers can accept at the same moment, or

@@ -24,6 +24,7 @@ pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     [
         crate::volume_warnings(view, spec),
         crate::route_warning::route_warnings(view, spec),
+        crate::route_references::warnings(view, spec),
         scaling::warnings(view, spec),
         Vec::from_iter(crate::spec_change::order_warning(view, spec)),
         crate::schedule_spec::warnings(view, spec),
@@ -274,6 +275,7 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     crate::schedule_spec::admit(view, &mut spec, previous)?;
     spec.endpoint.route_format = routes::label_format(view, &spec, previous);
     spec.validate()?;
+    spec.endpoint.shares_middlewares = crate::route_references::shares_middlewares(view, &spec, previous);
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
     label_support::check(view, &spec, previous.map(|service| &service.spec))?;

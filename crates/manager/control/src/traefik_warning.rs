@@ -15,9 +15,9 @@ pub(crate) struct ServiceRoute<'v> {
 }
 
 impl<'v> ServiceRoute<'v> {
-    pub(crate) fn all_of(service: &'v Service) -> impl Iterator<Item = Self> {
+    pub(crate) fn all_of(view: &View, service: &'v Service) -> impl Iterator<Item = Self> {
         let strict = is_lenient(&service.spec).then(|| route::strict_traefik_routes(&service.spec.labels));
-        let routes = service.spec.routes().to_vec();
+        let routes = route_resolution::routes(view, &service.spec).to_vec();
         routes.into_iter().enumerate().map(move |(index, route)| {
             let strict = strict.as_ref().and_then(|strict| strict.get(index)).unwrap_or(&route);
             let strict = strict.priority.map(|priority| (strict.scheme, priority));

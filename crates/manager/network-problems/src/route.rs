@@ -57,6 +57,13 @@ fn route_problem(
             let cause = format!("its route {url} has no backend, since it is scaled to 0");
             Detected::new("route-without-backend", Severity::Warning, Object::service(service), cause, remedy)
         }
+        RouteFault::Closed => {
+            let remedy = Remedy::new(
+                "provide what the cause names, or correct the name in the labels",
+                "the route serves requests again",
+            );
+            Detected::new("route-closed", Severity::Critical, route, text, remedy)
+        }
         RouteFault::Conflict => {
             let remedy =
                 Remedy::new("remove the route from one of the services", "the other one gets all requests");

@@ -15,6 +15,7 @@ mod networks;
 mod nodes;
 mod planned_cluster;
 mod revisions;
+mod route_references;
 mod routes;
 mod scaling;
 mod schedule_specs;

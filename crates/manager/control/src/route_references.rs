@@ -1,0 +1,60 @@
+//! Option sets and shared middlewares: who shares, and what keeps their routes open.
+
+use std::collections::BTreeSet;
+
+use model::{ClusterLabels, Service, ServiceSpec, UserRole};
+use route::Reference;
+use route_resolution::Resolution;
+use store::View;
+
+use crate::routes::label_format;
+use crate::{Error, ErrorKind};
+
+const NAMES_MAX: usize = 5;
+
+/// Returns `true` if other stacks may use the middlewares of a spec: no user who is limited to some stacks can have
+/// written them. The decision is stored, so that adding or removing a user changes no route.
+pub(crate) fn shares_middlewares(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> bool {
+    if let Some(previous) = previous.map(Service::requested_spec)
+        && (previous.stack(), previous.middlewares()) == (spec.stack(), spec.middlewares())
+        && (previous.endpoint.shares_middlewares || previous.task.force_update == spec.task.force_update)
+    {
+        return previous.endpoint.shares_middlewares;
+    }
+    let mut users = view.cluster().into_iter().flat_map(|cluster| cluster.users.values());
+    !spec.middlewares().is_empty()
+        && !users.any(|user| {
+            user.role == UserRole::Deploy && !user.stacks.is_empty() && user.may_change(spec.stack())
+        })
+}
+
+/// Returns the warnings about routes that will be closed. They are accepted, since a stack may define the middleware on a
+/// service that it creates later.
+pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let mut spec = spec.clone();
+    spec.endpoint.route_format = label_format(view, &spec, None);
+    let (resolution, routes) = (Resolution::of(view, &spec), route_resolution::routes(view, &spec));
+    let warning = |route| Some(format!("the route {route} is closed while {}", resolution.failure(route)?));
+    routes.iter().filter_map(warning).take(NAMES_MAX).collect()
+}
+
+/// Refuses settings of the cluster that lack an option set which is in use.
+pub(crate) fn check_sets(view: &View, current: &ClusterLabels, next: &ClusterLabels) -> Result<(), Error> {
+    let [current, next] = [current, next].map(|labels| &labels.extensions().option_sets);
+    for reference @ (Reference::Set(name) | Reference::Middleware(name)) in
+        current.keys().filter(|name| !next.contains_key(*name))
+    {
+        let specs = view.services().flat_map(|service| service.active_specs());
+        let users: BTreeSet<&str> = specs
+            .filter(|spec| spec.references().contains(reference))
+            .map(|spec| &*spec.name)
+            .take(NAMES_MAX)
+            .collect();
+        if !users.is_empty() {
+            let users = Vec::from_iter(users).join(", ");
+            let text = format!("option set {name} is in use: remove it from the routes of {users} first");
+            return Err(Error::new(ErrorKind::Invalid, text));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,154 @@
+use control::{Error, Rotation, RouteFault, route_statuses};
+use model::{Labels, STACK_LABEL, ServiceSpec, Timestamp, User, UserRole};
+use route::Middleware;
+use store::Change;
+
+use crate::support::{Cluster, spec};
+
+async fn set(cluster: &Cluster, name: &str, value: Option<&str>) -> Result<(), Error> {
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels.edit(|labels| match value {
+        Some(value) => labels.insert(format!("drover.{name}"), value.to_owned()),
+        None => labels.remove(&format!("drover.{name}")),
+    });
+    cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await
+}
+
+async fn start() -> Cluster {
+    let cluster = Cluster::new().await;
+    set(&cluster, "traefik_labels", Some("true")).await.unwrap();
+    cluster
+}
+
+/// Creates the service `STACK_NAME` with labels below `traefik.http.`.
+async fn create(cluster: &Cluster, name: &str, labels: &str) {
+    let labels = labels.split(' ').map(|label| label.split_once('=').unwrap());
+    let mut labels: Labels =
+        labels.map(|(name, value)| (format!("traefik.http.{name}"), value.into())).collect();
+    labels.insert("traefik.enable".into(), "true".into());
+    labels.insert(STACK_LABEL.into(), name.split_once('_').unwrap().0.into());
+    cluster.control.create_service(ServiceSpec { labels: labels.into(), ..spec(name) }).await.unwrap();
+}
+
+async fn define(cluster: &Cluster, service: &str) {
+    create(cluster, service, &format!("middlewares.m.stripprefix.prefixes=/{service}")).await;
+}
+
+async fn refer(cluster: &Cluster, middlewares: &str) {
+    create(cluster, "shop_web", &format!("routers.r.rule=Host(`a`) routers.r.middlewares={middlewares}"))
+        .await;
+}
+
+/// Checks the middlewares of the last route, or the reason why it is closed.
+#[track_caller]
+fn check(cluster: &Cluster, expected: &str) {
+    let view = cluster.view();
+    let status = route_statuses(&view, Timestamp(0)).pop().unwrap();
+    let closed = status.problems.iter().find(|problem| problem.fault == RouteFault::Closed);
+    assert_eq!(closed.is_some(), status.route.policy.is_closed());
+    let text = closed.map_or(format!("{:?}", status.route.policy.middlewares), ToString::to_string);
+    assert!(text.contains(expected), "{text:.500}");
+}
+
+async fn set_deployers(cluster: &Cluster, stacks: &[&str]) {
+    let user = |stack: &str| User {
+        role: UserRole::Deploy,
+        stacks: vec![stack.into()],
+        certificate_digest: Vec::new(),
+        created_at: Timestamp(0),
+        expires_at: Timestamp(0),
+    };
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.users = stacks.iter().map(|stack| ((*stack).to_owned(), user(stack))).collect();
+    cluster.put(vec![Change::Put(settings.into())]).await;
+}
+
+#[tokio::test]
+async fn middleware_of_the_own_stack_precedes_shared_ones_which_have_to_agree() {
+    let cluster = start().await;
+    refer(&cluster, "M@docker").await;
+    check(&cluster, "no service defines the middleware m");
+
+    for (service, expected) in [("a_x", "/a_x"), ("b_x", "differently"), ("shop_x", "/shop_x")] {
+        define(&cluster, service).await;
+
+        check(&cluster, expected);
+    }
+}
+
+#[tokio::test]
+async fn middleware_of_a_deploy_user_neither_preempts_nor_shadows_that_of_others() {
+    let cluster = start().await;
+    set_deployers(&cluster, &["team"]).await;
+    define(&cluster, "team_x").await;
+    create(&cluster, "edge_chain", "middlewares.c.chain.middlewares=m").await;
+    refer(&cluster, "c").await;
+    check(&cluster, "team_x does not share");
+
+    define(&cluster, "sso_x").await;
+    check(&cluster, "/sso_x");
+
+    set_deployers(&cluster, &["edge", "sso"]).await;
+    define(&cluster, "edge_x").await;
+    for service in ["team_x", "sso_x"].map(|name| cluster.service(name)) {
+        let mut spec = service.spec.clone();
+        spec.labels.insert("version".into(), "2".into());
+        cluster.control.update_service(service.id, service.meta.version, spec).await.unwrap();
+    }
+    check(&cluster, "/sso_x");
+}
+
+#[tokio::test]
+async fn cycle_of_chains_closes_the_route() {
+    let cluster = start().await;
+    create(&cluster, "a_x", "middlewares.a.chain.middlewares=b,b").await;
+    create(&cluster, "b_x", "middlewares.b.chain.middlewares=a,a").await;
+
+    refer(&cluster, "a").await;
+
+    check(&cluster, "contain themselves");
+}
+
+#[tokio::test]
+async fn definitions_that_multiply_close_the_route() {
+    let cluster = start().await;
+    create(&cluster, "a_x", &format!("middlewares.m.stripprefix.prefixes={}", ["/a"; 2000].join(","))).await;
+    create(&cluster, "b_x", &format!("middlewares.c.chain.middlewares={}", ["m"; 30].join(","))).await;
+    let routers = (10..30)
+        .map(|n| format!("routers.{n}.rule=Host(`a{n}`) routers.{n}.middlewares={}", ["m"; 30].join(",")));
+
+    refer(&cluster, "c").await;
+    check(&cluster, "too large");
+    create(&cluster, "c_x", &Vec::from_iter(routers).join(" ")).await;
+    check(&cluster, "too large");
+}
+
+#[tokio::test]
+async fn option_set_is_validated_and_stays_while_it_is_used() {
+    let cluster = start().await;
+    refer(&cluster, "small@file").await;
+    check(&cluster, "option set small does not exist");
+
+    set(&cluster, "options.small.body_limit", Some("7")).await.unwrap();
+
+    for (name, value, expected) in [
+        ("small.body_limit", None, "routes of shop_web"),
+        ("small.alow", Some("::1"), "alow"),
+        ("Small.allow", Some("::1"), "lower-case"),
+        ("large.allow", Some(&"::1,".repeat(70_000)), "256 KiB"),
+    ] {
+        let error = set(&cluster, &format!("options.{name}"), value).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    check(&cluster, &format!("{:?}", Middleware::BodyLimit(7)));
+}
+
+#[tokio::test]
+async fn trusted_proxies_are_refused_where_they_would_have_no_effect() {
+    let cluster = Cluster::new().await;
+    cluster.put(vec![Change::Put(testkit::notation::node("old plugin=Format:3").into())]).await;
+
+    let error = set(&cluster, "trusted_proxies", Some("10.0.0.0/8")).await.unwrap_err();
+
+    assert!(error.to_string().contains("upgrade Drover on old"), "{error}");
+}
