@@ -56,7 +56,10 @@ pub struct ListArguments {
 impl Command {
     /// Runs the command.
     pub async fn run(self, context: &mut Context) -> Result<()> {
-        let Self::Ls(arguments) = self;
+        let arguments = match self {
+            Self::Ls(arguments) => arguments,
+            Self::Options(command) => return command.run(context).await,
+        };
         let filters = parse_filters(&arguments.filter)?;
         filters.check(&["service", "url"])?;
         let mut routes: Vec<RouteSummary> = context.engine.get(Route::new("/drover/routes")).await?;
