@@ -1,5 +1,6 @@
 //! Extensions: the features that are stored in `drover.*` labels, as typed values. The crate `label` lists them.
 
+pub(crate) mod acme;
 pub(crate) mod autoscale;
 pub(crate) mod cluster;
 pub(crate) mod container;

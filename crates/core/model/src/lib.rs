@@ -61,8 +61,9 @@ pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
 pub use extension::ParsedLabels;
+pub use extension::acme::{AcmeRefusal, AcmeSettings, ChallengeType};
 pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};
-pub use extension::cluster::{AcmeRefusal, AcmeSettings, ChallengeType, ClusterExtensions, ClusterLabels};
+pub use extension::cluster::{ClusterExtensions, ClusterLabels};
 pub use extension::container::{ContainerExtensions, ContainerLabels, DeviceError, HostDevice, is_cdi_name};
 pub use extension::definitions::Definitions;
 pub use extension::dependency::{Condition, Dependency};
