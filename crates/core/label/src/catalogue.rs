@@ -468,7 +468,7 @@ catalogue! {
         flag: Some("--acme-directory"),
         compose_key: None,
         example: "letsencrypt-staging",
-        summary: "the server for [automatic certificates](../routes.md#automatic-certificates)",
+        summary: "the server for [automatic certificates](../certificates.md#automatic-certificates)",
     };
     ACME_EMAIL = Label {
         name: "drover.acme.email",
@@ -501,7 +501,40 @@ catalogue! {
         flag: Some("--acme-challenge"),
         compose_key: None,
         example: "http-01",
-        summary: "the only challenge that is used",
+        summary: "the only challenge for hosts without a DNS provider",
+    };
+    ACME_DNS = Label {
+        name: "drover.acme.dns",
+        object: Object::Cluster,
+        value: Type::Text("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--acme-dns"),
+        compose_key: None,
+        example: "*.example.com=dns",
+        summary: "the [DNS providers](../certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates",
+    };
+    ACME_EAB = Label {
+        name: "drover.acme.eab",
+        object: Object::Cluster,
+        value: Type::Text("the name of a secret"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--acme-eab"),
+        compose_key: None,
+        example: "eab",
+        summary: "the key for [external account binding](../certificates.md#other-authorities)",
+    };
+    ACME_PROFILE = Label {
+        name: "drover.acme.profile",
+        object: Object::Cluster,
+        value: Type::Text("the name of a profile"),
+        since: FormatVersion::V4,
+        change: Change::Immediate,
+        flag: Some("--acme-profile"),
+        compose_key: None,
+        example: "shortlived",
+        summary: "the profile of the ACME server for new orders",
     };
     TRAEFIK_LABELS = Label {
         name: "drover.traefik_labels",

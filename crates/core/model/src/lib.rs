@@ -61,7 +61,7 @@ pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
 pub use extension::ParsedLabels;
-pub use extension::acme::{AcmeRefusal, AcmeSettings, ChallengeType};
+pub use extension::acme::{AcmeRefusal, AcmeSettings, ChallengeType, DnsDomain};
 pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};
 pub use extension::cluster::{ClusterExtensions, ClusterLabels};
 pub use extension::container::{ContainerExtensions, ContainerLabels, DeviceError, HostDevice, is_cdi_name};

@@ -100,6 +100,17 @@ impl View {
         self.volume_bindings.rows()
     }
 
+    /// Returns the ACME settings, unless they are invalid.
+    pub fn acme_settings(&self) -> Option<&model::AcmeSettings> {
+        self.cluster()?.spec.labels.extensions().acme.as_ref()
+    }
+
+    /// Returns `true` if the ACME settings name a secret.
+    pub fn is_acme_secret(&self, secret: &Secret) -> bool {
+        let mut names = self.acme_settings().into_iter().flat_map(model::AcmeSettings::secrets);
+        secret.kind == SecretKind::Secret && names.any(|name| *name == secret.spec.name)
+    }
+
     /// Returns the secret that a route of a service names.
     pub fn route_secret(&self, spec: &model::ServiceSpec, name: &str) -> Option<&Arc<Secret>> {
         spec.secret_names(name).find_map(|name| self.secret_by_name(SecretKind::Secret, &name))

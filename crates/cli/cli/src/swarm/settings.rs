@@ -10,15 +10,24 @@ pub struct Settings {
     /// File with certificates that are trusted for the ACME server, in PEM format; empty removes them
     #[arg(long, value_name = "FILE", value_parser = read_text)]
     acme_ca: Option<String>,
-    /// The only ACME challenge to use; empty for both in turn
+    /// The only ACME challenge for hosts outside of --acme-dns; empty for both in turn
     #[arg(long, value_name = "TYPE", value_parser = ["http-01", "tls-alpn-01", ""])]
     acme_challenge: Option<String>,
     /// The ACME server for the certificates of routes: its URL, `letsencrypt-staging` or `none` [default: letsencrypt]
     #[arg(long, value_name = "URL")]
     acme_directory: Option<String>,
+    /// Validate domains by DNS-01, each with the provider in a secret; `*.DOMAIN` also orders that wildcard; empty for none
+    #[arg(long, value_name = "DOMAIN=SECRET,...")]
+    acme_dns: Option<String>,
+    /// Secret with KEY_ID:HMAC_KEY for external account binding; empty for none
+    #[arg(long, value_name = "SECRET")]
+    acme_eab: Option<String>,
     /// Contact address of the ACME account
     #[arg(long, value_name = "ADDRESS")]
     acme_email: Option<String>,
+    /// Profile of the ACME server for new orders, such as `shortlived`; empty for its default
+    #[arg(long, value_name = "NAME")]
+    acme_profile: Option<String>,
     /// Lock managers: require the unlock key after a restart
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     pub autolock: Option<bool>,
@@ -65,7 +74,10 @@ impl Settings {
             acme_ca,
             acme_challenge,
             acme_directory,
+            acme_dns,
+            acme_eab,
             acme_email,
+            acme_profile,
             autolock,
             cert_expiry,
             dispatcher_heartbeat,
@@ -83,7 +95,10 @@ impl Settings {
             (label::ACME_CA.name, acme_ca),
             (label::ACME_CHALLENGE.name, acme_challenge),
             (label::ACME_DIRECTORY.name, acme_directory),
+            (label::ACME_DNS.name, acme_dns),
+            (label::ACME_EAB.name, acme_eab),
             (label::ACME_EMAIL.name, acme_email),
+            (label::ACME_PROFILE.name, acme_profile),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),

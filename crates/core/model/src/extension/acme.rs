@@ -1,5 +1,7 @@
 //! The settings of the ACME client, in the labels of the cluster.
 
+use std::collections::BTreeMap;
+
 use label::Group;
 
 use crate::{LabelError, Labels};
@@ -33,8 +35,22 @@ pub struct AcmeSettings {
     pub email: String,
     /// Certificates that are trusted for the connection to the server, beside those of the system, as PEM.
     pub ca_pem: String,
-    /// The only challenge that is used; `None` for both in turn.
+    /// The only challenge for hosts without a DNS provider; `None` for both in turn.
     pub challenge: Option<ChallengeType>,
+    pub dns_domains: Vec<DnsDomain>,
+    /// The name of the secret for external account binding.
+    pub eab_secret: Option<String>,
+    pub profile: Option<String>,
+}
+
+/// A domain whose hosts are validated by DNS-01.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DnsDomain {
+    pub name: String,
+    /// The name of the secret with the settings of its provider.
+    pub secret: String,
+    /// Set if `*.NAME` is ordered, also without a route.
+    pub has_wildcard: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +65,8 @@ pub enum AcmeRefusal {
     #[error("ACME is disabled")]
     Disabled,
     #[error("certificates are ordered for single hosts")]
+    AnyHost,
+    #[error("a wildcard is ordered only if `swarm update --acme-dns` names a DNS provider for its domain")]
     Wildcard,
     #[error("certificates are ordered for names, not for addresses")]
     Address,
@@ -63,6 +81,9 @@ impl Default for AcmeSettings {
             email: String::new(),
             ca_pem: String::new(),
             challenge: None,
+            dns_domains: Vec::new(),
+            eab_secret: None,
+            profile: None,
         }
     }
 }
@@ -93,6 +114,11 @@ impl AcmeSettings {
             }
             ("challenge", "http-01") => self.challenge = Some(ChallengeType::Http01),
             ("challenge", "tls-alpn-01") => self.challenge = Some(ChallengeType::TlsAlpn01),
+            ("dns", list) => {
+                self.dns_domains = dns_domains(list).ok_or_else(|| LabelError::value(label, name, value))?
+            }
+            ("eab", secret) if is_name(secret) => self.eab_secret = Some(secret.to_owned()),
+            ("profile", profile) if is_word => self.profile = Some(profile.to_owned()),
             _ => return Err(LabelError::value(label, name, value)),
         }
         Ok(())
@@ -104,15 +130,59 @@ impl AcmeSettings {
         if host.parse::<std::net::Ipv4Addr>().is_ok() {
             return Err(AcmeRefusal::Address);
         }
-        let is_below = |domain: &&str| {
-            host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-        };
-        let is_private = !host.contains('.') || PRIVATE_DOMAINS.iter().any(is_below);
+        if host.starts_with('*') && self.dns_secret(host).is_none() {
+            return Err(if host == route::Host::ANY { AcmeRefusal::AnyHost } else { AcmeRefusal::Wildcard });
+        }
+        let is_private = !host.contains('.') || PRIVATE_DOMAINS.iter().any(|domain| is_within(host, domain));
         if is_private && [LETS_ENCRYPT, LETS_ENCRYPT_STAGING].contains(&directory) {
             return Err(AcmeRefusal::PrivateName);
         }
         Ok(directory)
     }
+
+    /// Returns the secret of the longest domain that contains a host or a wildcard.
+    pub fn dns_secret(&self, host: &str) -> Option<&str> {
+        let domains = self.dns_domains.iter().filter(|domain| is_within(host, &domain.name));
+        domains.max_by_key(|domain| domain.name.len()).map(|domain| domain.secret.as_str())
+    }
+
+    /// Returns the wildcards that need no route to be ordered.
+    pub fn wildcards(&self) -> impl Iterator<Item = String> {
+        self.dns_domains
+            .iter()
+            .filter(|domain| domain.has_wildcard)
+            .map(|domain| format!("*.{}", domain.name))
+    }
+
+    pub fn secrets(&self) -> impl Iterator<Item = &String> {
+        self.dns_domains.iter().map(|domain| &domain.secret).chain(&self.eab_secret)
+    }
+}
+
+fn dns_domains(list: &str) -> Option<Vec<DnsDomain>> {
+    let mut domains = BTreeMap::new();
+    for item in list.split(',') {
+        let (pattern, secret) = item.trim().split_once('=')?;
+        let name = pattern.strip_prefix("*.").unwrap_or(pattern).trim_end_matches('.').to_ascii_lowercase();
+        let is_valid = name.split('.').all(is_name) && is_name(secret);
+        let domain = DnsDomain {
+            name: name.clone(),
+            secret: secret.to_owned(),
+            has_wildcard: pattern.starts_with('*'),
+        };
+        if !is_valid || domains.insert(name, domain).is_some() {
+            return None;
+        }
+    }
+    Some(domains.into_values().collect())
+}
+
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+}
+
+fn is_within(host: &str, domain: &str) -> bool {
+    host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 #[cfg(test)]
@@ -121,6 +191,17 @@ mod tests {
 
     fn settings(name: &str, value: &str) -> Result<AcmeSettings, LabelError> {
         AcmeSettings::parse(&[(format!("drover.acme.{name}"), value.to_owned())].into())
+    }
+
+    #[test]
+    fn longest_domain_has_the_provider_of_a_host() {
+        let settings = settings("dns", "*.A.org.=outer, b.a.org=inner").unwrap();
+
+        let secrets = ["a.org", "*.a.org", "c.b.a.org", "ba.org"].map(|host| settings.dns_secret(host));
+
+        assert_eq!(secrets, [Some("outer"), Some("outer"), Some("inner"), None]);
+        assert_eq!(settings.wildcards().collect::<Vec<_>>(), ["*.a.org"]);
+        assert_eq!(settings.directory_for("*.b.org"), Err(AcmeRefusal::Wildcard));
     }
 
     #[test]
@@ -145,6 +226,10 @@ mod tests {
             ("email", "a@b, c@d", "one email address"),
             ("ca", "/etc/ca.pem", "PEM format"),
             ("challenge", "dns-01", "http-01 or tls-alpn-01"),
+            ("dns", "cloudflare", "DOMAIN=SECRET"),
+            ("dns", "*=a", "DOMAIN=SECRET"),
+            ("dns", "a.org=a,*.a.org=b", "each domain once"),
+            ("eab", "id:key", "the name of a secret"),
             ("server", "a", "the settings are"),
         ] {
             assert!(settings(name, value).unwrap_err().to_string().contains(expected), "{name}");
