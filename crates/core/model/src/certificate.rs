@@ -1,13 +1,19 @@
 //! Certificates from an ACME server, for the hosts of routes.
 
+use std::time::Duration;
+
 use crate::{CertificateId, Meta, SecretData, Timestamp};
 
-/// The certificate of a host, and the state of its order. All fields are written by: `acme`.
+/// The validity below which a certificate is short-lived.
+const SHORT_VALIDITY: Duration = Duration::from_secs(10 * 24 * 3600);
+
+/// The certificate of a host, and the state of its order. Written by: `acme`, and `control` for requests of users.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     /// [`CertificateId::of_host`], so that a host never has two.
     pub id: CertificateId,
     pub meta: Meta,
+    /// A name, or `*.NAME`.
     pub host: String,
     /// The result of the last order that succeeded.
     pub issued: Option<IssuedCertificate>,
@@ -15,9 +21,45 @@ pub struct Certificate {
     pub key_authorization: Option<String>,
     /// The result of the last order, if that failed.
     pub failure: Option<OrderFailure>,
+    /// The response to a DNS-01 challenge, until its provider has removed it.
+    pub dns_record: Option<DnsRecord>,
+    pub finalized: Option<FinalizedOrder>,
+    /// Set by a user, until an order succeeds.
+    pub is_renewal_requested: bool,
+    pub revocations: Vec<Revocation>,
 }
 
+/// A TXT record.
 #[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DnsRecord {
+    pub name: String,
+    pub value: String,
+}
+
+/// An order for which the server may have issued a certificate that is not stored yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FinalizedOrder {
+    pub directory: String,
+    pub url: String,
+    pub key_pem: SecretData,
+    pub resume_until: Timestamp,
+}
+
+/// A request of a user that the issuer has not accepted yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Revocation {
+    pub issued: IssuedCertificate,
+    pub reason: RevocationReason,
+    pub failure: Option<OrderFailure>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RevocationReason {
+    Unspecified,
+    KeyCompromise,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct IssuedCertificate {
     /// The chain and its key.
     pub pem: SecretData,
@@ -25,6 +67,8 @@ pub struct IssuedCertificate {
     pub directory: String,
     pub not_before: Timestamp,
     pub not_after: Timestamp,
+    /// By the clock of the leader; zero if that had format version 3.
+    pub received_at: Timestamp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,33 +77,88 @@ pub struct OrderFailure {
     /// The number of orders that have failed in a row.
     pub count: u32,
     pub retry_at: Timestamp,
-    /// The directory URL of the server if it has applied a rate limit, which nothing shortens.
+    /// The directory URL of the server if it has asked for the pause, which nothing shortens.
     pub rate_limited_by: Option<String>,
 }
 
 /// The account of the cluster at an ACME server.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AcmeAccount {
     pub directory: String,
-    /// The contact address with which it was registered; empty for none.
+    /// The contact address that was last sent; empty for none.
     pub email: String,
     /// Its URL and key, as JSON.
     pub credentials: SecretData,
+    /// The reason why the server has refused that address.
+    pub contact_error: Option<String>,
+    /// The accounts at other servers, the latest first. They have no others themselves.
+    pub others: Vec<AcmeAccount>,
+}
+
+impl AcmeAccount {
+    /// Returns this account and the others.
+    pub fn all(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.others)
+    }
+
+    pub fn find(&self, directory: &str) -> Option<&Self> {
+        self.all().find(|account| account.directory == directory)
+    }
 }
 
 impl Certificate {
     /// Creates the object for a host that has no certificate yet.
     pub fn new(host: &str) -> Self {
         let (id, meta) = (CertificateId::of_host(host), Meta::default());
-        Self { id, meta, host: host.to_owned(), issued: None, key_authorization: None, failure: None }
+        Self {
+            id,
+            meta,
+            host: host.to_owned(),
+            issued: None,
+            key_authorization: None,
+            failure: None,
+            dns_record: None,
+            finalized: None,
+            is_renewal_requested: false,
+            revocations: Vec::new(),
+        }
+    }
+
+    /// Returns the server for the next order. While a staging server is tried, a valid certificate stays with its issuer.
+    pub fn next_directory<'a>(&'a self, configured: &'a str, now: Timestamp) -> &'a str {
+        let trusted = self.issued.as_ref().filter(|issued| issued.not_after > now && !issued.is_staging());
+        trusted.filter(|_| is_staging(configured)).map_or(configured, |issued| &issued.directory)
+    }
+
+    /// Makes an order due, unless the server has asked for a pause.
+    pub fn request_renewal(&mut self, now: Timestamp) {
+        self.is_renewal_requested = true;
+        if let Some(failure) = self.failure.as_mut().filter(|failure| failure.rate_limited_by.is_none()) {
+            failure.retry_at = now;
+        }
     }
 }
 
 impl IssuedCertificate {
-    /// Returns the time after two thirds of its validity, as Let's Encrypt recommends.
-    pub fn renew_at(&self) -> Timestamp {
-        self.not_before.plus(self.not_after.duration_since(self.not_before) / 3 * 2)
+    pub fn validity(&self) -> Duration {
+        self.not_after.duration_since(self.not_before)
     }
+
+    /// Returns the time after two thirds of its validity, or half of a short one, as Let's Encrypt recommends.
+    pub fn renew_at(&self) -> Timestamp {
+        let validity = self.validity();
+        self.not_before.plus(if validity < SHORT_VALIDITY { validity / 2 } else { validity / 3 * 2 })
+    }
+
+    /// Returns `true` if its issuer is a server for trials, which no client trusts.
+    pub fn is_staging(&self) -> bool {
+        is_staging(&self.directory)
+    }
+}
+
+/// The protocol does not say this. These are the words in the URLs of Let's Encrypt and Google.
+fn is_staging(directory: &str) -> bool {
+    ["staging", "test-api"].iter().any(|word| directory.contains(word))
 }
 
 impl CertificateId {

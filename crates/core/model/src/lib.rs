@@ -50,7 +50,10 @@ mod volume_import;
 
 pub use address_pool::check_pools;
 pub use attachment::Attachment;
-pub use certificate::{AcmeAccount, Certificate, IssuedCertificate, OrderFailure};
+pub use certificate::{
+    AcmeAccount, Certificate, DnsRecord, FinalizedOrder, IssuedCertificate, OrderFailure, Revocation,
+    RevocationReason,
+};
 pub use cluster::{
     Cluster, ClusterSpec, JoinTokens, RaftSpec, RootCa, RootRotation, UnlockKey, UpgradeHolder, UpgradeLock,
 };

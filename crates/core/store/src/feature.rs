@@ -34,6 +34,8 @@ pub enum Feature {
     HostAddresses,
     /// A manager without it skips the entries with revisions.
     Revisions,
+    /// A manager without it drops the requests to renew and to revoke certificates.
+    CertificateRequests,
     /// Labels, or spellings of their values, of this version. A manager without it ignores them.
     Labels(FormatVersion),
 }
@@ -49,6 +51,7 @@ impl Feature {
             | Self::Fencing
             | Self::StrictTraefik
             | Self::Swap
+            | Self::CertificateRequests
             | Self::Revisions
             | Self::HostAddresses
             | Self::Rebalancing
@@ -66,6 +69,7 @@ impl Feature {
             Self::VolumeBindings => "binding volumes",
             Self::Revisions => "recording revisions",
             Self::Fencing => "fencing",
+            Self::CertificateRequests => "renewing or revoking a certificate on request",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Rebalancing => "rebalancing",
             Self::PendingUpdates => "updating a service after its dependencies",
@@ -163,6 +167,9 @@ impl Object {
             }
             Self::TaskTemplate(spec) if resource_feature(&spec.task).is_some() => {
                 resource_feature(&spec.task)
+            }
+            Self::Certificate(it) if it.is_renewal_requested || !it.revocations.is_empty() => {
+                Some(Feature::CertificateRequests)
             }
             Self::Certificate(_) => Some(Feature::Routes),
             Self::Cluster(cluster) if cluster.acme_account.is_some() => Some(Feature::Routes),

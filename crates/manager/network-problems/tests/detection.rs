@@ -218,6 +218,7 @@ fn certificate_of_a_host_has_one_problem() {
             directory: String::new(),
             not_before: day(start),
             not_after: day(end),
+            received_at: day(start),
         });
         let failure =
             OrderFailure { message: "refused".into(), count: 1, retry_at: NOW, rate_limited_by: None };

@@ -1,13 +1,27 @@
 //! Conversion of certificates and of the ACME account.
 
-use model::{AcmeAccount, Certificate, IssuedCertificate, OrderFailure, SecretData, Timestamp};
+use model::{
+    AcmeAccount, Certificate, DnsRecord, FinalizedOrder, IssuedCertificate, OrderFailure, Revocation,
+    RevocationReason, SecretData, Timestamp,
+};
 
 use crate::field::{convert_required, to_optional_message};
 use crate::{Error, pb};
 
 impl From<&Certificate> for pb::Certificate {
     fn from(certificate: &Certificate) -> Self {
-        let Certificate { id, meta, host, issued, key_authorization, failure } = certificate;
+        let Certificate {
+            id,
+            meta,
+            host,
+            issued,
+            key_authorization,
+            failure,
+            dns_record,
+            finalized,
+            is_renewal_requested,
+            revocations,
+        } = certificate;
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
@@ -15,6 +29,10 @@ impl From<&Certificate> for pb::Certificate {
             issued: to_optional_message(issued),
             key_authorization: key_authorization.clone(),
             failure: to_optional_message(failure),
+            dns_record: dns_record.clone().map(|DnsRecord { name, value }| pb::DnsRecord { name, value }),
+            finalized: to_optional_message(finalized),
+            is_renewal_requested: *is_renewal_requested,
+            revocations: revocations.iter().map(Into::into).collect(),
         }
     }
 }
@@ -23,7 +41,18 @@ impl TryFrom<pb::Certificate> for Certificate {
     type Error = Error;
 
     fn try_from(certificate: pb::Certificate) -> Result<Self, Error> {
-        let pb::Certificate { id, meta, host, issued, key_authorization, failure } = certificate;
+        let pb::Certificate {
+            id,
+            meta,
+            host,
+            issued,
+            key_authorization,
+            failure,
+            dns_record,
+            finalized,
+            is_renewal_requested,
+            revocations,
+        } = certificate;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
@@ -31,29 +60,67 @@ impl TryFrom<pb::Certificate> for Certificate {
             issued: issued.map(Into::into),
             key_authorization,
             failure: failure.map(Into::into),
+            dns_record: dns_record.map(|pb::DnsRecord { name, value }| DnsRecord { name, value }),
+            finalized: finalized.map(Into::into),
+            is_renewal_requested,
+            revocations: revocations.into_iter().map(Into::into).collect(),
         })
     }
 }
 
 impl From<&IssuedCertificate> for pb::IssuedCertificate {
-    fn from(IssuedCertificate { pem, directory, not_before, not_after }: &IssuedCertificate) -> Self {
+    fn from(
+        IssuedCertificate { pem, directory, not_before, not_after, received_at }: &IssuedCertificate,
+    ) -> Self {
         Self {
             pem: pem.0.clone().into(),
             directory: directory.clone(),
             not_before: not_before.0,
             not_after: not_after.0,
+            received_at: received_at.0,
         }
     }
 }
 
 impl From<pb::IssuedCertificate> for IssuedCertificate {
-    fn from(pb::IssuedCertificate { pem, directory, not_before, not_after }: pb::IssuedCertificate) -> Self {
+    fn from(
+        pb::IssuedCertificate { pem, directory, not_before, not_after, received_at }: pb::IssuedCertificate,
+    ) -> Self {
         Self {
             pem: SecretData(pem.into()),
             directory,
             not_before: Timestamp(not_before),
             not_after: Timestamp(not_after),
+            received_at: Timestamp(received_at),
         }
+    }
+}
+
+impl From<&FinalizedOrder> for pb::FinalizedOrder {
+    fn from(order: &FinalizedOrder) -> Self {
+        let FinalizedOrder { directory, url, key_pem, resume_until } = order.clone();
+        Self { directory, url, key_pem: key_pem.0.into(), resume_until: resume_until.0 }
+    }
+}
+
+impl From<pb::FinalizedOrder> for FinalizedOrder {
+    fn from(pb::FinalizedOrder { directory, url, key_pem, resume_until }: pb::FinalizedOrder) -> Self {
+        Self { directory, url, key_pem: SecretData(key_pem.into()), resume_until: Timestamp(resume_until) }
+    }
+}
+
+impl From<&Revocation> for pb::Revocation {
+    fn from(Revocation { issued, reason, failure }: &Revocation) -> Self {
+        let is_key_compromised = *reason == RevocationReason::KeyCompromise;
+        Self { issued: Some(issued.into()), is_key_compromised, failure: to_optional_message(failure) }
+    }
+}
+
+impl From<pb::Revocation> for Revocation {
+    fn from(pb::Revocation { issued, is_key_compromised, failure }: pb::Revocation) -> Self {
+        let reason =
+            if is_key_compromised { RevocationReason::KeyCompromise } else { RevocationReason::Unspecified };
+        Self { issued: issued.unwrap_or_default().into(), reason, failure: failure.map(Into::into) }
     }
 }
 
@@ -75,13 +142,27 @@ impl From<pb::OrderFailure> for OrderFailure {
 }
 
 impl From<&AcmeAccount> for pb::AcmeAccount {
-    fn from(AcmeAccount { directory, email, credentials }: &AcmeAccount) -> Self {
-        Self { directory: directory.clone(), email: email.clone(), credentials: credentials.0.clone().into() }
+    fn from(AcmeAccount { directory, email, credentials, contact_error, others }: &AcmeAccount) -> Self {
+        Self {
+            directory: directory.clone(),
+            email: email.clone(),
+            credentials: credentials.0.clone().into(),
+            contact_error: contact_error.clone(),
+            others: others.iter().map(Into::into).collect(),
+        }
     }
 }
 
 impl From<pb::AcmeAccount> for AcmeAccount {
-    fn from(pb::AcmeAccount { directory, email, credentials }: pb::AcmeAccount) -> Self {
-        Self { directory, email, credentials: SecretData(credentials.into()) }
+    fn from(
+        pb::AcmeAccount { directory, email, credentials, contact_error, others }: pb::AcmeAccount,
+    ) -> Self {
+        Self {
+            directory,
+            email,
+            credentials: SecretData(credentials.into()),
+            contact_error,
+            others: others.into_iter().map(Into::into).collect(),
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! Random routes and certificates.
 
 use model::{
-    AcmeAccount, Certificate, IssuedCertificate, LabelFormat, OrderFailure, RouteLabels, SecretData,
-    Timestamp,
+    AcmeAccount, Certificate, DnsRecord, FinalizedOrder, IssuedCertificate, LabelFormat, OrderFailure,
+    Revocation, RevocationReason, RouteLabels, SecretData, Timestamp,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -20,33 +20,62 @@ pub(super) fn format() -> impl Strategy<Value = LabelFormat> {
 }
 
 pub(super) fn account() -> impl Strategy<Value = AcmeAccount> {
-    (text(), text(), data()).prop_map(|(directory, email, credentials)| AcmeAccount {
-        directory,
-        email,
-        credentials,
+    let single = || {
+        (text(), text(), data(), maybe(text())).prop_map(|(directory, email, credentials, contact_error)| {
+            AcmeAccount { directory, email, credentials, contact_error, others: Vec::new() }
+        })
+    };
+    (single(), vec(single(), 0..2)).prop_map(|(first, others)| AcmeAccount { others, ..first }).boxed()
+}
+
+fn time() -> impl Strategy<Value = Timestamp> {
+    any::<i64>().prop_map(Timestamp)
+}
+
+fn issued() -> impl Strategy<Value = IssuedCertificate> {
+    (data(), text(), time(), time(), time()).prop_map(
+        |(pem, directory, not_before, not_after, received_at)| IssuedCertificate {
+            pem,
+            directory,
+            not_before,
+            not_after,
+            received_at,
+        },
+    )
+}
+
+fn failure() -> impl Strategy<Value = OrderFailure> {
+    (text(), any::<u32>(), time(), maybe(text())).prop_map(|(message, count, retry_at, rate_limited_by)| {
+        OrderFailure { message, count, retry_at, rate_limited_by }
     })
 }
 
 pub(super) fn certificate() -> impl Strategy<Value = Certificate> {
-    let time = || any::<i64>().prop_map(Timestamp);
-    let issued = (data(), text(), time(), time()).prop_map(|(pem, directory, not_before, not_after)| {
-        IssuedCertificate { pem, directory, not_before, not_after }
+    let record = (text(), text()).prop_map(|(name, value)| DnsRecord { name, value });
+    let finalized = (text(), text(), data(), time()).prop_map(|(directory, url, key_pem, resume_until)| {
+        FinalizedOrder { directory, url, key_pem, resume_until }
     });
-    let failure = (text(), any::<u32>(), time(), maybe(text())).prop_map(
-        |(message, count, retry_at, rate_limited_by)| OrderFailure {
-            message,
-            count,
-            retry_at,
-            rate_limited_by,
-        },
-    );
-    (meta(), text(), maybe(issued), maybe(text()), maybe(failure)).prop_map(
-        |(meta, host, issued, key_authorization, failure)| Certificate {
-            meta,
-            issued,
-            key_authorization,
-            failure,
-            ..Certificate::new(&host)
+    let reason = select(vec![RevocationReason::Unspecified, RevocationReason::KeyCompromise]);
+    let revocation = (issued(), reason, maybe(failure())).prop_map(|(issued, reason, failure)| Revocation {
+        issued,
+        reason,
+        failure,
+    });
+    let order = (maybe(text()), maybe(failure()), maybe(record), maybe(finalized)).boxed();
+    (meta(), text(), maybe(issued()), order, any::<bool>(), vec(revocation, 0..2)).prop_map(
+        |(meta, host, issued, order, is_renewal_requested, revocations)| {
+            let (key_authorization, failure, dns_record, finalized) = order;
+            Certificate {
+                meta,
+                issued,
+                key_authorization,
+                failure,
+                dns_record,
+                finalized,
+                is_renewal_requested,
+                revocations,
+                ..Certificate::new(&host)
+            }
         },
     )
 }
