@@ -12,15 +12,15 @@ use rustls_pki_types::PrivatePkcs8KeyDer;
 /// The name in the certificate for hosts that have none.
 const DEFAULT_NAME: &str = "Drover default certificate";
 
-/// A certificate signing request and its key.
-pub struct SigningRequest {
-    pub der: Vec<u8>,
-    pub key_pem: String,
+/// Returns a new private key.
+pub fn key_pem() -> Result<Vec<u8>, Error> {
+    Ok(KeyPair::generate()?.serialize_pem().into_bytes())
 }
 
-pub fn signing_request(host: &str) -> Result<SigningRequest, Error> {
-    let (key, params) = (KeyPair::generate()?, params_for(host)?);
-    Ok(SigningRequest { der: params.serialize_request(&key)?.der().to_vec(), key_pem: key.serialize_pem() })
+/// Returns a certificate signing request, as DER.
+pub fn signing_request(host: &str, key_pem: &[u8]) -> Result<Vec<u8>, Error> {
+    let key = KeyPair::from_pem(&String::from_utf8_lossy(key_pem))?;
+    Ok(params_for(host)?.serialize_request(&key)?.der().to_vec())
 }
 
 /// Returns the certificate for hosts that have none. No client trusts it.

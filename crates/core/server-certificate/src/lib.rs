@@ -17,7 +17,7 @@ use std::sync::Arc;
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use x509_parser::extensions::GeneralName;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 
 /// An error returned for text that is not a certificate chain with its key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -88,6 +88,21 @@ impl ServerCertificate {
         // TLS has the certificate of the server first.
         chain[..=position].rotate_right(1);
         Ok(Self { key: Arc::new(CertifiedKey::new(chain, key.clone())), names, not_before, not_after })
+    }
+
+    /// Returns the certificate of the server itself.
+    pub fn leaf(&self) -> &CertificateDer<'static> {
+        &self.key.cert[0]
+    }
+
+    /// Returns what identifies the certificate in RFC 9773, if it names the key of its issuer.
+    pub fn authority_key_id_and_serial(&self) -> Option<(Vec<u8>, Vec<u8>)> {
+        let (_, leaf) = x509_parser::parse_x509_certificate(self.leaf()).ok()?;
+        let key_id = leaf.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::AuthorityKeyIdentifier(authority) => authority.key_identifier.as_ref(),
+            _ => None,
+        })?;
+        Some((key_id.0.to_vec(), leaf.raw_serial().to_vec()))
     }
 
     /// Returns `true` if the certificate is for a host, or has the same wildcard.
