@@ -11,6 +11,7 @@
 mod api_version;
 mod audit;
 mod auth;
+mod certificate;
 mod container_spec;
 mod decode;
 mod driver;
@@ -53,6 +54,7 @@ mod version_gate;
 pub use api_version::{ApiVersion, InvalidVersion};
 pub use audit::AuditRecord;
 pub use auth::{InvalidAuth, LoginResponse, RegistryAuth};
+pub use certificate::{CertificateRenewal, CertificateStatus};
 pub use container_spec::{
     AppArmor, ContainerSpec, CredentialSpec, DnsConfig, Healthcheck, Privileges, Seccomp, Ulimit,
 };
