@@ -45,7 +45,10 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     // rule excludes.
     (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "simulation"]),
     (&["rtnetlink"], &["netlink"]),
-    (&["reqwest"], &["http-client", "registry-client", "node-metrics", "acme", "problem-notification"]),
+    (
+        &["reqwest"],
+        &["http-client", "registry-client", "node-metrics", "acme", "dns-provider", "problem-notification"],
+    ),
     (&["instant-acme"], &["acme"]),
     (
         &["rcgen"],
@@ -54,6 +57,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "simulation",
             "server-certificate",
             "control",
+            "acme",
             "ingress",
             "http-client",
             "image",
