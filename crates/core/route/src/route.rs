@@ -115,9 +115,9 @@ impl Route {
         shares_requests && is_first
     }
 
-    /// Returns `true` if the certificate of the route has to be ordered.
-    pub fn needs_acme(&self) -> bool {
-        self.scheme == Scheme::Https && self.certificate_secrets.is_empty() && !self.host.is_wildcard()
+    /// Returns `true` if the route needs a wildcard certificate from ACME.
+    pub fn needs_wildcard_order(&self) -> bool {
+        self.scheme == Scheme::Https && self.certificate_secrets.is_empty() && self.host.0.starts_with("*.")
     }
 }
 

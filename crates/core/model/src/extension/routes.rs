@@ -20,6 +20,9 @@ impl RouteLabels {
     /// Returns the oldest format version that serves these routes as this binary does.
     pub fn format_version(&self) -> FormatVersion {
         match self.format {
+            LabelFormat::Drover if self.needs_wildcard_order() => {
+                label::ACME_DNS.since.max(self.labels.format_version())
+            }
             LabelFormat::Drover | LabelFormat::Traefik => {
                 self.labels.format_version().max(label::ROUTE.since)
             }
@@ -33,6 +36,12 @@ impl RouteLabels {
         let is_protected = self.routes().ok()?.iter().any(|route| route.policy.is_protected());
         (is_protected && self.format == LabelFormat::Drover)
             .then(|| Self { labels: route::closed_labels(&self.labels).into(), ..*self })
+    }
+
+    fn needs_wildcard_order(&self) -> bool {
+        // Most labels need not be parsed for this.
+        self.labels.values().any(|text| text.contains("*."))
+            && self.routes().is_ok_and(|routes| routes.iter().any(Route::needs_wildcard_order))
     }
 
     pub fn routes(&self) -> ParsedRoutes {
