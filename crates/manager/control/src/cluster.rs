@@ -141,6 +141,7 @@ impl Control {
         if rotate.root_ca.is_some() || spec.ca_force_rotate > cluster.spec.ca_force_rotate {
             next.root_rotation = Some(ca_rotation::start_rotation(cluster, rotate.root_ca)?);
         }
+        crate::acme_secret::check_settings(&view, &spec.labels)?;
         next.spec = spec;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
         crate::trusted_proxies::check(&view, &cluster.spec.labels, &next.spec.labels)?;

@@ -10,16 +10,20 @@
 //! * [`find`] resolves ids, names and id prefixes with Docker's rules.
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
 //! * [`route_statuses`] lists the routes, with their certificates and problems.
+//! * [`CertificateSources`] says which certificate each host needs.
 //! * [`volume_copies`] lists the volumes of all nodes, and [`volume_warnings`] says what a spec means for them.
 //! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
 //! It never decides where or when something runs, and knows neither HTTP nor JSON.
 
+mod acme_secret;
 mod admission;
 mod attachment;
 mod authorized_proposer;
 mod ca_rotation;
+mod certificate;
+mod certificate_source;
 mod cluster;
 mod control;
 mod dry_run;
@@ -68,9 +72,11 @@ mod volume_options;
 mod volume_release;
 mod volume_warning;
 
+pub use acme_secret::{ExternalAccount, dns_config, external_account};
 pub use admission::{Admission, authority_from_view};
 pub use attachment::Attachments;
 pub use ca_rotation::tls_info;
+pub use certificate_source::{CertificateSource, CertificateSources};
 pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use dry_run::DryRun;

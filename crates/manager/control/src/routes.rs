@@ -72,6 +72,7 @@ impl Control {
         for other in other_specs(view.services_with_routes_on(by_host.keys().copied()), spec) {
             check_conflicts(&by_host, other)?;
         }
+        routes.iter().try_for_each(|route| crate::certificate::check_wildcard(view, route))?;
         let with_secrets = routes.iter().filter(|route| !route.certificate_secrets.is_empty());
         // A dry run has no secrets that are yet to be created.
         let is_missing = |name: &String| self.is_dry_run && view.route_secret(spec, name).is_none();

@@ -58,6 +58,7 @@ impl Control {
             let secret = find::secret(view, kind, name)?;
             self.proposer.authorize(view, Operation::Edit(&Arc::clone(secret).into()))?;
             check_unused(view, secret)?;
+            crate::acme_secret::check_unused(view, secret)?;
             Ok::<_, Error>(vec![Change::Delete(Key::Secret(secret.id), secret.meta.version)])
         });
         removed.await.map(|_| ())

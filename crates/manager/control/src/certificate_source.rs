@@ -1,0 +1,118 @@
+//! Decides which certificate each host needs. Nodes take the first that exists: that of the host, of its wildcard, or
+//! of `*`. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{CertificateId, IssuedCertificate, STACK_LABEL, Service, Timestamp, Version};
+use route::{Host, Route, Scheme};
+use store::View;
+
+use crate::routes::read_certificate;
+
+/// The certificate of a host, by the host or pattern that it belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CertificateSource<'a> {
+    /// It is in the secrets of a route.
+    Provided(&'a str),
+    /// It is ordered, if the ACME settings allow that.
+    Ordered(&'a str),
+}
+
+/// The hosts of all HTTPS routes, and the wildcards of the ACME settings.
+pub struct CertificateSources<'v> {
+    view: &'v View,
+    now: Timestamp,
+    /// Those without secrets, each with the latest version of its services.
+    wanted: BTreeMap<String, Version>,
+    provided: BTreeSet<String>,
+    /// Those for which a provided certificate is valid, each with the pattern of that certificate.
+    covered: BTreeMap<String, String>,
+}
+
+impl<'v> CertificateSources<'v> {
+    pub fn new(view: &'v View, now: Timestamp) -> Self {
+        let wildcards = view.acme_settings().into_iter().flat_map(|settings| settings.wildcards());
+        let mut wanted: BTreeMap<_, _> = wildcards.map(|name| (name, Version::default())).collect();
+        let services = view.services().filter(|service| service.spec.endpoint.route_format.is_some());
+        let parsed: Vec<_> = services.map(|service| (&**service, service.spec.routes())).collect();
+        let routes = parsed.iter().flat_map(|(service, routes)| routes.iter().map(|route| (*service, route)));
+        let (without_secrets, with_secrets): (Vec<_>, Vec<_>) = routes
+            .filter(|(_, route)| route.scheme == Scheme::Https)
+            .partition(|(_, route)| route.certificate_secrets.is_empty());
+        for (service, route) in &without_secrets {
+            let version = wanted.entry(route.host.to_string()).or_default();
+            *version = service.meta.version.max(*version);
+        }
+        let provided: BTreeMap<_, _> = with_secrets.into_iter().map(|it| (it.1.host.as_str(), it)).collect();
+        let covered = covered_hosts(view, now, &without_secrets, &provided);
+        Self { view, now, wanted, provided: provided.into_keys().map(str::to_owned).collect(), covered }
+    }
+
+    pub fn contains(&self, host: &str) -> bool {
+        self.wanted.contains_key(host) || self.provided.contains(host)
+    }
+
+    pub fn source<'a>(&'a self, host: &'a str) -> CertificateSource<'a> {
+        if let Some(pattern) = self.provided_for(host) {
+            return CertificateSource::Provided(pattern);
+        }
+        let wildcard = self.wanted.get_key_value(&wildcard_of(host)).map(|(name, _)| name.as_str());
+        CertificateSource::Ordered(wildcard.filter(|wildcard| self.can_share(host, wildcard)).unwrap_or(host))
+    }
+
+    /// Returns the names that need their own order, each with the latest version of its services.
+    pub fn ordered(&self) -> impl Iterator<Item = (&str, Version)> {
+        let all = self.wanted.iter().map(|(name, version)| (name.as_str(), *version));
+        all.filter(|(name, _)| self.source(name) == CertificateSource::Ordered(name))
+    }
+
+    fn provided_for(&self, host: &str) -> Option<&String> {
+        self.provided.get(host).or_else(|| self.covered.get(host))
+    }
+
+    /// A host renews its own certificate until the wildcard has one that clients accept.
+    fn can_share(&self, host: &str, wildcard: &str) -> bool {
+        let is_ordered = |name| {
+            self.provided_for(name).is_none()
+                && self.view.acme_settings().is_some_and(|it| it.directory_for(name).is_ok())
+        };
+        match (self.valid(host), self.valid(wildcard)) {
+            (Some(_), shared) => is_ordered(wildcard) && shared.is_some_and(|it| !it.is_staging()),
+            (None, shared) => is_ordered(wildcard) || shared.is_some() && !is_ordered(host),
+        }
+    }
+
+    fn valid(&self, name: &str) -> Option<&IssuedCertificate> {
+        let issued = self.view.certificate(CertificateId::of_host(name))?.issued.as_ref();
+        issued.filter(|issued| issued.not_after > self.now)
+    }
+}
+
+fn covered_hosts(
+    view: &View,
+    now: Timestamp,
+    routes: &[(&Service, &Route)],
+    provided: &BTreeMap<&str, (&Service, &Route)>,
+) -> BTreeMap<String, String> {
+    let mut parsed = BTreeMap::new();
+    let cover = |(service, route): &(&Service, &Route)| {
+        let host = route.host.as_str();
+        // A route for all other hosts reserves none of them, so it must not stop the orders of other stacks.
+        let may_cover = |(owner, _): &&(&Service, &Route)| {
+            let stack = owner.spec.labels.get(STACK_LABEL);
+            stack.is_none() || stack == service.spec.labels.get(STACK_LABEL)
+        };
+        let (owner, pattern) =
+            provided.get(wildcard_of(host).as_str()).or_else(|| provided.get(Host::ANY).filter(may_cover))?;
+        let read = || read_certificate(view, &owner.spec, pattern).ok();
+        let certificate = parsed.entry(&pattern.host).or_insert_with(read).as_ref()?;
+        let is_valid = certificate.covers(host) && Timestamp::from_seconds(certificate.not_after) > now;
+        is_valid.then(|| (host.to_owned(), pattern.host.to_string()))
+    };
+    routes.iter().filter_map(cover).collect()
+}
+
+/// Returns the wildcard that includes a host; an empty text for a name without a dot.
+fn wildcard_of(host: &str) -> String {
+    host.split_once('.').map(|(_, parent)| format!("*.{parent}")).unwrap_or_default()
+}
