@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use dns_provider::{Config, Provider};
 use http::{Request, Response};
 use http_body_util::{BodyExt, Limited};
 use http_client::{Proxies, Tls};
@@ -27,6 +28,9 @@ pub trait Connector: Send + Sync {
     /// Creates a client that also trusts the certificates in a PEM text.
     fn client(&self, ca_pem: &str) -> Result<Arc<dyn HttpClient>, HttpError>;
 
+    /// Creates the client of a DNS provider, which trusts these certificates too.
+    fn dns_provider(&self, config: Config, ca_pem: &str) -> Result<Provider, dns_provider::Error>;
+
     /// Returns the addresses of a host; none after an error.
     async fn resolve(&self, host: &str) -> BTreeSet<IpAddr>;
 }
@@ -45,9 +49,12 @@ pub struct HttpsConnector {
 #[async_trait]
 impl Connector for HttpsConnector {
     fn client(&self, ca_pem: &str) -> Result<Arc<dyn HttpClient>, HttpError> {
-        let trusted = CertificateDer::pem_slice_iter(ca_pem.as_bytes()).flatten().collect();
-        let builder = http_client::builder(&self.proxies, Tls { trusted, ..Tls::default() });
+        let builder = http_client::builder(&self.proxies, tls(ca_pem));
         Ok(Arc::new(builder.timeout(REQUEST_TIMEOUT).https_only(true).build()?))
+    }
+
+    fn dns_provider(&self, config: Config, ca_pem: &str) -> Result<Provider, dns_provider::Error> {
+        Provider::new(config, &self.proxies, tls(ca_pem))
     }
 
     async fn resolve(&self, host: &str) -> BTreeSet<IpAddr> {
@@ -56,6 +63,10 @@ impl Connector for HttpsConnector {
             Ok(Err(_)) | Err(_) => BTreeSet::new(),
         }
     }
+}
+
+fn tls(ca_pem: &str) -> Tls {
+    Tls { trusted: CertificateDer::pem_slice_iter(ca_pem.as_bytes()).flatten().collect(), ..Tls::default() }
 }
 
 #[async_trait]

@@ -2,93 +2,76 @@
 
 use std::time::Duration;
 
-use instant_acme::{AuthorizationStatus, Identifier, NewOrder, Order, OrderStatus};
-use model::{ChallengeType, IssuedCertificate, SecretData, Timestamp};
-use server_certificate::ServerCertificate;
-use server_certificate::generate::{SigningRequest, signing_request};
+use instant_acme::{Account, Identifier, NewOrder, Order, OrderStatus};
+use model::{FinalizedOrder, IssuedCertificate, SecretData, Timestamp};
+use server_certificate::{ServerCertificate, generate};
 
-use crate::CertificateController;
-use crate::error::{self, Error};
+use crate::challenge::Solver;
+use crate::error::Error;
 use crate::plan::OrderRequest;
+use crate::retry::{PAUSE_MAX, Retries};
 use crate::transport::Transport;
+use crate::{CertificateController, renewal_info};
 
 const ORDER_TIMEOUT: Duration = Duration::from_secs(300);
-/// Longer than managers need to find a node down.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first and the longest pause between two polls.
 const POLL_INTERVAL: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-/// The library gives up after three rejected nonces in a row. This is how often a step may then be repeated.
-const NONCE_RETRIES_MAX: u32 = 20;
+/// After this time, a finalized order whose certificate cannot be fetched gives way to a new one.
+const RESUME_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Orders a certificate.
+/// Orders a certificate, or resumes the order that was finalized before an error or a change of the leader.
 pub(crate) async fn place(
     controller: &CertificateController,
     request: &OrderRequest,
 ) -> Result<IssuedCertificate, Error> {
     let transport = Transport::new(&*controller.connector, &request.settings.ca_pem)?;
-    let signing_request = signing_request(&request.host)?;
-    let mut progress = OrderProgress {
-        controller,
-        request,
-        transport,
-        signing_request,
-        order: None,
-        is_challenge_ready: false,
-    };
-    let result = tokio::time::timeout(ORDER_TIMEOUT, progress.run()).await.unwrap_or(Err(Error::Timeout));
-    let error = match result {
-        Ok(chain) => return issued(chain, &progress.signing_request.key_pem, &request.directory),
-        Err(error) => error,
-    };
-    if let Some(problem) = error.problem("rateLimited") {
-        return Err(Error::RateLimited {
-            detail: error::describe(problem),
-            retry_after: progress.transport.retry_after(),
-        });
+    let solver = Solver::new(controller, request)?;
+    let timeout = ORDER_TIMEOUT + solver.propagation_time_max;
+    let finalized = controller.certificate(&request.host).and_then(|it| it.finalized.clone());
+    let finalized = finalized
+        .filter(|it| it.directory == request.directory && it.resume_until > controller.proposer.now());
+    let mut progress =
+        OrderProgress { controller, request, transport, solver, finalized, order: None, is_answered: false };
+    let result = tokio::time::timeout(timeout, progress.run()).await.unwrap_or(Err(Error::Timeout));
+    progress.solver.remove_record().await;
+    let Err(error) = result else { return result };
+    if progress.finalized.is_some() && !progress.transport.is_transient(&error) {
+        controller.update_certificate(&request.host, |certificate| certificate.finalized = None).await?;
     }
-    if error.problem("accountDoesNotExist").is_some() {
-        controller.store_account(None).await?;
+    if error.is_any(&["accountDoesNotExist"]) {
+        controller.store_account(&request.directory, None).await?;
     }
-    Err(error)
-}
-
-fn issued(chain: String, key_pem: &str, directory: &str) -> Result<IssuedCertificate, Error> {
-    let pem = [chain.trim_end(), key_pem].join("\n").into_bytes();
-    let ServerCertificate { not_before, not_after, .. } = ServerCertificate::from_pem([pem.as_slice()])?;
-    let [not_before, not_after] = [not_before, not_after].map(Timestamp::from_seconds);
-    Ok(IssuedCertificate { pem: SecretData(pem), directory: directory.to_owned(), not_before, not_after })
+    Err(progress.solver.explain(progress.transport.with_retry_after(error)))
 }
 
 struct OrderProgress<'a> {
     controller: &'a CertificateController,
     request: &'a OrderRequest,
     transport: Transport,
-    signing_request: SigningRequest,
+    solver: Solver<'a>,
+    finalized: Option<FinalizedOrder>,
     order: Option<Order>,
-    is_challenge_ready: bool,
+    is_answered: bool,
 }
 
 impl OrderProgress<'_> {
-    /// Returns the chain of certificates.
-    async fn run(&mut self) -> Result<String, Error> {
-        let (mut interval, mut nonce_retries) = (POLL_INTERVAL.0, 0);
+    async fn run(&mut self) -> Result<IssuedCertificate, Error> {
+        let (mut interval, mut retries) = (POLL_INTERVAL.0, Retries::default());
         loop {
-            match self.step().await {
-                Ok(Some(chain)) => return Ok(chain),
-                Ok(None) => {
-                    let pause = self.transport.retry_after().map_or(interval, |asked| asked.max(interval));
-                    tokio::time::sleep(pause).await;
-                    interval = POLL_INTERVAL.1.min(interval * 5 / 4);
-                }
-                Err(error) if error.problem("badNonce").is_some() && nonce_retries < NONCE_RETRIES_MAX => {
-                    nonce_retries += 1
-                }
-                Err(error) => return Err(error),
-            }
+            let pause = match self.step().await {
+                Ok(Some(chain)) => return self.issued(&chain),
+                Ok(None) => self.transport.retry_after().unwrap_or_default().clamp(interval, PAUSE_MAX),
+                Err(error) if retries.is_bad_nonce(&error) => continue,
+                // Nothing is lost yet, and the user learns the reason at once.
+                Err(error) if self.order.is_none() => return Err(error),
+                Err(error) => retries.pause(&error, &self.transport).ok_or(error)?,
+            };
+            tokio::time::sleep(pause).await;
+            interval = POLL_INTERVAL.1.min(interval * 5 / 4);
         }
     }
 
-    /// Does what the status of the order asks for. It may be repeated after any error.
+    /// Does what the status of the order asks for, and returns the chain at last. It may be repeated after any error.
     async fn step(&mut self) -> Result<Option<String>, Error> {
         let order = match &mut self.order {
             Some(order) => {
@@ -97,53 +80,80 @@ impl OrderProgress<'_> {
             }
             None => {
                 let account = self.controller.account(self.request, &self.transport).await?;
-                let identifiers = [Identifier::Dns(self.request.host.clone())];
-                self.order.insert(account.new_order(&NewOrder::new(&identifiers)).await?)
+                let order = match &self.finalized {
+                    Some(finalized) => account.order(finalized.url.clone()).await?,
+                    None => self.create(&account).await?,
+                };
+                self.order.insert(order)
             }
         };
         match order.state().status {
-            OrderStatus::Pending if !self.is_challenge_ready => {
-                answer_challenge(self.controller, self.request, order).await?;
-                self.is_challenge_ready = true;
+            OrderStatus::Pending if !self.is_answered => {
+                self.solver.answer(order).await?;
+                self.is_answered = true;
             }
             OrderStatus::Pending | OrderStatus::Processing => {}
-            OrderStatus::Ready => order.finalize_csr(&self.signing_request.der).await?,
+            OrderStatus::Ready => {
+                let finalized = match self.finalized.take() {
+                    Some(finalized) => finalized,
+                    None => store_key(self.controller, self.request, order.url()).await?,
+                };
+                let key = &self.finalized.insert(finalized).key_pem.0;
+                order.finalize_csr(&generate::signing_request(&self.request.host, key)?).await?;
+            }
             OrderStatus::Valid => return Ok(order.certificate().await?),
             OrderStatus::Invalid => return Err(reason_of_failure(order).await?),
         }
         Ok(None)
     }
+
+    async fn create(&self, account: &Account) -> Result<Order, Error> {
+        let OrderRequest { host, directory, settings, .. } = self.request;
+        let mut offered: Vec<String> = account.profiles().map(|it| it.name.to_owned()).collect();
+        if let Some(profile) = settings.profile.as_ref().filter(|profile| !offered.contains(profile)) {
+            offered.sort();
+            return Err(Error::UnknownProfile { profile: profile.clone(), offered });
+        }
+        let identifiers = [Identifier::Dns(host.clone())];
+        let new = || settings.profile.iter().fold(NewOrder::new(&identifiers), |new, name| new.profile(name));
+        let present = self.controller.certificate(host).and_then(|it| it.issued.clone());
+        let present = present.filter(|issued| issued.directory == *directory);
+        // This exempts a renewal from rate limits. The server may lack the feature, or know another replacement.
+        if let Some(replaced) = present.as_ref().and_then(renewal_info::identifier) {
+            match account.new_order(&new().replaces(replaced)).await.map_err(Error::from) {
+                Err(error) if !self.transport.is_transient(&error) => {
+                    tracing::debug!(host, %error, "ordering without naming the replaced certificate");
+                }
+                result => return result,
+            }
+        }
+        Ok(account.new_order(&new()).await?)
+    }
+
+    fn issued(&self, chain: &str) -> Result<IssuedCertificate, Error> {
+        let key = self.finalized.as_ref().ok_or(server_certificate::Error::KeyMismatch)?;
+        let pem = [chain.trim_end().as_bytes(), b"\n", &key.key_pem.0].concat();
+        let ServerCertificate { not_before, not_after, .. } = ServerCertificate::from_pem([pem.as_slice()])?;
+        let [not_before, not_after] = [not_before, not_after].map(Timestamp::from_seconds);
+        let (directory, received_at) = (self.request.directory.clone(), self.controller.proposer.now());
+        Ok(IssuedCertificate { pem: SecretData(pem), directory, not_before, not_after, received_at })
+    }
 }
 
-/// Requests the validation, once all nodes answer the challenge: the server may connect to any of them.
-async fn answer_challenge(
+/// Creates the key of an order, and stores it before the server issues a certificate, since servers limit those.
+async fn store_key(
     controller: &CertificateController,
     request: &OrderRequest,
-    order: &mut Order,
-) -> Result<(), Error> {
-    let mut authorizations = order.authorizations();
-    let Some(mut authorization) = authorizations.next().await.transpose()? else { return Ok(()) };
-    if authorization.status != AuthorizationStatus::Pending {
-        return Ok(());
-    }
-    let mut types = request.challenges().into_iter().map(|challenge| match challenge {
-        ChallengeType::Http01 => instant_acme::ChallengeType::Http01,
-        ChallengeType::TlsAlpn01 => instant_acme::ChallengeType::TlsAlpn01,
-    });
-    let offered =
-        types.find(|wanted| authorization.challenges.iter().any(|challenge| challenge.r#type == *wanted));
-    let mut challenge =
-        offered.and_then(|offered| authorization.challenge(offered)).ok_or(Error::NoChallenge)?;
-    let response = challenge.key_authorization().as_str().to_owned();
-    let store = |certificate: &mut model::Certificate| certificate.key_authorization = Some(response.clone());
-    let log_index = controller.update_certificate(&request.host, store).await?;
-    let mut applied_by_all = controller.applied_by_all.clone();
-    let applied =
-        tokio::time::timeout(APPLY_TIMEOUT, applied_by_all.wait_for(|applied| *applied >= log_index));
-    if !mutant::is_active("challenge-not-awaited") && !applied.await.is_ok_and(|applied| applied.is_ok()) {
-        return Err(Error::ChallengeNotApplied);
-    }
-    Ok(challenge.set_ready().await?)
+    url: &str,
+) -> Result<FinalizedOrder, Error> {
+    let finalized = FinalizedOrder {
+        directory: request.directory.clone(),
+        url: url.to_owned(),
+        key_pem: SecretData(generate::key_pem()?),
+        resume_until: controller.proposer.now().plus(RESUME_MAX),
+    };
+    controller.update_certificate(&request.host, |it| it.finalized = Some(finalized.clone())).await?;
+    Ok(finalized)
 }
 
 async fn reason_of_failure(order: &mut Order) -> Result<Error, Error> {

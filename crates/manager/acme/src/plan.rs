@@ -1,20 +1,36 @@
-//! Decides which certificates are ordered and removed. Pure.
+//! Decides which certificates are ordered, revoked and removed. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{AcmeSettings, Certificate, CertificateId, ChallengeType, Timestamp, Version};
+use control::{CertificateSource, CertificateSources};
+use instant_acme::ChallengeType::{self, Dns01, Http01, TlsAlpn01};
+use model::{AcmeSettings, Certificate, CertificateId, Revocation, Timestamp, Version};
 use store::View;
 
 use crate::error::BACKOFF;
+use crate::renewal_info::Suggestions;
 
 #[derive(Debug, Default)]
 pub(crate) struct Plan {
-    /// The orders to place, the most overdue first.
-    pub due: Vec<OrderRequest>,
+    /// The most overdue first.
+    pub due: Vec<Job>,
     pub unused: Vec<Arc<Certificate>>,
-    /// The time of the next order.
+    /// The time of the next job or removal.
     pub wake_at: Option<Timestamp>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Job {
+    Order(OrderRequest),
+    Revoke { host: String, revocation: Box<Revocation> },
+}
+
+impl Job {
+    pub fn host(&self) -> &String {
+        let (Self::Order(OrderRequest { host, .. }) | Self::Revoke { host, .. }) = self;
+        host
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -30,81 +46,109 @@ impl OrderRequest {
     /// Returns the challenges in the order of preference. They take turns, since a firewall may block one of the ports.
     pub fn challenges(&self) -> Vec<ChallengeType> {
         match self.settings.challenge {
-            Some(only) => vec![only],
-            None if self.failure_count.is_multiple_of(2) => {
-                vec![ChallengeType::Http01, ChallengeType::TlsAlpn01]
-            }
-            None => vec![ChallengeType::TlsAlpn01, ChallengeType::Http01],
+            _ if self.settings.dns_secret(&self.host).is_some() => vec![Dns01],
+            Some(model::ChallengeType::Http01) => vec![Http01],
+            Some(model::ChallengeType::TlsAlpn01) => vec![TlsAlpn01],
+            None if self.failure_count.is_multiple_of(2) => vec![Http01, TlsAlpn01],
+            None => vec![TlsAlpn01, Http01],
         }
     }
 }
 
-pub(crate) fn plan(view: &View, now: Timestamp, in_progress: &BTreeSet<String>) -> Plan {
-    let Some(cluster) = view.cluster() else { return Plan::default() };
-    let Some(settings) = cluster.spec.labels.extensions().acme.clone().map(Arc::new) else {
-        return Plan::default();
-    };
-    let hosts = hosts(view);
-    let mut requests = Vec::new();
-    for (host, service_version) in hosts.iter().filter(|(host, _)| !in_progress.contains(*host)) {
-        let Ok(directory) = settings.directory_for(host) else { continue };
+pub(crate) fn plan(
+    view: &View,
+    now: Timestamp,
+    in_progress: &BTreeSet<String>,
+    suggestions: &Suggestions,
+) -> Plan {
+    let Some((cluster, settings)) = view.cluster().zip(view.acme_settings()) else { return Plan::default() };
+    let (settings, sources) = (Arc::new(settings.clone()), CertificateSources::new(view, now));
+    let idle = || view.certificates().filter(|certificate| !in_progress.contains(&certificate.host));
+    let mut jobs: Vec<(Timestamp, Job)> = idle().flat_map(|certificate| revocations(certificate)).collect();
+    let mut ordered = BTreeSet::new();
+    for (host, service_version) in sources.ordered().filter(|(host, _)| !in_progress.contains(*host)) {
+        let Ok(configured) = settings.directory_for(host) else { continue };
+        ordered.insert(host);
         let certificate = view.certificate(CertificateId::of_host(host));
-        let changed = cluster.meta.version.max(*service_version);
-        let time = certificate.map(|certificate| due_at(certificate, directory, changed)).unwrap_or_default();
+        let directory = certificate.map_or(configured, |it| it.next_directory(configured, now));
+        let changed = cluster.meta.version.max(service_version);
+        let time = certificate.map(|it| due_at(it, directory, changed, suggestions)).unwrap_or_default();
         let failure_count = certificate.and_then(|it| it.failure.as_ref()).map_or(0, |failure| failure.count);
-        let (host, directory) = (host.clone(), directory.to_owned());
-        requests.push((time, OrderRequest { host, directory, settings: settings.clone(), failure_count }));
+        let (host, directory) = (host.to_owned(), directory.to_owned());
+        jobs.push((
+            time,
+            Job::Order(OrderRequest { host, directory, settings: settings.clone(), failure_count }),
+        ));
     }
-    requests.sort_by_key(|(time, _)| *time);
-    let wake_at = requests.iter().map(|(time, _)| *time).find(|time| *time > now);
-    let due = requests.into_iter().take_while(|(time, _)| *time <= now).map(|(_, request)| request).collect();
-    let is_used = |host: &String| hosts.contains_key(host) || in_progress.contains(host);
-    let unused = view
-        .certificates()
-        .filter(|certificate| !is_used(&certificate.host) && keep_until(certificate) < now);
-    Plan { due, unused: unused.cloned().collect(), wake_at }
+    jobs.sort_by_key(|(time, _)| *time);
+    let others = idle().filter(|it| !ordered.contains(it.host.as_str()) && it.revocations.is_empty());
+    let removals: Vec<_> =
+        others.filter_map(|it| Some((remove_at(it, &sources, suggestions)?, it))).collect();
+    let times = jobs.iter().map(|(time, _)| *time).chain(removals.iter().map(|(time, _)| *time));
+    Plan {
+        wake_at: times.filter(|time| *time > now).min(),
+        due: jobs.into_iter().take_while(|(time, _)| *time <= now).map(|(_, job)| job).collect(),
+        unused: removals.into_iter().filter(|(time, _)| *time <= now).map(|(_, it)| it.clone()).collect(),
+    }
 }
 
-/// Returns the hosts that need a certificate, each with the latest version of its services.
-fn hosts(view: &View) -> BTreeMap<String, Version> {
-    let (mut hosts, mut provided) = (BTreeMap::new(), BTreeSet::new());
-    for service in view.services() {
-        for route in service.spec.routes().iter() {
-            if route.needs_acme() {
-                let version = hosts.entry(route.host.to_string()).or_default();
-                *version = service.meta.version.max(*version);
-            } else if !route.certificate_secrets.is_empty() {
-                provided.insert(route.host.to_string());
-            }
-        }
-    }
-    hosts.retain(|host, _| !provided.contains(host));
-    hosts
+fn revocations(certificate: &Certificate) -> impl Iterator<Item = (Timestamp, Job)> {
+    certificate.revocations.iter().map(|revocation| {
+        let time = revocation.failure.as_ref().map(|failure| failure.retry_at).unwrap_or_default();
+        (time, Job::Revoke { host: certificate.host.clone(), revocation: revocation.clone().into() })
+    })
 }
 
 /// Returns the time of the next order. `changed` is the latest version of the settings and services that concern it.
-fn due_at(certificate: &Certificate, directory: &str, changed: Version) -> Timestamp {
-    let issued = certificate.issued.as_ref().filter(|issued| issued.directory == directory);
-    let is_result_of_last_order = certificate.failure.is_none() && certificate.key_authorization.is_none();
-    // With a clock that is ahead, a new certificate is due at once. That must not cause orders in a loop.
-    let pause = issued
-        .filter(|_| is_result_of_last_order)
-        .map(|issued| issued.not_after.duration_since(issued.not_before) / 3);
-    let earliest = certificate.meta.updated_at.plus(pause.unwrap_or_default().max(BACKOFF[0]));
+fn due_at(
+    certificate: &Certificate,
+    directory: &str,
+    changed: Version,
+    suggestions: &Suggestions,
+) -> Timestamp {
+    let earliest = certificate.meta.updated_at.plus(BACKOFF[0]);
     let retry_at = match &certificate.failure {
-        Some(failure) if failure.rate_limited_by.as_deref() == Some(directory) => failure.retry_at,
-        // After a change, the user may have removed the cause.
-        Some(failure) if changed < certificate.meta.version => failure.retry_at,
-        Some(_) | None => earliest,
+        Some(failure) => match failure.rate_limited_by.as_deref() {
+            Some(server) if server == directory => failure.retry_at,
+            None if changed < certificate.meta.version => failure.retry_at,
+            // After a change, the user may have removed the cause.
+            Some(_) | None => earliest,
+        },
+        None if certificate.is_renewal_requested => Timestamp::default(),
+        None => earliest,
     };
-    issued.map_or(retry_at, |issued| issued.renew_at().max(retry_at))
+    let is_wanted = certificate.is_renewal_requested
+        || certificate.finalized.as_ref().is_some_and(|it| it.directory == directory);
+    let kept = certificate
+        .issued
+        .as_ref()
+        .filter(|it| !is_wanted && (it.directory == directory || !it.is_staging()));
+    kept.map_or(retry_at, |issued| suggestions.renew_at(certificate.id, issued).max(retry_at))
 }
 
-/// Returns the time until which an unused certificate is kept, so that a stack that is deployed again needs no order.
-fn keep_until(certificate: &Certificate) -> Timestamp {
+/// Returns the time at which a certificate that is not renewed is removed.
+fn remove_at(
+    certificate: &Certificate,
+    sources: &CertificateSources<'_>,
+    suggestions: &Suggestions,
+) -> Option<Timestamp> {
+    let (host, issued) = (certificate.host.as_str(), certificate.issued.as_ref());
+    let is_superseded = sources.source(host) != CertificateSource::Ordered(host);
+    if sources.contains(host) && !is_superseded {
+        return None;
+    }
+    if certificate.is_renewal_requested && issued.is_some() {
+        return Some(Timestamp::default());
+    }
+    // It must not expire, since nodes prefer it to a wildcard.
+    if is_superseded {
+        let trusted = issued.filter(|issued| !issued.is_staging());
+        return Some(trusted.map(|issued| suggestions.renew_at(certificate.id, issued)).unwrap_or_default());
+    }
+    // A stack that is deployed again needs no order.
     let rate_limit = certificate.failure.as_ref().filter(|failure| failure.rate_limited_by.is_some());
-    let end = certificate.issued.as_ref().map(|issued| issued.not_after);
-    end.max(rate_limit.map(|failure| failure.retry_at)).unwrap_or_default()
+    let end = issued.map(|issued| issued.not_after).max(rate_limit.map(|failure| failure.retry_at));
+    Some(end.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -125,6 +169,7 @@ mod tests {
                 directory: directory.to_owned(),
                 not_before: time(0),
                 not_after: time(900),
+                received_at: time(10),
             }),
             failure: failure.map(|limit| OrderFailure {
                 message: String::new(),
@@ -141,15 +186,17 @@ mod tests {
         let (own, other) = (Some(DIRECTORY), Some("https://other.test"));
 
         for (issuer, failure, changed, expected) in [
-            (own, None, 9, 600),
-            (other, None, 9, 15),
+            (own, None, 9, 450),
+            (other, None, 9, 450),
+            (Some("https://staging.test"), None, 9, 15),
             (own, Some(None), 1, 700),
             (None, Some(None), 1, 700),
             (None, Some(None), 9, 15),
             (None, Some(own), 9, 700),
             (None, Some(other), 9, 15),
         ] {
-            let time = due_at(&certificate(issuer, failure), DIRECTORY, Version(changed));
+            let time =
+                due_at(&certificate(issuer, failure), DIRECTORY, Version(changed), &Suggestions::default());
 
             assert_eq!(time, Timestamp::from_seconds(expected), "{issuer:?} {failure:?} {changed}");
         }
@@ -158,9 +205,48 @@ mod tests {
     #[test]
     fn certificate_that_is_due_when_it_arrives_is_not_ordered_again_at_once() {
         let mut certificate = certificate(Some(DIRECTORY), None);
-        certificate.meta.updated_at = Timestamp::from_seconds(5000);
+        certificate.issued.as_mut().unwrap().received_at = Timestamp::from_seconds(5000);
 
-        assert_eq!(due_at(&certificate, DIRECTORY, Version(9)), Timestamp::from_seconds(5300));
+        assert_eq!(
+            due_at(&certificate, DIRECTORY, Version(9), &Suggestions::default()),
+            Timestamp::from_seconds(5300)
+        );
+    }
+
+    #[test]
+    fn host_keeps_its_certificate_until_a_trusted_wildcard_can_take_its_place() {
+        for (wildcard_issuer, now, due, unused) in [
+            (None, 500, "*.a.org old.a.org", 0),
+            (Some("https://staging.test"), 500, "*.a.org old.a.org", 0),
+            (Some(DIRECTORY), 400, "", 0),
+            (Some(DIRECTORY), 500, "*.a.org", 1),
+        ] {
+            let mut view = testkit::notation::parse("web");
+            let mut cluster = (**view.cluster().unwrap()).clone();
+            cluster.spec.labels.insert("drover.acme.dns".into(), "*.a.org=dns".into());
+            let mut web = (**view.services().next().unwrap()).clone();
+            web.spec.endpoint.route_format = Some(LabelFormat::Drover);
+            web.spec.labels.insert("drover.route".into(), "old.a.org new.a.org".into());
+            let stored = |host, issuer| {
+                Certificate { issued: certificate(issuer, None).issued, ..Certificate::new(host) }.into()
+            };
+            let objects = [
+                cluster.into(),
+                web.into(),
+                stored("old.a.org", Some(DIRECTORY)),
+                stored("*.a.org", wildcard_issuer),
+            ];
+            view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
+
+            let plan = plan(&view, Timestamp::from_seconds(now), &BTreeSet::new(), &Suggestions::default());
+
+            let hosts: Vec<&str> = plan.due.iter().map(|job| job.host().as_str()).collect();
+            assert_eq!(
+                (hosts.join(" ").as_str(), plan.unused.len()),
+                (due, unused),
+                "{wildcard_issuer:?} {now}"
+            );
+        }
     }
 
     #[test]
@@ -181,10 +267,11 @@ mod tests {
         let gone = Certificate { meta: Meta::default(), ..certificate(Some(DIRECTORY), None) };
         view.apply(view.index() + 1, Timestamp(0), [web.into(), gone.into()].map(Change::Put)).unwrap();
 
-        let [early, late] =
-            [899, 901].map(|now| plan(&view, Timestamp::from_seconds(now), &["b.org".to_owned()].into()));
+        let [early, late] = [899, 901].map(|now| {
+            plan(&view, Timestamp::from_seconds(now), &["b.org".to_owned()].into(), &Suggestions::default())
+        });
 
-        assert_eq!(early.due.iter().map(|request| request.host.as_str()).collect::<Vec<_>>(), ["a.org"]);
+        assert_eq!(early.due.iter().map(Job::host).collect::<Vec<_>>(), ["a.org"]);
         assert_eq!((early.unused.len(), late.unused.len()), (0, 1));
     }
 }

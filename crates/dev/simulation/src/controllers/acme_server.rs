@@ -52,6 +52,14 @@ impl acme::Connector for Connector {
         Ok(Arc::new(Self))
     }
 
+    fn dns_provider(
+        &self,
+        _: dns_provider::Config,
+        _: &str,
+    ) -> Result<dns_provider::Provider, dns_provider::Error> {
+        Err(dns_provider::Error::Request("the simulation has no DNS providers".into()))
+    }
+
     async fn resolve(&self, _host: &str) -> BTreeSet<IpAddr> {
         BTreeSet::new()
     }
@@ -123,6 +131,10 @@ impl Order {
             "challenge" => {
                 self.validate();
                 self.challenge().to_string()
+            }
+            // A new leader resumes the order, which the former one may still finalize, with the same key.
+            "finalize" if self.status == "valid" && !history::with(|history| history.is_fault_free) => {
+                self.to_json().to_string()
             }
             "finalize" => {
                 assert_eq!(self.status, "ready", "the order of {} is finalized", self.name);
