@@ -40,6 +40,8 @@ pub enum CertificateFault {
     /// The first order is in progress.
     Ordering,
     OrderFailed,
+    /// No client trusts its issuer.
+    Staging,
 }
 
 impl RouteProblem {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use model::{AcmeRefusal, CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
+use model::{CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
 use route_resolution::Resolution;
 use store::View;
@@ -12,7 +12,7 @@ use store::View;
 use crate::route_warning::missing_password;
 use crate::routes::{describe_conflict, read_certificate};
 use crate::traefik_warning::ServiceRoute;
-use crate::{CertificateFault, RouteFault, RouteProblem};
+use crate::{CertificateFault, CertificateSource, CertificateSources, RouteFault, RouteProblem};
 
 /// A certificate expires soon within this time, or in the last fifth of its validity if that is shorter.
 const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
@@ -22,6 +22,8 @@ const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
 pub struct RouteStatus<'v> {
     pub service: &'v Service,
     pub route: Route,
+    /// The host or the pattern to which its certificate belongs.
+    pub certificate_name: String,
     /// The end of the validity of its certificate, if it has one.
     pub expires_at: Option<Timestamp>,
     pub problems: Vec<RouteProblem>,
@@ -37,6 +39,7 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     let warnings: Vec<Option<String>> = all.iter().map(|route| route.warning(view, &all)).collect();
     let routes: Vec<(&Service, Route)> = all.into_iter().map(|it| (it.service, it.route)).collect();
     let provided = provided_certificates(view, &routes);
+    let sources = CertificateSources::new(view, now);
     let conflicts = conflicts(&routes);
     let versions: BTreeMap<_, _> = view
         .services()
@@ -46,10 +49,13 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     let mut of_nodes: BTreeMap<_, Vec<RouteProblem>> = BTreeMap::new();
     let status =
         |(((service, route), conflict), warning): (((_, Route), Option<RouteProblem>), Option<String>)| {
-            let CertificateState { validity, problem } = match provided.get(&route.host) {
+            let source = sources.source(route.host.as_str());
+            let (CertificateSource::Provided(name) | CertificateSource::Ordered(name)) = source;
+            let certificate_name = name.to_owned();
+            let CertificateState { validity, problem } = match provided.get(name) {
                 _ if route.scheme != Scheme::Https => CertificateState::default(),
                 Some(state) => state.clone(),
-                None => ordered_certificate(view, &route.host, now),
+                None => ordered_certificate(view, name, now),
             };
             let expiry = validity.as_ref().and_then(|validity| expiry(validity, now));
             let mut problems: Vec<RouteProblem> = [expiry, problem, conflict].into_iter().flatten().collect();
@@ -63,7 +69,13 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
                 problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
             }
             problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
-            RouteStatus { service, route, expires_at: validity.map(|validity| validity.end), problems }
+            RouteStatus {
+                service,
+                route,
+                certificate_name,
+                expires_at: validity.map(|validity| validity.end),
+                problems,
+            }
         };
     routes.into_iter().zip(conflicts).zip(warnings).map(status).collect()
 }
@@ -123,14 +135,14 @@ fn expiry(&Range { start, end }: &Range<Timestamp>, now: Timestamp) -> Option<Ro
 }
 
 /// Returns the certificates in secrets. One that many hosts share is parsed once.
-fn provided_certificates(view: &View, routes: &[(&Service, Route)]) -> BTreeMap<Host, CertificateState> {
+fn provided_certificates(view: &View, routes: &[(&Service, Route)]) -> BTreeMap<String, CertificateState> {
     let (mut by_secrets, mut by_host) = (BTreeMap::new(), BTreeMap::new());
     for (service, route) in routes.iter().filter(|(_, route)| !route.certificate_secrets.is_empty()) {
         let names = route.certificate_secrets.iter();
         let secrets: Vec<_> =
             names.map(|name| (name, view.route_secret(&service.spec, name).map(|it| it.id))).collect();
         let state = by_secrets.entry(secrets).or_insert_with(|| provided_certificate(view, service, route));
-        by_host.insert(route.host.clone(), state.clone());
+        by_host.insert(route.host.to_string(), state.clone());
     }
     by_host
 }
@@ -145,14 +157,10 @@ fn provided_certificate(view: &View, service: &Service, route: &Route) -> Certif
     }
 }
 
-fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateState {
-    let certificate = view.certificate(CertificateId::of_host(host.as_str()));
+fn ordered_certificate(view: &View, name: &str, now: Timestamp) -> CertificateState {
+    let certificate = view.certificate(CertificateId::of_host(name));
     let issued = certificate.and_then(|certificate| certificate.issued.as_ref());
-    let settings = view.cluster().and_then(|cluster| cluster.spec.labels.extensions().acme.as_ref());
-    let refusal = match settings {
-        _ if host.is_wildcard() => Some(AcmeRefusal::Wildcard),
-        settings => settings.and_then(|settings| settings.directory_for(host.as_str()).err()),
-    };
+    let refusal = view.acme_settings().and_then(|settings| settings.directory_for(name).err());
     let not_ordered = |text| RouteProblem::of_certificate(CertificateFault::NotOrdered, text);
     let problem = match (refusal, certificate.and_then(|certificate| certificate.failure.as_ref()), issued) {
         (Some(reason), _, None) => Some(not_ordered(format!("self-signed certificate: {reason}"))),
@@ -164,7 +172,9 @@ fn ordered_certificate(view: &View, host: &Host, now: Timestamp) -> CertificateS
         (None, None, None) => {
             Some(RouteProblem::of_certificate(CertificateFault::Ordering, "ordering a certificate"))
         }
-        (None, None, Some(_)) => None,
+        (None, None, Some(issued)) => issued.is_staging().then(|| {
+            RouteProblem::of_certificate(CertificateFault::Staging, "certificate of a staging server")
+        }),
     };
     CertificateState { validity: issued.map(|issued| issued.not_before..issued.not_after), problem }
 }

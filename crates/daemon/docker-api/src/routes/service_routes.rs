@@ -35,7 +35,9 @@ async fn list(app: App) -> RouteResult {
     Ok(respond::ok(&routes))
 }
 
-fn summary(RouteStatus { service, route, expires_at, problems }: RouteStatus<'_>) -> RouteSummary {
+fn summary(
+    RouteStatus { service, route, certificate_name: _, expires_at, problems }: RouteStatus<'_>,
+) -> RouteSummary {
     RouteSummary {
         url: route.to_string(),
         service_id: service.id.to_string(),

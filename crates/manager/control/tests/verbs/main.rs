@@ -4,6 +4,7 @@
 
 mod admission;
 mod attachments;
+mod certificates;
 mod cluster;
 mod failing_updates;
 mod find;

@@ -7,7 +7,7 @@ use store::Change;
 use crate::support::{Cluster, spec};
 
 /// Returns a spec with labels, in which `route` stands for `drover.route`.
-fn labeled(words: &str, labels: &str) -> ServiceSpec {
+pub fn labeled(words: &str, labels: &str) -> ServiceSpec {
     let labels = labels.split_whitespace().map(|label| label.split_once('=').unwrap());
     let name =
         |name: &str| if name.starts_with("route") { format!("drover.{name}") } else { name.to_owned() };
@@ -54,7 +54,7 @@ fn warnings(cluster: &Cluster) -> BTreeMap<String, String> {
 }
 
 /// Creates the secrets `NAME.crt` and `NAME.key` for a host, valid until the start of a year.
-async fn create_certificate(cluster: &Cluster, name: &str, host: &str, year: i32) {
+pub async fn create_certificate(cluster: &Cluster, name: &str, host: &str, year: i32) {
     let (key, mut params) =
         (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::new([host.to_owned()]).unwrap());
     params.not_after = rcgen::date_time_ymd(year, 1, 1);
@@ -69,7 +69,7 @@ async fn create_certificate(cluster: &Cluster, name: &str, host: &str, year: i32
 }
 
 /// A time in the year 2001.
-fn clock() -> Timestamp {
+pub fn clock() -> Timestamp {
     Timestamp::from_seconds(1_000_000_000)
 }
 

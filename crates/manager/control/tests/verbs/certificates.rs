@@ -1,0 +1,102 @@
+use control::CertificateSource::{Ordered, Provided};
+use control::{CertificateSources, Error, Rotation, route_statuses};
+use model::{
+    Certificate, FormatVersion, IssuedCertificate, RevocationReason, SecretData, SecretKind, SecretSpec,
+    Timestamp,
+};
+use store::Change;
+
+use crate::routes::{clock, create_certificate, labeled};
+use crate::support::Cluster;
+
+async fn set(cluster: &Cluster, setting: &str, value: &str) -> Result<(), Error> {
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels.insert(format!("drover.acme.{setting}"), value.into());
+    cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await
+}
+
+async fn with_dns_secret() -> Cluster {
+    let cluster = Cluster::with_clock(clock).await;
+    let data = SecretData("provider=cloudflare\ntoken=a".into());
+    let spec = SecretSpec { name: "dns".into(), data, ..SecretSpec::default() };
+    cluster.control.create_secret(SecretKind::Secret, spec).await.unwrap();
+    cluster
+}
+
+#[track_caller]
+fn is_refused<T: std::fmt::Debug>(result: Result<T, Error>, expected: &str) {
+    let error = result.unwrap_err();
+    assert!(error.message.contains(expected), "{error}");
+}
+
+#[tokio::test]
+async fn host_that_a_provided_certificate_covers_needs_no_order() {
+    for (pattern, stack, expected) in [
+        ("*.own.org", "", Provided("*.own.org")),
+        ("*", "", Provided("*")),
+        ("*", "com.docker.stack.namespace=other", Ordered("a.own.org")),
+    ] {
+        let cluster = Cluster::with_clock(clock).await;
+        create_certificate(&cluster, "own", "*.own.org", 2030).await;
+        let labels = format!("route={pattern} route.certificate=own.crt,own.key {stack}");
+        cluster.control.create_service(labeled("owner", &labels)).await.unwrap();
+        cluster.control.create_service(labeled("web", "route=a.own.org,b.a.own.org")).await.unwrap();
+        let view = cluster.view();
+
+        let [valid, expired] = [clock(), Timestamp(i64::MAX)].map(|now| CertificateSources::new(&view, now));
+
+        assert_eq!(
+            [valid.source("a.own.org"), valid.source("b.a.own.org")],
+            [expected, Ordered("b.a.own.org")]
+        );
+        assert_eq!(expired.source("a.own.org"), Ordered("a.own.org"));
+        assert_eq!(route_statuses(&view, clock())[1].expires_at.is_some(), stack.is_empty());
+        assert_eq!(cluster.control.renew_certificate("a.own.org").await.is_err(), stack.is_empty());
+    }
+}
+
+#[tokio::test]
+async fn secrets_of_the_settings_are_checked_and_kept() {
+    let cluster = with_dns_secret().await;
+
+    is_refused(set(&cluster, "dns", "a.org=other").await, "does not exist");
+    is_refused(set(&cluster, "eab", "dns").await, "KEY_ID:HMAC_KEY");
+    set(&cluster, "dns", "a.org=dns").await.unwrap();
+    is_refused(cluster.control.remove_secret(SecretKind::Secret, "dns").await, "in use by the cluster");
+}
+
+#[tokio::test]
+async fn wildcard_route_needs_a_provider_and_nodes_that_read_it() {
+    let cluster = with_dns_secret().await;
+    let create = |name, labels| cluster.control.create_service(labeled(name, labels));
+
+    is_refused(create("web", "route=*.a.org").await, "--acme-dns");
+    set(&cluster, "dns", "a.org=dns").await.unwrap();
+    create("web", "route=*.a.org,b.a.org").await.unwrap();
+
+    assert_eq!(cluster.service("web").spec.route_labels().unwrap().format_version(), FormatVersion::V4);
+    assert_eq!(cluster.control.renew_certificate("b.a.org").await.unwrap(), "*.a.org");
+    is_refused(
+        cluster.control.revoke_certificate("b.a.org", RevocationReason::Unspecified).await,
+        "'*.a.org'",
+    );
+    cluster.propose_notation("node old plugin=Format:3").await;
+    is_refused(create("other", "route=*.c.a.org").await, "upgrade Drover on old");
+}
+
+#[tokio::test]
+async fn pending_revocations_are_limited() {
+    let cluster = Cluster::with_clock(clock).await;
+    cluster.put(vec![Change::Put(Certificate::new("a.org").into())]).await;
+
+    for number in [0, 0].into_iter().chain(1..=10) {
+        let mut certificate = (**cluster.view().certificates().next().unwrap()).clone();
+        certificate.issued =
+            Some(IssuedCertificate { not_after: Timestamp(i64::MAX - number), ..Default::default() });
+        cluster.put(vec![Change::Put(certificate.into())]).await;
+
+        let result = cluster.control.revoke_certificate("a.org", RevocationReason::Unspecified).await;
+
+        assert_eq!(result.is_ok(), number < 10, "{result:?}");
+    }
+}
