@@ -1,6 +1,6 @@
 //! Failures of the data path, firewalls, names, routes and certificates.
 
-use super::table::{Failure, Table, problems};
+use super::table::{Failure, Table};
 use crate::support::{Lab, Pebble, add_name, create_certificate, eventually, image_archive};
 
 const CREATE: &str = "drover service create --detach --no-resolve-image --stop-grace-period 0s --name";
@@ -132,14 +132,11 @@ fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
             .induce(&nft_table("inet outside", "output", "tcp dport { 80, 443 } reject with tcp reset"))
             .induce(&format!("{CREATE} shop --route https://shop.test {WHOAMI}"))
             .says(&["check that firewalls allow ports 80 and 443"])
-            .repair("service update --detach shop", || {
+            .repair("route renew shop.test", || {
                 lab.sh("m1", "nft delete table inet outside").success();
                 // An order that began before the repair may still fail.
                 eventually(60, "the order succeeds", || {
-                    lab.drover("m1", "service update --detach shop").success();
-                    let mut open = problems(lab, "m1")?.into_iter();
-                    open.find(|it| it["Kind"] == "certificate-order-failed")
-                        .map_or(Ok(()), |it| Err(it.to_string()))
+                    lab.drover("m1", "route renew shop.test").into_result()
                 });
             }),
         Failure::new("certificate expires tomorrow", "certificate-expiring", "https://own.test")

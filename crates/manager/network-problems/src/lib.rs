@@ -2,6 +2,7 @@
 //!
 //! [`problems`] is a pure function. It probes nothing, and knows nothing of the ports on which tasks listen.
 
+mod certificate;
 mod data_path;
 mod firewall;
 mod lookup;
@@ -25,5 +26,6 @@ pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected>
     all.extend(subnet::problems(view));
     all.extend(lookup::problems(view, &reports));
     all.extend(route::problems(view, now));
+    all.extend(certificate::problems(view, &all));
     all
 }

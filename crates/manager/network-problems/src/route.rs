@@ -90,7 +90,7 @@ fn route_problem(
 
 /// Returns the problem of a route's certificate. A failed order explains an expiry, and so replaces it.
 fn certificate_problem(status: &RouteStatus<'_>) -> Option<Detected> {
-    use control::CertificateFault::{Expired, Expiring, Invalid, NotOrdered, OrderFailed};
+    use control::CertificateFault::{Expired, Expiring, Invalid, NotOrdered, OrderFailed, Staging};
 
     let find = |fault| status.problems.iter().find(|problem| problem.fault == RouteFault::Certificate(fault));
     let replacement = || {
@@ -98,15 +98,18 @@ fn certificate_problem(status: &RouteStatus<'_>) -> Option<Detected> {
         Remedy::new(text, "none: open connections stay")
     };
     let (kind, cause, remedy) = if let Some(failure) = find(OrderFailed) {
-        let remedy = Remedy::new(
-            "remove this cause, then wait for the next order, or repeat it at once by an update without changes",
-            "failed orders count towards the rate limits of the ACME server. The update makes the current \
-             version the previous one, to which a rollback returns",
-        );
-        let remedy = remedy.command(["drover", "service", "update", "--detach", &status.service.spec.name]);
+        let remedy = crate::certificate::order_remedy(&status.certificate_name);
         (
             "certificate-order-failed",
             format!("the order of its certificate has failed: {}", failure.text),
+            remedy,
+        )
+    } else if find(Staging).is_some() {
+        let text = "select the production server with `drover swarm update --acme-directory`";
+        let remedy = Remedy::new(text, "the orders count towards its rate limits");
+        (
+            "certificate-staging",
+            "no client trusts its certificate, which is from a staging server".to_owned(),
             remedy,
         )
     } else if let Some(invalid) = find(Invalid) {
@@ -120,7 +123,7 @@ fn certificate_problem(status: &RouteStatus<'_>) -> Option<Detected> {
         Some(end) => format!("the certificate is valid until {}", Time::from(end)),
         None => "clients get a self-signed certificate".to_owned(),
     };
-    let object = route_object(&format!("https://{}", status.route.host), status.service);
+    let object = route_object(&format!("https://{}", status.certificate_name), status.service);
     let detected = Detected::new(kind, severity, object, cause, remedy).evidence([validity]);
     Some(detected.evidence(find(NotOrdered).map(|reason| &reason.text)))
 }

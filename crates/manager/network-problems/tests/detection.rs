@@ -259,3 +259,42 @@ fn each_fault_of_a_route_has_its_kind() {
         assert_eq!(cluster.problems().iter().map(|it| &it.kind).collect::<Vec<_>>(), [kind]);
     }
 }
+
+#[test]
+fn wildcards_revocations_and_the_contact_address_have_problems() {
+    let failure =
+        Some(OrderFailure { message: "refused".into(), count: 1, retry_at: NOW, rate_limited_by: None });
+    let issued = IssuedCertificate {
+        directory: "https://staging.test".into(),
+        not_after: Timestamp(i64::MAX),
+        ..Default::default()
+    };
+    let reason = model::RevocationReason::Unspecified;
+    let revocations = vec![model::Revocation { issued: issued.clone(), reason, failure: failure.clone() }];
+    let new = || Certificate::new("*.a.org");
+    for (urls, certificate, email, cause) in [
+        ("http://a.org", Certificate { failure: failure.clone(), ..new() }, "", "order of its certificate"),
+        ("b.a.org c.a.org", Certificate { failure, ..new() }, "", "order of its certificate"),
+        ("b.a.org", Certificate { issued: Some(issued), ..new() }, "", "staging server"),
+        ("http://a.org", Certificate { revocations, ..new() }, "", "revocation"),
+        ("http://a.org", new(), "a@b", "contact address: forbidden"),
+    ] {
+        let mut cluster = Cluster::new("web : 1→a running");
+        let mut settings = (**cluster.view.cluster().unwrap()).clone();
+        for (name, value) in [("directory", "https://ca.test"), ("dns", "*.a.org=dns"), ("email", email)] {
+            settings.spec.labels.insert(format!("drover.acme.{name}"), value.into());
+        }
+        settings.acme_account = Some(model::AcmeAccount {
+            directory: "https://ca.test".into(),
+            email: "a@b".into(),
+            contact_error: Some("forbidden".into()),
+            ..Default::default()
+        });
+
+        cluster.put(settings);
+        cluster.route("web", urls);
+        cluster.put(certificate);
+
+        cluster.expect(cause);
+    }
+}

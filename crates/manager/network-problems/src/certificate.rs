@@ -1,0 +1,57 @@
+//! The problems of the ACME client that belong to no route.
+
+use model::{AcmeSettings, Certificate, CertificateId};
+use problem::{Detected, Object, ObjectKind, Remedy, Severity};
+use store::View;
+
+/// Returns them, except for those among the problems of routes.
+pub(crate) fn problems(view: &View, of_routes: &[Detected]) -> Vec<Detected> {
+    let mut all: Vec<Detected> = view.certificates().filter_map(|it| failed_revocation(it)).collect();
+    let Some(settings) = view.acme_settings() else { return all };
+    all.extend(refused_contact(view, settings));
+    let wildcards = settings.wildcards().filter(|name| settings.directory_for(name).is_ok());
+    let failed = wildcards.filter_map(|name| failed_order(view.certificate(CertificateId::of_host(&name))?));
+    all.extend(failed.filter(|new| of_routes.iter().all(|known| known.problem.id != new.problem.id)));
+    all
+}
+
+pub(crate) fn order_remedy(name: &str) -> Remedy {
+    let text = "remove this cause, then wait for the next order, or repeat it at once";
+    Remedy::new(text, "failed orders count towards the rate limits of the ACME server")
+        .command(["drover", "route", "renew", name])
+}
+
+fn object(certificate: &Certificate) -> Object {
+    let url = format!("https://{}", certificate.host);
+    Object::new(ObjectKind::Route, &url, &url)
+}
+
+fn failed_order(certificate: &Certificate) -> Option<Detected> {
+    let cause = format!("the order of its certificate has failed: {}", certificate.failure.as_ref()?.message);
+    let remedy = order_remedy(&certificate.host);
+    Some(Detected::new("certificate-order-failed", Severity::Warning, object(certificate), cause, remedy))
+}
+
+fn failed_revocation(certificate: &Certificate) -> Option<Detected> {
+    let failure = certificate.revocations.iter().find_map(|revocation| revocation.failure.as_ref())?;
+    let cause = format!("the revocation of a certificate has failed: {}", failure.message);
+    let text =
+        "remove this cause and wait for the next attempt, or ask the authority to revoke the certificate";
+    let remedy = Remedy::new(text, "clients accept the certificate until then");
+    Some(Detected::new(
+        "certificate-revocation-failed",
+        Severity::Warning,
+        object(certificate),
+        cause,
+        remedy,
+    ))
+}
+
+fn refused_contact(view: &View, settings: &AcmeSettings) -> Option<Detected> {
+    let account = view.cluster()?.acme_account.as_ref()?.find(settings.directory.as_ref()?)?;
+    let reason = account.contact_error.as_ref().filter(|_| account.email == settings.email)?;
+    let cause = format!("the ACME server has refused the contact address: {reason}");
+    let remedy =
+        Remedy::new("set another address with `drover swarm update --acme-email`", "none: orders continue");
+    Some(Detected::new("acme-contact-refused", Severity::Warning, Object::cluster(), cause, remedy))
+}
