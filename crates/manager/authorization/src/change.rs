@@ -50,7 +50,7 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
         },
         Object::Network(network) if network.spec.ingress => refuse("changes the ingress network"),
         Object::Network(network) => scope.check_labels(&network.spec.labels),
-        Object::Secret(secret) => scope.check_labels(&secret.spec.labels),
+        Object::Secret(secret) => scope.check_secret(secret),
         Object::Cluster(_)
         | Object::Node(_)
         | Object::Task(_)

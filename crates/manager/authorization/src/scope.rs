@@ -1,6 +1,6 @@
 //! The stacks of a user with the role `deploy`, and the names that belong to them.
 
-use model::{Labels, STACK_LABEL, User};
+use model::{Labels, STACK_LABEL, Secret, User};
 use store::View;
 
 use crate::{Denied, refuse};
@@ -40,6 +40,14 @@ impl<'a> Scope<'a> {
             None => "an object outside of all stacks".to_owned(),
         };
         refuse(format!("concerns {object}; the user may change {}", self.user.stacks.join(", ")))
+    }
+
+    /// Refuses a secret that is not the user's, or has credentials of the cluster.
+    pub fn check_secret(self, secret: &Secret) -> Result<(), Denied> {
+        if self.view.is_acme_secret(secret) {
+            return refuse(format!("concerns the secret {} of the ACME settings", secret.spec.name));
+        }
+        self.check_labels(&secret.spec.labels)
     }
 
     /// Refuses an object of another stack. Those outside of all stacks are shared.

@@ -52,7 +52,7 @@ fn check_spec(
     networks.iter().try_for_each(|attachment| network::check_attachment(scope, attachment))?;
     for mount in &container.secrets {
         match scope.view.secret(mount.id) {
-            Some(secret) => scope.check_labels(&secret.spec.labels)?,
+            Some(secret) => scope.check_secret(secret)?,
             None => return refuse(format!("uses the unknown {} {}", mount.kind, mount.name)),
         }
     }

@@ -480,3 +480,24 @@ fn forward_authentication_reaches_only_services_of_the_stacks() {
         check(&view, service, expected);
     }
 }
+
+#[test]
+fn secrets_of_the_acme_settings_are_neither_created_nor_mounted() {
+    let mut view = notation::parse("node a");
+    let (kind, id, name) = (model::SecretKind::Secret, model::SecretId::from_bits(1), "shop_dns".to_owned());
+    let spec = model::SecretSpec {
+        name: name.clone(),
+        labels: labels(&[(STACK_LABEL, "shop")]),
+        ..Default::default()
+    };
+    let (secret, mut service) = (model::Secret { id, meta: Default::default(), kind, spec }, web());
+    let mount = model::SecretMount { kind, id, name, target: "a".into(), uid: 0, gid: 0, mode: 0 };
+    service.spec.task.container.secrets.push(mount);
+    let mut cluster = (**view.cluster().unwrap()).clone();
+    cluster.spec.labels.insert("drover.acme.dns".into(), "a.org=shop_dns".into());
+    put(&mut view, cluster);
+
+    check(&view, secret.clone(), "of the ACME settings");
+    put(&mut view, secret);
+    check(&view, service, "of the ACME settings");
+}
