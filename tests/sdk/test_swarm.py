@@ -64,6 +64,11 @@ class Swarm(TestCase):
         listed = [(route["URL"], route["Weight"], route["Problems"]) for route in routes]
         self.assertEqual(listed, [("http://shop.test/api", 3, ["no task is running"])])
 
+    def test_unknown_host_has_no_certificate(self) -> None:
+        for method, suffix in [("GET", ""), ("POST", "/renew"), ("POST", "/revoke?key_compromise=true")]:
+            with self.assertRaisesRegex(OSError, "404"):
+                send(manager, method, f"/drover/certificates/unknown.test{suffix}")
+
     def test_user_is_created_and_audited(self) -> None:
         created = send(manager, "POST", "/drover/users/create", json={"Name": "ci", "Role": "deploy"}).json()
         users = send(manager, "GET", "/drover/users").json()

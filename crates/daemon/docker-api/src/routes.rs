@@ -7,6 +7,7 @@ mod backup;
 mod binary;
 mod build;
 mod buildkit;
+mod certificate;
 mod cluster_events;
 mod cluster_volumes;
 mod container;
@@ -97,6 +98,7 @@ fn all() -> Routes {
         .merge(dry_run::routes())
         .merge(service_logs::routes())
         .merge(service_routes::routes())
+        .merge(certificate::routes())
         .merge(service_runs::routes())
         .merge(task::routes())
         .merge(secret::routes())

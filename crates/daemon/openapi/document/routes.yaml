@@ -9,8 +9,66 @@ paths:
           description: The routes, ordered by host and path.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/RouteSummary'}}}}
 
+  /drover/certificates/{name}:
+    get:
+      operationId: inspectCertificate
+      summary: Describe the ordered certificate of a host or a wildcard
+      x-drover-extension: true
+      responses:
+        '200':
+          description: Its status.
+          content: {application/json: {schema: {$ref: '#/components/schemas/CertificateStatus'}}}
+        '404':
+          description: The name is unknown.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+
+  /drover/certificates/{name}/renew:
+    post:
+      operationId: renewCertificate
+      summary: Request a new key and certificate for a host or a wildcard
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The request is stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/CertificateRenewal'}}}
+        '404':
+          description: The name is unknown.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+
+  /drover/certificates/{name}/revoke:
+    post:
+      operationId: revokeCertificate
+      summary: Request the revocation and the replacement of a certificate
+      x-drover-extension: true
+      parameters:
+        - {name: key_compromise, in: query, schema: {type: boolean}, description: Tells the issuer that the key has leaked.}
+      responses:
+        '204': {description: The request is stored.}
+        '404':
+          description: The name is unknown.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+
 components:
   schemas:
+    CertificateRenewal:
+      type: object
+      description: The response to a request for a renewal.
+      required: [Name]
+      properties:
+        Name: {type: string, description: 'The host, or the wildcard whose certificate it shares.'}
+
+    CertificateStatus:
+      type: object
+      description: A certificate, and the progress of the requests of users.
+      required: [Directory, RenewalPending, OrderError, RevocationPending, RevocationError]
+      properties:
+        Directory: {type: string, description: The directory URL of its issuer; empty before the first order has succeeded.}
+        ExpiresAt: {type: string}
+        RenewalPending: {type: boolean}
+        OrderError: {type: string, description: 'Why the last order has failed, until the next one is due.'}
+        RevocationPending: {type: boolean}
+        RevocationError: {type: string, description: Why the latest pending revocation has failed.}
+
     RouteSummary:
       type: object
       description: A route in a list.
