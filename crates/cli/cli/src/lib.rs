@@ -16,6 +16,7 @@ mod network;
 mod node;
 mod port_forward;
 mod route;
+mod route_certificate;
 mod secret;
 mod swarm;
 mod system;

@@ -12,6 +12,8 @@ use format::Listing;
 use problem::{ProblemList, Severity};
 use serde_json::{Value, json};
 
+use crate::route_certificate;
+
 const COLUMNS: &[(&str, &str)] = &[
     ("URL", "URL"),
     ("Service", "SERVICE"),
@@ -31,6 +33,10 @@ pub enum Command {
     /// List routes, with their certificates and problems
     #[command(visible_alias = "list")]
     Ls(ListArguments),
+    /// Order new keys and certificates for hosts
+    Renew(route_certificate::Arguments),
+    /// Revoke the certificates of hosts, and order new ones
+    Revoke(route_certificate::RevokeArguments),
     /// Manage named sets of options, which routes share
     #[command(subcommand)]
     Options(options::Command),
@@ -57,6 +63,8 @@ impl Command {
     /// Runs the command.
     pub async fn run(self, context: &mut Context) -> Result<()> {
         let arguments = match self {
+            Self::Renew(arguments) => return route_certificate::renew(context, arguments).await,
+            Self::Revoke(arguments) => return route_certificate::revoke(context, arguments).await,
             Self::Ls(arguments) => arguments,
             Self::Options(command) => return command.run(context).await,
         };

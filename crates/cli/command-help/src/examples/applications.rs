@@ -154,6 +154,14 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Remove a set", "drover route options rm office")],
     },
     Examples {
+        commands: &["route renew"],
+        lines: &[("Repeat a failed order at once", "drover route renew shop.example.com")],
+    },
+    Examples {
+        commands: &["route revoke"],
+        lines: &[("Replace a key that has leaked", "drover route revoke --key-compromise shop.example.com")],
+    },
+    Examples {
         commands: &["secret create"],
         lines: &[
             ("Store the content of a file", "drover secret create tls-key server.key"),
