@@ -15,6 +15,7 @@ mod build_options;
 mod build_sources;
 mod build_steps;
 mod buildx_driver;
+mod certificates;
 mod client_address;
 mod clients;
 mod cluster_registry;

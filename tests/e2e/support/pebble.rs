@@ -18,18 +18,25 @@ pub struct Pebble {
 
 impl Pebble {
     pub fn start(lab: &Lab, host: &str, validity_seconds: u32) -> Self {
+        Self::start_with(lab, host, serde_json::json!({"certificateValidityPeriod": validity_seconds}), &[])
+    }
+
+    /// Starts it with further keys of its configuration, and with flags.
+    pub fn start_with(lab: &Lab, host: &str, mut settings: serde_json::Value, flags: &[&str]) -> Self {
         let (dir, address) = (lab.host_dir(host), lab.address(host));
         let (certificate, key) = create_certificate(&dir, "pebble", &format!("IP:{address}"));
-        let config = serde_json::json!({"pebble": {
+        let mut config = serde_json::json!({"pebble": {
             "listenAddress": format!("{address}:14000"), "managementListenAddress": format!("{address}:15000"),
             "certificate": certificate, "privateKey": key, "httpPort": 80, "tlsPort": 443,
-            "certificateValidityPeriod": validity_seconds,
         }});
+        config["pebble"].as_object_mut().unwrap().append(settings.as_object_mut().unwrap());
         let config_path = dir.join("pebble.json").display().to_string();
         std::fs::write(&config_path, config.to_string()).unwrap();
         let variables = ["PEBBLE_WFE_NONCEREJECT=40", "PEBBLE_VA_SLEEPTIME=2", "PEBBLE_AUTHZREUSE=0"];
-        let mut command =
-            lab.command_on(host, &[&["env"], &variables[..], &["pebble", "-config", &config_path]].concat());
+        let mut command = lab.command_on(
+            host,
+            &[&["env"], &variables[..], &["pebble", "-config", &config_path], flags].concat(),
+        );
         let process = BackgroundProcess::start_redirected(
             command.stdout(File::create(dir.join("pebble.log")).unwrap()),
         );
