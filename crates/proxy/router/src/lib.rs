@@ -14,6 +14,7 @@ mod apr1;
 mod basic_auth;
 mod certificates;
 mod compression;
+mod condition;
 mod host;
 mod message;
 mod middleware;

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use route::{Host, PathKind, PathMatch, Route, Scheme};
+use route::{BudgetExceeded, Condition, Host, PathKind, PathMatch, Route, Scheme};
 
+use crate::condition::{Case, Evaluation};
 use crate::readings::readings;
 use crate::{Fields, Reply, Request, Target, host, path};
 
@@ -38,6 +39,7 @@ pub struct Router<U> {
 pub struct Targets<U> {
     scheme: Scheme,
     path: PathMatch,
+    conditions: Vec<Condition>,
     /// The place in Traefik's order, if the route has one. Of equal priorities, passwords come first.
     rank: Option<(i64, Reverse<Scheme>, bool)>,
     is_restricted: bool,
@@ -81,6 +83,16 @@ impl<U> Router<U> {
 
     /// Returns the targets of a request, or the reply if it has none.
     pub fn select<F: Fields>(&self, request: &Request<'_, F>) -> Result<&Targets<U>, Reply> {
+        let evaluation = Evaluation::new(request);
+        let selected = self.search(request, &evaluation);
+        if evaluation.is_exhausted() { Err(BudgetExceeded.into()) } else { selected }
+    }
+
+    fn search<F: Fields>(
+        &self,
+        request: &Request<'_, F>,
+        evaluation: &Evaluation<'_, F>,
+    ) -> Result<&Targets<U>, Reply> {
         // In HTTP/2, the target may be any text, which a backend of HTTP/1 could take for a URL with another host.
         if !request.target.starts_with(b"/") && request.target != b"*" {
             return Err(Reply::new(400, "the path does not begin with /\n"));
@@ -94,15 +106,19 @@ impl<U> Router<U> {
         let path = path
             .or_else(|| path::normalize_with_dots(request.target))
             .ok_or_else(|| PathRefusal::Invalid.reply())?;
-        let found = candidates.find(request.scheme, |group| group.path.matches(&path));
+        let found = candidates.find(request.scheme, |group| {
+            group.path.matches(&path) && evaluation.holds(&group.conditions, &path, Case::Exact)
+        });
         if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group)) {
             return Err(PathRefusal::Invalid.reply());
         }
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
-            group if group.scheme == request.scheme => match candidates.check(group, request.target) {
-                Ok(()) => Ok(group),
-                Err(refusal) => Err(refusal.reply()),
-            },
+            group if group.scheme == request.scheme => {
+                match candidates.check(group, request.target, evaluation) {
+                    Ok(()) => Ok(group),
+                    Err(refusal) => Err(refusal.reply()),
+                }
+            }
             group if group.scheme == Scheme::Https => Err(Reply::redirect(308, https_url(request))),
             // Browsers reuse a connection for all hosts of its certificate, and open another one after this status.
             _ => Err(Reply::new(421, "this host needs a connection of its own\n")),
@@ -125,6 +141,7 @@ impl<U> Router<U> {
 }
 
 /// Groups the routes of a host, the most specific first. Unchanged targets are taken from `previous`.
+#[expect(clippy::mutable_key_type, reason = "patterns are compared by their text, and not by their caches")]
 fn group_by_url<U>(routes: Vec<(Route, Arc<U>)>, previous: &[Targets<U>]) -> Arc<[Targets<U>]> {
     let mut known: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for target in previous.iter().flat_map(Targets::iter) {
@@ -132,15 +149,22 @@ fn group_by_url<U>(routes: Vec<(Route, Arc<U>)>, previous: &[Targets<U>]) -> Arc
     }
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (route, upstream) in routes {
-        let key = (route.scheme, route.path.clone());
+        let key = (route.scheme, route.path.clone(), route.conditions.clone(), route.priority);
         let mut of_upstream = known.get(&Arc::as_ptr(&upstream)).into_iter().flatten().copied();
         let same = of_upstream.find(|target| target.route == route).cloned();
         groups.entry(key).or_default().push(same.unwrap_or_else(|| Arc::new(Target::new(route, upstream))));
     }
-    let mut groups: Vec<_> =
-        groups.into_iter().map(|((scheme, path), targets)| Targets::new(scheme, path, targets)).collect();
+    let mut groups: Vec<_> = groups
+        .into_iter()
+        .map(|((scheme, path, conditions, _), targets)| Targets::new(scheme, path, conditions, targets))
+        .collect();
     groups.sort_by_key(|group| {
-        (Reverse(group.path.path.len()), group.path.kind != PathKind::Exact, group.scheme)
+        (
+            Reverse(group.path.path.len()),
+            group.path.kind != PathKind::Exact,
+            group.scheme,
+            group.conditions.is_empty(),
+        )
     });
     groups.into()
 }
@@ -155,44 +179,72 @@ impl<'r, U> Candidates<'r, U> {
 
     /// Returns the most specific route that matches. If that is in Traefik's order, so is the choice.
     fn find(&self, scheme: Scheme, is_match: impl Fn(&Targets<U>) -> bool) -> Option<&'r Targets<U>> {
-        let mut matching = self.eligible(scheme).filter(|group| is_match(group));
-        let first = matching.next()?;
+        let mut groups = self.eligible(scheme);
+        let first = groups.find(|group| is_match(group))?;
         if first.rank.is_none() {
             return Some(first);
         }
-        Some(matching.fold(first, |best, group| if group.rank > best.rank { group } else { best }))
+        Some(
+            groups.fold(
+                first,
+                |best, group| if group.rank > best.rank && is_match(group) { group } else { best },
+            ),
+        )
     }
 
     /// Dot segments can lead to any path of the host, so that no route may have a restriction that the `chosen` one lacks.
     fn allows_dot_segments(&self, chosen: &Targets<U>) -> bool {
         chosen.iter().all(|target| target.route.policy.allows_dot_segments())
+            && chosen.conditions.is_empty()
             && !self.eligible(chosen.scheme).any(|other| chosen.admits_more_than(other))
     }
 
     /// Refuses a target that a backend may read as one of another route, whose restrictions the `chosen` one lacks.
-    fn check(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), PathRefusal> {
+    fn check(
+        &self,
+        chosen: &Targets<U>,
+        target: &[u8],
+        evaluation: &Evaluation<'_, impl Fields>,
+    ) -> Result<(), PathRefusal> {
         for (prefix, stripped) in chosen.iter().filter_map(|it| it.strip_prefix(target)) {
             // Without the prefix `/a`, `/a..` is `/..`, and `/ab` is the same as `/a/b`.
             if path::normalize(&stripped).is_none() && !self.allows_dot_segments(chosen) {
                 return Err(PathRefusal::Invalid);
             }
-            self.check_readings(chosen, &[prefix.trim_end_matches('/').as_bytes(), &stripped].concat())?;
+            self.check_readings(
+                chosen,
+                &[prefix.trim_end_matches('/').as_bytes(), &stripped].concat(),
+                evaluation,
+            )?;
         }
-        self.check_readings(chosen, target)
+        self.check_readings(chosen, target, evaluation)
     }
 
-    fn check_readings(&self, chosen: &Targets<U>, target: &[u8]) -> Result<(), PathRefusal> {
+    fn check_readings(
+        &self,
+        chosen: &Targets<U>,
+        target: &[u8],
+        evaluation: &Evaluation<'_, impl Fields>,
+    ) -> Result<(), PathRefusal> {
         let may_restrict = |group: &Targets<U>| {
             !std::ptr::eq(group, chosen) && (group.is_restricted || group.scheme != chosen.scheme)
         };
-        if !self.eligible(chosen.scheme).any(may_restrict) {
+        let exclusions = || chosen.conditions.iter().filter(|condition| condition.excludes_paths());
+        if !self.eligible(chosen.scheme).any(may_restrict) && exclusions().next().is_none() {
             return Ok(());
         }
         for path in readings(path::without_query(target)).ok_or(PathRefusal::Ambiguous)? {
-            let exact = self.find(chosen.scheme, |group| group.matches_by(&path, <[u8]>::eq));
+            // A negation may be all that keeps a path from the public.
+            if ![Case::Exact, Case::Any].into_iter().all(|case| evaluation.holds(exclusions(), &path, case)) {
+                return Err(PathRefusal::Ambiguous);
+            }
+            let matches = |group: &Targets<U>, case: Case| {
+                case.matches(&group.path, &path) && evaluation.holds(&group.conditions, &path, case)
+            };
+            let exact = self.find(chosen.scheme, |group| matches(group, Case::Exact));
             // Routes that differ only in case show that their backends tell them apart.
             let in_any_case = self.find(chosen.scheme, |group| {
-                group.matches_by(&path, <[u8]>::eq_ignore_ascii_case) && !group.differs_in_case_from(chosen)
+                matches(group, Case::Any) && !group.differs_in_case_from(chosen)
             });
             let mut others = [exact, in_any_case].into_iter().flatten().filter(|group| may_restrict(group));
             if others.any(|other| chosen.admits_more_than(other)) {
@@ -204,17 +256,16 @@ impl<'r, U> Candidates<'r, U> {
 }
 
 impl<U> Targets<U> {
-    fn new(scheme: Scheme, path: PathMatch, targets: Vec<Arc<Target<U>>>) -> Targets<U> {
+    fn new(
+        scheme: Scheme,
+        path: PathMatch,
+        conditions: Vec<Condition>,
+        targets: Vec<Arc<Target<U>>>,
+    ) -> Targets<U> {
         let rank = |route: &Route| Some((route.priority?, Reverse(scheme), route.policy.is_protected()));
         let rank = targets.iter().filter_map(|target| rank(&target.route)).max();
         let is_restricted = targets.iter().any(|target| target.is_restricted());
-        Targets { scheme, path, rank, is_restricted, targets }
-    }
-
-    fn matches_by(&self, path: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool) -> bool {
-        let own = self.path.path.as_bytes();
-        path.split_at_checked(own.len())
-            .is_some_and(|(start, rest)| is_equal(start, own) && self.path.allows(rest))
+        Targets { scheme, path, conditions, rank, is_restricted, targets }
     }
 
     fn differs_in_case_from(&self, other: &Self) -> bool {
@@ -322,7 +373,7 @@ pub(crate) mod tests {
     }
 
     /// Returns the upstream of a request, or the status of the reply.
-    fn outcome(router: &Router<&'static str>, url: &str) -> String {
+    pub(crate) fn outcome(router: &Router<&'static str>, url: &str) -> String {
         match router.select(&request(url, &HeaderMap::new())) {
             Ok(targets) => targets.choose(|_| true).upstream.to_string(),
             Err(reply) => reply.status.to_string(),
@@ -346,7 +397,7 @@ pub(crate) mod tests {
     }
 
     /// Returns a router whose upstreams are named.
-    fn named_router(services: &[(&'static str, &str)]) -> Router<&'static str> {
+    pub(crate) fn named_router(services: &[(&'static str, &str)]) -> Router<&'static str> {
         let of = |(name, text): &(&'static str, &str)| {
             let upstream = Arc::new(*name);
             any_routes(text).into_iter().map(move |route| (route, upstream.clone()))
@@ -458,6 +509,7 @@ pub(crate) mod tests {
             "PathPrefix(`/x`) | middlewares=auth",
             "PathPrefix(`/X`) | middlewares=auth | priority=99",
             "PathPrefix(`/`) | priority=1",
+            "HostRegexp(`^a`) && !Path(`/x`)",
         ];
         let paths = ["/", "/x", "/xy", "/x/y"];
         let origins = ["http://a.b", "https://a.b", "http://c.b", "https://c.b", "http://d", "https://d"];
