@@ -1,7 +1,7 @@
 //! Warnings about services that share a URL by weight, of which only some restrict access.
 
 use model::ServiceSpec;
-use route::{Middleware, Route};
+use route::{LabelFormat, Middleware, Route};
 use store::View;
 
 use crate::routes::label_format;
