@@ -85,7 +85,7 @@ async fn failed_request_is_repeated_within_its_order() {
         assert_eq!(cluster.result("a").await.failure, None, "{resource}");
         assert_eq!(cluster.server.requests("new-order").len(), 1);
     };
-    futures_util::future::join_all(["finalize", "poll", "download"].map(|resource| case(resource))).await;
+    futures_util::future::join_all(["finalize", "poll", "download"].map(case)).await;
 }
 
 #[tokio::test]
