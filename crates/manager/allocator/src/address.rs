@@ -1,6 +1,7 @@
 //! Address pools of overlay networks (IPAM).
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::net::Ipv4Addr;
 
 use model::{Availability, FormatVersion, Network, NetworkId, NodeState, Subnet};
@@ -94,13 +95,13 @@ impl AddressPools {
     }
 
     fn open(&mut self, view: &View, network: &Network) -> Option<&mut NetworkPools> {
-        if !self.pools.contains_key(&network.id) {
+        if let Entry::Vacant(entry) = self.pools.entry(network.id) {
             let mut pool = AddressPool::new(network)?;
             match mutant::is_active("address-reused") {
                 true => pool.last_offset = 0,
                 false => pool.read(view, network.id),
             }
-            self.pools.insert(network.id, NetworkPools { own: pool, overflow: None, last_confirmed: None });
+            entry.insert(NetworkPools { own: pool, overflow: None, last_confirmed: None });
         }
         self.pools.get_mut(&network.id)
     }
