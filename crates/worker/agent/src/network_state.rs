@@ -212,13 +212,8 @@ impl NetworkState {
             ports: ports(items, &serving),
             policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
-            routing: (log_index != JOURNAL_INDEX).then(|| Routing {
-                trusted_proxies: nodes
-                    .get(&own_node)
-                    .map(|node| node.trusted_proxies.clone())
-                    .unwrap_or_default(),
-                ..routing(items, &serving)
-            }),
+            routing: (log_index != JOURNAL_INDEX)
+                .then(|| routing(items, &serving, nodes.get(&own_node).copied())),
             task_stacks: task_stacks(items),
             lost_tasks: endpoints
                 .values()
@@ -336,8 +331,13 @@ fn serving_by_service<'e>(endpoints: &[&'e AssignedEndpoint]) -> EndpointsByServ
     serving
 }
 
-fn routing(items: &AssignmentItems, serving: &EndpointsByService<'_>) -> Routing {
-    let mut routing = Routing::default();
+fn routing(
+    items: &AssignmentItems,
+    serving: &EndpointsByService<'_>,
+    node: Option<&AssignedNode>,
+) -> Routing {
+    let trusted_proxies = node.map(|node| node.trusted_proxies.clone()).unwrap_or_default();
+    let mut routing = Routing { trusted_proxies, ..Routing::default() };
     for item in items.values() {
         if let AssignmentItem::Routes(routes) = item {
             let endpoints = serving.get(&routes.service).into_iter().flatten();
