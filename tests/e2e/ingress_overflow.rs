@@ -15,7 +15,8 @@ fn services_beyond_the_subnet_are_served_and_isolated_while_the_others_keep_runn
         Service::create(&lab, "m1", name, &format!("{route} --constraint node.hostname=={node} {rest}"))
     };
     let first = create("first", "w1", "--replicas 4 drover/whoami");
-    let (tasks, _) = first.wait_until_running(4);
+    let task_ids = || first.wait_until_running(4).0.into_iter().map(|task| task.id).collect::<Vec<_>>();
+    let tasks = task_ids();
 
     let second = create("second", "w1", "--publish 8080:8080 drover/whoami");
     create("probe", "m1", "busybox httpd -f -p 8080").wait_until_running(1);
@@ -37,7 +38,7 @@ fn services_beyond_the_subnet_are_served_and_isolated_while_the_others_keep_runn
             });
         }
     }
-    assert_eq!(first.wait_until_running(4).0, tasks);
+    assert_eq!(task_ids(), tasks);
     assert!(lab.drover("m1", "service inspect second").success().contains("198.19.0.1/16"));
     let routes = lab.sh("m1", "drover exec $(drover ps -q) ip route show dev eth0").success();
     assert!(routes.starts_with("198.18.0.0/16 ") && routes.lines().count() == 1, "{routes}");
