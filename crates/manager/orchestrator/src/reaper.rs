@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{ClusterSpec, Service, ServiceId, SpecVersion, Task, TaskId, TaskState, Timestamp};
 use store::{Draft, ServiceExtent, Touched, View};
 
+use crate::restart;
 use crate::scope::Scope;
 use crate::slots::{Slot, Slots};
 
@@ -77,7 +78,7 @@ fn history_limit(view: &View, service: &Service) -> Option<usize> {
     }
     let attempts = service.spec.task.restart.as_ref().map_or(0, |policy| policy.max_attempts);
     if attempts > 0 {
-        // Restart attempts are counted by the existing tasks.
+        // The history shows all attempts.
         return Some(usize::try_from(attempts).unwrap_or(usize::MAX).saturating_add(1));
     }
     let limit = view
@@ -91,7 +92,7 @@ fn oldest_ended(view: &View, service: &Service, slot: &Slot, limit: usize) -> Ve
     if excess_count == 0 {
         return Vec::new();
     }
-    let needed = needed_for_decisions(service, slot);
+    let needed = needed_for_decisions(view, service, slot);
     let mut ended: Vec<_> = slot
         .tasks()
         .iter()
@@ -104,15 +105,19 @@ fn oldest_ended(view: &View, service: &Service, slot: &Slot, limit: usize) -> Ve
 }
 
 /// Returns the ended tasks that are still needed for decisions, regardless of the limit: those for which a delayed
-/// task waits; the last one of a slot, which shows that the slot must not be filled again; and during an update the
-/// last one of the previous version, which shows that the slot was updated.
-fn needed_for_decisions(service: &Service, slot: &Slot) -> BTreeSet<TaskId> {
+/// task waits; the last one of a slot, which shows that the slot must not be filled again; those that count as restart
+/// attempts; and during an update the last one of the previous version, which shows that the slot was updated.
+fn needed_for_decisions(view: &View, service: &Service, slot: &Slot) -> BTreeSet<TaskId> {
     let waiting = slot.desired_tasks().filter(|task| task.desired_state < TaskState::Running);
     let predecessors = waiting.filter_map(|task| slot.before(task.id).first());
     let is_updated = service.is_rolling_out();
     let is_previous_version = |task: &&Arc<Task>| is_updated && task.spec_version != service.spec_version;
     let previous_version = slot.tasks().iter().find(is_previous_version);
-    predecessors.chain(slot.newest()).chain(previous_version).map(|task| task.id).collect()
+    let attempts = slot
+        .desired_tasks()
+        .chain(slot.newest())
+        .flat_map(|task| restart::counted_attempts(view, slot, task));
+    predecessors.chain(slot.newest()).chain(attempts).chain(previous_version).map(|task| task.id).collect()
 }
 
 /// Returns the spec versions without references from the remaining tasks, from the service and from a possible

@@ -57,6 +57,16 @@ pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
     policy.max_attempts == 0 || restart_count(view, slot, task, &policy) < policy.max_attempts
 }
 
+/// Returns the earlier tasks that [`can_restart`] needs to find that the attempts of this one are used up.
+pub(crate) fn counted_attempts<'a>(
+    view: &View,
+    slot: &'a Slot,
+    task: &'a Task,
+) -> impl Iterator<Item = &'a Arc<Task>> {
+    let limit = usize::try_from(policy_of(view, task).max_attempts).unwrap_or(usize::MAX);
+    slot.before(task.id).iter().take_while(|other| other.spec_version == task.spec_version).take(limit)
+}
+
 /// Returns the restart policy of the task's spec.
 pub(crate) fn policy_of(view: &View, task: &Task) -> RestartPolicy {
     let policy =

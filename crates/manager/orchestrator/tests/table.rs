@@ -226,6 +226,24 @@ mod restarting {
     }
 
     #[test]
+    fn attempts_run_out_during_a_paused_update() {
+        for (order, old) in [("stop-first", "shutdown to-shutdown"), ("start-first", "running")] {
+            runs(
+                &format!(
+                    "node a | node b | web v2 status=paused order={order} attempts=1 delay=2s : \
+                     1→b {old} v1, 1→a running v2 made=9s"
+                ),
+                &[
+                    ("web.1 failed", "web.1→a to-shutdown | +web.1 ready v2"),
+                    ("pass 2s", "web.1 to-running"),
+                    ("pass 0.1s, web.1 @a failed", "web.1→a to-shutdown"),
+                    ("pass 100s", ""),
+                ],
+            );
+        }
+    }
+
+    #[test]
     fn attempts_of_another_version_do_not_count() {
         plans(
             "node a | web v2 attempts=1 : 1→a failed v2, 1→a failed v1 to-shutdown made=4000s, \
