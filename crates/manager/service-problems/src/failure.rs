@@ -79,7 +79,7 @@ impl<'a> Failure<'a> {
         }
         if self.cause == FailureCause::Exit && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
             return Remedy::new(
-                "its log is empty: check its command and environment, and what this status means for the program",
+                "check its command, its environment and the meaning of this status, since its log is empty",
                 REPLACES_TASKS,
             );
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{BlockReason, Blocker, Task, Timestamp, UpdateState};
+use model::{BlockReason, Blocker, Service, Task, Timestamp, UpdateState};
 use node_report::Reports;
 use problem::{Detected, Remedy};
 
@@ -30,12 +30,7 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
         (None, None) => (status.message.clone(), "fix the cause".to_owned()),
     };
     let is_update = status.state == UpdateState::Paused;
-    // With a fallback, the previous version has not completed its update either.
-    let remedy = match is_update
-        && service.previous.is_some()
-        && service.fallback.is_none()
-        && service.pending.is_none()
-    {
+    let remedy = match is_update && may_rollback_help(service) {
         true => Remedy::new(
             format!("roll back, or {advice}"),
             "the previous version runs on the data that the new one has written",
@@ -60,6 +55,15 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
         Some(failure) => failure.add_evidence(problem, reports),
         None => problem,
     })
+}
+
+/// Returns `true` if a rollback restores a different spec that may have worked.
+fn may_rollback_help(service: &Service) -> bool {
+    let Some((previous, _)) = service.previous.as_deref() else { return false };
+    let mut forced = previous.clone();
+    forced.task.force_update = service.spec.task.force_update;
+    // With a fallback, the previous version has not completed its update either.
+    forced != service.spec && service.fallback.is_none() && service.pending.is_none()
 }
 
 /// Returns the problem of a service that waits for a dependency which has failed or does not exist.

@@ -297,7 +297,21 @@ fn remedy_does_not_refer_to_an_empty_log() {
 
     let found = problems(&view, &[(NodeId::from_bits(id_bits("a")), report)].into());
 
-    assert!(found[0].remedy.text.starts_with("its log is empty"), "{found:?}");
+    assert!(found[0].remedy.text.ends_with("since its log is empty"), "{found:?}");
+}
+
+#[test]
+fn rollback_is_no_remedy_for_a_forced_update() {
+    let mut view = cluster("node a | web v2 previous=v1 status=paused : 1→a failed");
+    let command = |view: &View| problems(view, &Reports::new()).remove(0).remedy.command;
+    assert_eq!(command(&view), "drover service rollback --detach web");
+
+    let mut service = web(&view).clone();
+    service.previous.as_mut().unwrap().0 = service.spec.clone();
+    service.spec.task.force_update += 1;
+    view.apply_unchecked(&Change::Put(service.into()));
+
+    assert_eq!(command(&view), "");
 }
 
 #[test]
