@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use problem::{Problem, Remedy, Severity};
+use problem::{ObjectKind, Problem, Remedy, Severity};
 use serde::{Deserialize, Serialize};
 
 /// The time for which a problem has to be absent before the receiver is told so.
@@ -81,8 +81,16 @@ impl Outbox {
             entry.and_modify(|entry| entry.update(problem)).or_insert_with(|| Entry::new(problem));
         }
         let open: BTreeSet<&String> = problems.iter().map(|problem| &problem.id).collect();
+        let critical = problems.iter().filter(|problem| problem.severity == Severity::Critical);
+        let failing: BTreeSet<_> = critical
+            .map(|problem| &problem.object)
+            .filter(|object| object.kind == ObjectKind::Service)
+            .collect();
         for (id, entry) in &mut self.0 {
-            if coverage == Coverage::Complete && !open.contains(id) {
+            if entry.delivered != Delivered::Close && failing.contains(&entry.problem.object) {
+                // A crash loop that has used up its restarts has another kind, but is not resolved.
+                entry.absent_since = None;
+            } else if coverage == Coverage::Complete && !open.contains(id) {
                 entry.absent_since.get_or_insert(now);
             }
         }
@@ -230,5 +238,25 @@ mod tests {
 
         assert!(outbox.0.values().map(|entry| entry.problem.since).eq(1000..3000));
         assert_eq!(outbox.due(Coverage::Complete, 0).len(), 20);
+    }
+
+    #[test]
+    fn problem_of_a_service_closes_with_its_critical_successor() {
+        let [first, second] = ["crash-loop", "not-restarted"].map(|id| Problem {
+            id: id.into(),
+            severity: Severity::Critical,
+            object: problem::Object::new(ObjectKind::Service, "1", "web"),
+            ..Problem::default()
+        });
+        let (mut outbox, mut sent) = (Outbox::default(), Vec::new());
+
+        for (step, open) in (0..).zip([Some(&first), None, Some(&second), Some(&second), None, None]) {
+            outbox.observe(open.as_slice(), Coverage::Complete, step * CLOSE_DELAY_MS);
+            let due = outbox.due(Coverage::Complete, step * CLOSE_DELAY_MS);
+            sent.extend(due.iter().map(|it| format!("{}@{step}", it.action.as_str())));
+            outbox.acknowledge(&due);
+        }
+
+        assert_eq!(sent, ["open@0", "open@2", "close@5", "close@5"]);
     }
 }
