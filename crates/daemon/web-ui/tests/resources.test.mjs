@@ -32,6 +32,7 @@ test("changes are described in words", () => {
     ["update", { "updatestate.new": "rollback_started" }, "rollback started"],
     ["update", { name: "web" }, ""],
     ["close", { cause: "it is down" }, "resolved: it is down"],
+    ["close", { kind: "crash-loop", remaining: "not-restarted" }, "crash-loop has ended, but not-restarted is open"],
   ]) {
     assert.equal(describe({ Action, Actor: { Attributes } }), expected);
   }

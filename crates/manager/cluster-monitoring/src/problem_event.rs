@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{Actor, Event};
 use model::Timestamp;
-use problem::{Problem, ProblemList};
+use problem::{ObjectKind, Problem, ProblemList};
 
 /// While the list has no room for all problems, none is known to have closed. Further ones then get their event later.
 const OPEN_MAX: usize = 4096;
@@ -24,7 +24,7 @@ impl OpenProblems {
         let mut events = Vec::new();
         self.actors.retain(|id, actor| {
             let is_closed = list.is_complete() && !listed.contains(id);
-            events.extend(is_closed.then(|| event("close", actor.clone(), now)));
+            events.extend(is_closed.then(|| event("close", with_remaining(actor.clone(), list), now)));
             !is_closed
         });
         for problem in &list.problems {
@@ -51,6 +51,16 @@ fn actor(problem: &Problem) -> Actor {
     // Docker's client prints attributes as they are.
     let attributes = attributes.map(|(name, value)| (name.to_owned(), value.replace(char::is_control, " ")));
     Actor { id: problem.id.clone(), attributes: attributes.into() }
+}
+
+/// Adds the kind of the most urgent problem that the same service still has.
+fn with_remaining(mut actor: Actor, list: &ProblemList) -> Actor {
+    let has = |name: &str, value: &str| actor.attributes.get(name).is_some_and(|it| it == value);
+    let mut of_services = list.problems.iter().filter(|it| it.object.kind == ObjectKind::Service);
+    let remaining =
+        of_services.find(|it| has("name", &it.object.name) && has("object", it.object.kind.as_str()));
+    actor.attributes.extend(remaining.map(|problem| ("remaining".to_owned(), problem.kind.clone())));
+    actor
 }
 
 fn event(action: &str, actor: Actor, time: Timestamp) -> Event {
@@ -91,5 +101,22 @@ mod tests {
                 events.iter().map(|it| format!("{} {} {}", it.action, it.actor.id, it.time)).collect();
             assert_eq!(events.join(", "), expected);
         }
+    }
+
+    #[test]
+    fn close_names_the_remaining_problem_of_its_service() {
+        let mut open = OpenProblems::default();
+
+        let remaining =
+            [("crash-loop", "web"), ("not-restarted", "web"), ("unhealthy", "db")].map(|(kind, name)| {
+                let object = problem::Object::new(ObjectKind::Service, name, name);
+                let problems =
+                    vec![Problem { id: kind.into(), kind: kind.into(), object, ..Problem::default() }];
+                let events =
+                    open.advance_to(&ProblemList { problems, ..ProblemList::default() }, Timestamp(0));
+                events[0].actor.attributes.get("remaining").cloned()
+            });
+
+        assert_eq!(remaining, [None, Some("not-restarted".to_owned()), None]);
     }
 }

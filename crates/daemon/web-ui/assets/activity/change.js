@@ -16,6 +16,7 @@ const ACTIONS = { create: "created", remove: "removed", open: "problem", close: 
  * @param {ClusterEvent} event
  */
 export function describe({ Action, Actor: { Attributes: attributes } }) {
+  if (Action === "close" && attributes.remaining) return `${attributes.kind} has ended, but ${attributes.remaining} is open`;
   const details = Object.entries(attributes).flatMap(([name, value]) => {
     const [subject, part] = name.split(".");
     if (part === "new") return transition(subject, attributes[`${subject}.old`] ?? "none", value);
