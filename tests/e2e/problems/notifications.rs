@@ -57,9 +57,8 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     let followers = lab.hosts_except(&[&leader, "w1"]);
     let drover = Client { lab: &lab, host: followers[0], program: "drover" };
     drover.run("swarm update --webhook-url chat.test").fails_with(&["https://"]);
-    drover
-        .run(&format!("swarm update --webhook-url http://{}:9000/cgi-bin/t0ken", lab.address("w1")))
-        .success();
+    let url = format!("http://{}:9000/cgi-bin/t0ken", lab.address("w1"));
+    drover.run(&format!("swarm update --webhook-url {url}")).success();
 
     let web = Service::create(&lab, drover.host, "web", "--constraint node.labels.a==b drover/whoami");
     drover.wait_for_output(60, "why", "302 Found");
@@ -81,6 +80,10 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     receiver.wait_for("unschedulable", &["open", "close"]);
     let events = "events --since 1h --until 0s --filter label=kind=unschedulable --format {{.Action}}";
     assert_eq!(drover.run(events).success(), "open\nclose");
+
+    receiver.wait_for("node-down", &["open"]);
+    drover.run(&format!("swarm update --webhook-url {url}?second")).success();
+    receiver.wait_for("node-down", &["open", "open"]);
 
     lab.run_lab("kill", &[followers[1]]).success();
     receiver.wait_for("quorum-lost", &["open"]);

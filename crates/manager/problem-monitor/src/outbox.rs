@@ -47,6 +47,9 @@ pub struct Outbox(BTreeMap<String, Entry>);
 struct Entry {
     problem: Problem,
     delivered: Delivered,
+    /// A hash of the URL to which `delivered` applies. It is short, since URLs contain tokens and the file is not encrypted.
+    #[serde(default)]
+    receiver: u32,
     absent_since: Option<i64>,
     is_flapping: bool,
 }
@@ -97,6 +100,20 @@ impl Outbox {
         self.evict(&open);
     }
 
+    /// Sets the receiver after [`Self::observe`]. Open problems that were sent to another URL are due again.
+    pub fn address_to(&mut self, url: &str, problems: &[&Problem]) {
+        let receiver = node_report::digest(url.as_bytes()) as u32;
+        for problem in problems {
+            if let Some(entry) = self.0.get_mut(&problem.id).filter(|entry| entry.receiver != receiver) {
+                entry.problem = Problem { since: entry.problem.since, ..summary(problem) };
+                entry.delivered = Delivered::Nothing;
+            }
+        }
+        for entry in self.0.values_mut().filter(|entry| entry.delivered == Delivered::Nothing) {
+            entry.receiver = receiver;
+        }
+    }
+
     /// Returns the notifications for the next request, critical ones first.
     pub fn due(&self, coverage: Coverage, now: i64) -> Vec<Notification> {
         let mut due: Vec<_> =
@@ -143,6 +160,7 @@ impl Entry {
         Self {
             problem: summary(problem),
             delivered: Delivered::Nothing,
+            receiver: 0,
             absent_since: None,
             is_flapping: false,
         }
@@ -209,6 +227,24 @@ mod tests {
         assert_eq!(notify("www......"), "open@0 close@6");
         assert_eq!(notify("wcwcwc"), "open@0 escalate@1");
         assert_eq!(notify("W_____..."), "open@6 close@7");
+    }
+
+    #[test]
+    fn new_receiver_gets_the_open_problems_once() {
+        let problem = Problem { remedy: Remedy::new("repair", "none"), ..Problem::default() };
+        let mut outbox = Outbox::default();
+
+        let counts = ["first", "first", "second", "second"].map(|url| {
+            outbox.observe(&[&problem], Coverage::Complete, 0);
+            outbox.address_to(url, &[&problem]);
+            let due = outbox.due(Coverage::Complete, 0);
+            assert!(due.iter().all(|it| it.action == Action::Open && it.problem == problem));
+            outbox.acknowledge(&due);
+            outbox = serde_json::from_str(&serde_json::to_string(&outbox).unwrap()).unwrap();
+            due.len()
+        });
+
+        assert_eq!(counts, [1, 0, 1, 0]);
     }
 
     #[test]

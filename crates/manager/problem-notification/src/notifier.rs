@@ -81,10 +81,14 @@ impl Sender {
     /// Returns `false` if notifications have to be retried.
     async fn notify_as_leader(&mut self, webhook: &Webhook) -> bool {
         let (list, now) = (self.problems.list(), milliseconds(self.proposer.now()));
-        let open =
-            list.problems.iter().filter(|problem| ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind));
+        let open: Vec<_> = list
+            .problems
+            .iter()
+            .filter(|problem| ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind))
+            .collect();
         let mut outbox = self.problems.outbox();
-        outbox.observe(&open.collect::<Vec<_>>(), coverage(&list), now);
+        outbox.observe(&open, coverage(&list), now);
+        outbox.address_to(&webhook.url, &open);
         self.store(&outbox);
         let due = outbox.due(coverage(&list), now);
         if due.is_empty() {
@@ -110,6 +114,7 @@ impl Sender {
                 return true;
             }
             outbox.observe(lost.as_slice(), coverage(&list), now);
+            outbox.address_to(&webhook.url, lost.as_slice());
             outbox.due(coverage(&list), now)
         };
         let is_done = due.is_empty() || self.deliver(webhook, &list, &due).await;
