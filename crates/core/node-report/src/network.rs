@@ -44,6 +44,8 @@ pub struct FirewallDrop {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Traffic {
     DataPath,
+    ManagerPort,
+    ImageContent,
     PublishedPort(u16),
     /// Packets from and to the bridges of containers.
     Forwarded,

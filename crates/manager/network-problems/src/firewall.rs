@@ -9,8 +9,12 @@ use store::View;
 
 use crate::topology::{NodeReports, services_on};
 
+/// The kind of the problem of traffic that the firewall of a node drops.
+pub const FIREWALL_DROP: &str = "firewall-drop";
 /// The number of commands in one remedy. The next remedy has the following ones.
 const COMMANDS_MAX: usize = 6;
+const OPEN_PORT_RISK: &str =
+    "everybody who reaches the node can connect, unless you add a source address to the rule";
 
 /// Returns one problem for each kind of traffic, since nodes tend to have the same rules.
 pub(crate) fn problems(view: &View, reports: &NodeReports<'_>) -> Vec<Detected> {
@@ -19,6 +23,8 @@ pub(crate) fn problems(view: &View, reports: &NodeReports<'_>) -> Vec<Detected> 
         for drop in &report.firewall_drops {
             let key = match drop.traffic {
                 Traffic::DataPath => "data-path",
+                Traffic::ManagerPort => "manager-port",
+                Traffic::ImageContent => "image-content",
                 Traffic::PublishedPort(_) => "published-ports",
                 Traffic::Forwarded => "forwarding",
             };
@@ -38,12 +44,18 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
             "none: Drover accepts only the packets of nodes on this port",
             services_on(view, nodes.keys().copied(), |_| true),
         ),
-        Traffic::PublishedPort(_) => (
+        Traffic::ManagerPort => (
             Severity::Warning,
-            "connections to published ports",
-            "everybody who reaches the node can connect, unless you add a source address to the rule",
-            publishers(view, drops),
+            "new connections of other nodes to the manager port",
+            OPEN_PORT_RISK,
+            Vec::new(),
         ),
+        Traffic::ImageContent => {
+            (Severity::Warning, "the requests of other nodes for images", OPEN_PORT_RISK, Vec::new())
+        }
+        Traffic::PublishedPort(_) => {
+            (Severity::Warning, "connections to published ports", OPEN_PORT_RISK, publishers(view, drops))
+        }
         Traffic::Forwarded => (
             Severity::Critical,
             "the forwarded packets of containers",
@@ -58,7 +70,7 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
     let remedy = Remedy { command, ..Remedy::new(text, risk) }.on_node(first_node.name());
     let cause =
         format!("the firewall of {} drops {traffic}", name_some(nodes.values().map(|node| node.name())));
-    let detected = Detected::new("firewall-drop", severity, Object::cluster(), cause, remedy)
+    let detected = Detected::new(FIREWALL_DROP, severity, Object::cluster(), cause, remedy)
         .evidence(drops.iter().map(|(node, drop)| format!("{} drops {}", node.name(), drop.description)))
         .related(services)
         .related(nodes.values().map(|node| Object::node(node)));
@@ -69,7 +81,7 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
 fn publishers(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Vec<Object> {
     let port_of = |drop: &FirewallDrop| match drop.traffic {
         Traffic::PublishedPort(port) => Some(port),
-        Traffic::DataPath | Traffic::Forwarded => None,
+        Traffic::DataPath | Traffic::ManagerPort | Traffic::ImageContent | Traffic::Forwarded => None,
     };
     let ports: BTreeSet<u16> = drops.iter().filter_map(|(_, drop)| port_of(drop)).collect();
     let is_affected = |service: &Service| {

@@ -16,6 +16,9 @@ use node_report::Reports;
 use problem::Detected;
 use store::View;
 
+pub use firewall::FIREWALL_DROP;
+pub use topology::is_under_maintenance;
+
 /// Returns the problems that exist at this moment.
 pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
     let nodes = reports.iter().filter_map(|(id, report)| Some((&**view.node(*id)?, &report.network)));

@@ -6,7 +6,7 @@ use model::{Network, Node, Subnet};
 use problem::{Detected, Remedy, Severity, name_some};
 use store::View;
 
-use crate::topology::{live_nodes, network_object};
+use crate::topology::{is_under_maintenance, network_object};
 
 /// A route with this prefix length, such as a company's 10.0.0.0/8, does not tell which of its parts are in use.
 const SUMMARY_PREFIX: u8 = 8;
@@ -15,7 +15,7 @@ type HostNetworks<'v> = BTreeMap<Subnet, Vec<&'v Node>>;
 
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let mut of_hosts = HostNetworks::new();
-    for node in live_nodes(view) {
+    for node in view.nodes().filter(|node| !is_under_maintenance(node)) {
         let subnets = node.description.iter().flat_map(|description| &description.host_networks);
         for subnet in subnets.filter(|subnet| subnet.prefix > SUMMARY_PREFIX) {
             of_hosts.entry(*subnet).or_default().push(node);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::{Network, NetworkId, Node, NodeId, NodeState, STACK_LABEL, Task};
+use model::{Availability, Network, NetworkId, Node, NodeId, NodeState, Role, STACK_LABEL, Task};
 use node_report::network::NetworkReport;
 use problem::{Object, ObjectKind};
 use store::View;
@@ -14,6 +14,13 @@ pub(crate) type NodeReports<'a> = [(&'a Node, &'a NetworkReport)];
 /// Returns the nodes that are not down.
 pub(crate) fn live_nodes(view: &View) -> impl Iterator<Item = &Node> {
     view.nodes().map(|node| &**node).filter(|node| node.status.state != NodeState::Down)
+}
+
+/// Returns `true` for a drained worker that is down. It has no problems.
+pub fn is_under_maintenance(node: &Node) -> bool {
+    node.status.state == NodeState::Down
+        && node.role == Role::Worker
+        && node.spec.availability == Availability::Drain
 }
 
 /// Returns the live nodes by their data path addresses.

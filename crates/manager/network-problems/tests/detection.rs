@@ -136,6 +136,19 @@ fn subnets_overlap_with_larger_and_smaller_networks_of_hosts() {
 }
 
 #[test]
+fn subnet_of_a_down_host_counts_until_it_is_drained() {
+    for (state, expected) in [("down", "overlaps"), ("drain", "overlaps"), ("down drain", "")] {
+        let mut cluster = Cluster::new(&format!("node d {state}"));
+        let mut node = (**cluster.view.node(NodeId::from_bits(id_bits("d"))).unwrap()).clone();
+
+        node.description.as_mut().unwrap().host_networks = vec!["10.0.5.0/24".parse().unwrap()];
+        cluster.put(node);
+
+        cluster.expect(expected);
+    }
+}
+
+#[test]
 fn failed_lookups_say_where_the_name_exists() {
     for (other, name, cause, command) in [
         ("db on=back", "db", "db has it on the network back", "back web"),

@@ -1,6 +1,6 @@
 //! The detectors: pure functions that return the problems of this moment.
 
-mod host;
+pub(crate) mod host;
 pub(crate) mod manager;
 pub(crate) mod node;
 

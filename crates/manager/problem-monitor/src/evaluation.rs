@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Member;
-use model::{NodeId, NodeState, Role, Timestamp};
+use model::{Node, NodeId, NodeState, Role, Timestamp};
+use network_problems::{FIREWALL_DROP, is_under_maintenance};
 use problem::{Detected, NODE_UNREPORTED, ObjectKind, Problem, ProblemList, name_some};
 use store::View;
 
-use crate::detectors::{DETECTORS, manager, node};
+use crate::detectors::{DETECTORS, host, manager, node};
 use crate::limits;
 use crate::reports::Coverage;
 use crate::tracker::Tracker;
@@ -31,7 +32,7 @@ pub(crate) fn evaluate(tracker: &mut Tracker, observation: &Observation) -> Prob
     let detected = DETECTORS
         .iter()
         .flat_map(|detect| detect(view, &nodes.reports, *now))
-        .chain(manager::unreachable(view, &managers))
+        .chain(manager::unreachable(view, &nodes.reports, &managers))
         .chain(node::unreported(view, nodes))
         .chain(delivery_problem.clone());
     tracker.update(
@@ -61,8 +62,7 @@ pub(crate) fn evaluate(tracker: &mut Tracker, observation: &Observation) -> Prob
 }
 
 impl Observation {
-    /// Returns `true` if a report that has shown the problem is missing. A node that is down keeps only its own problems,
-    /// since its tasks are replaced.
+    /// Returns `true` if a report that has shown the problem is missing.
     fn is_unknown(&self, problem: &Problem, reporters: &[NodeId]) -> bool {
         let Self { view, nodes, .. } = self;
         let is_removed = problem.object.kind == ObjectKind::Service
@@ -71,13 +71,23 @@ impl Observation {
             && reporters.iter().filter_map(|id| view.node(*id)).any(|node| {
                 nodes.missing.contains_key(&node.id)
                     || nodes.reports.get(&node.id).is_some_and(|report| report.host.is_starting)
-                    || (node.status.state == NodeState::Down && problem.object.id == node.id.to_string())
+                    || (node.status.state == NodeState::Down && keeps_while_down(node, problem))
             })
     }
 
     fn last_backup(&self) -> Option<i64> {
         let managers = self.view.nodes().filter(|node| node.role == Role::Manager);
         managers.filter_map(|node| self.nodes.reports.get(&node.id)?.host.backups.as_ref()?.newest).max()
+    }
+}
+
+/// Returns `true` if a problem that a node has reported is one of its host, and still matters. Its tasks are replaced.
+fn keeps_while_down(node: &Node, problem: &Problem) -> bool {
+    match problem.kind.as_str() {
+        _ if is_under_maintenance(node) => false,
+        host::BACKUP_FAILING => node.role == Role::Manager,
+        FIREWALL_DROP => true,
+        _ => problem.object.id == node.id.to_string(),
     }
 }
 

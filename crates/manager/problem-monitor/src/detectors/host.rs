@@ -11,6 +11,7 @@ use store::View;
 
 use super::node::DAEMON_LOG;
 
+pub(crate) const BACKUP_FAILING: &str = "backup-failing";
 /// The time that a backup may take.
 const BACKUP_DURATION_MAX: Duration = Duration::from_secs(600);
 /// The time that a node that was off has to renew its certificate.
@@ -70,7 +71,7 @@ fn backups(node: &Node, backups: &Backups, now: Timestamp) -> Option<Detected> {
         .map_or("no earlier backup is known".to_owned(), |time| format!("the newest backup is of {time}"));
     Some(
         Detected::new(
-            "backup-failing",
+            BACKUP_FAILING,
             Severity::Warning,
             Object::node(node),
             cause,

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use consensus::Member;
 use model::{Node, NodeState, Role, Timestamp};
+use node_report::Reports;
+use node_report::network::Traffic;
 use problem::{Detected, ManagerEntry, Object, ProblemList, QUORUM_LOST, Remedy, Severity, name_some};
 use store::View;
 
@@ -63,7 +65,7 @@ fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
 }
 
 /// Returns the managers that send heartbeats, but do not vote.
-pub(crate) fn unreachable(view: &View, voters: &[ManagerEntry]) -> Vec<Detected> {
+pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry]) -> Vec<Detected> {
     let detect = |node: &Node| {
         let (cause, delay) = match voters.iter().find(|voter| voter.id == node.id.to_string()) {
             Some(voter) if voter.is_reachable => return None,
@@ -80,7 +82,12 @@ pub(crate) fn unreachable(view: &View, voters: &[ManagerEntry]) -> Vec<Detected>
     };
     let managers =
         view.nodes().filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down);
-    managers.filter_map(|node| detect(node)).collect()
+    // A drop by the firewall of a node is a problem of its own.
+    let is_blocked = |node: &Node| {
+        let mut drops = reports.get(&node.id).into_iter().flat_map(|report| &report.network.firewall_drops);
+        drops.any(|drop| drop.traffic == Traffic::ManagerPort)
+    };
+    managers.filter(|node| !is_blocked(node)).filter_map(|node| detect(node)).collect()
 }
 
 /// Compares the reachable managers with the quorum.

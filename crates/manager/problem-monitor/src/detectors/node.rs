@@ -1,7 +1,8 @@
 //! Nodes that are down, or send no reports.
 
 use format_version::FormatVersion;
-use model::{Availability, Node, NodeId, NodeState, Role, Timestamp};
+use model::{Node, NodeId, NodeState, Role, Timestamp};
+use network_problems::is_under_maintenance;
 use node_report::Reports;
 use problem::{Detected, NODE_UNREPORTED, Object, Remedy, Severity, name_some};
 use store::View;
@@ -12,10 +13,9 @@ use crate::reports::{Coverage, validity};
 /// Returns the nodes that are down, except for drained workers, which are under maintenance.
 pub(super) fn problems(view: &View, _reports: &Reports, _now: Timestamp) -> Vec<Detected> {
     let is_down = |node: &Node| node.status.state == NodeState::Down;
-    let is_needed = |node: &Node| node.role == Role::Manager || node.spec.availability != Availability::Drain;
     let managers =
         redundancy(view.nodes().filter(|node| node.role == Role::Manager).map(|node| !is_down(node)));
-    let nodes = view.nodes().filter(|node| is_down(node) && is_needed(node));
+    let nodes = view.nodes().filter(|node| is_down(node) && !is_under_maintenance(node));
     nodes.map(|node| down(node).evidence((node.role == Role::Manager).then_some(&managers))).collect()
 }
 

@@ -1,6 +1,7 @@
 use consensus::MemberRole;
 use node_report::NodeReport;
 use node_report::host::{Backups, HostReport, LowDisk};
+use node_report::network::{FirewallDrop, Traffic};
 use problem::milliseconds;
 use testkit::notation::{self, NOW};
 
@@ -114,6 +115,42 @@ fn new_leader_closes_a_problem_only_on_a_report() {
             list.problems.iter().find(|problem| problem.kind == "disk-low").map(|problem| problem.since);
         assert_eq!(since, stays.then(|| milliseconds(NOW)), "{cluster} {report:?}");
     }
+}
+
+fn report_drop(observation: &mut Observation, node: &str, traffic: Traffic) {
+    let report = Arc::make_mut(&mut observation.nodes.reports).entry(notation::node(node).id).or_default();
+    report.network.firewall_drops.push(FirewallDrop {
+        traffic,
+        description: String::new(),
+        command: String::new(),
+    });
+}
+
+#[test]
+fn down_node_keeps_the_problems_of_its_host_until_it_is_a_drained_worker() {
+    for (cluster, expected) in [
+        ("node a manager down drain", "node-down firewall-drop backup-failing disk-low"),
+        ("node a down", "node-down firewall-drop disk-low"),
+        ("node a down drain", ""),
+    ] {
+        let host = HostReport { backups: backups(3, None).backups, ..disk(false) };
+        let (mut tracker, mut before) = (Tracker::default(), observe("node a manager", Some(host)));
+        report_drop(&mut before, "a", Traffic::ImageContent);
+        evaluate(&mut tracker, &before);
+
+        let list = settle(&mut tracker, observe(cluster, Some(HostReport::default())));
+
+        assert_eq!(kinds(&list), expected, "{cluster}");
+    }
+}
+
+#[test]
+fn manager_behind_its_own_firewall_has_one_problem() {
+    let mut observation = observe("node a manager | node cut manager", Some(HostReport::default()));
+
+    report_drop(&mut observation, "cut", Traffic::ManagerPort);
+
+    assert_eq!(kinds(&settle(&mut Tracker::default(), observation)), "firewall-drop");
 }
 
 #[test]
