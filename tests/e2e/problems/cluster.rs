@@ -9,8 +9,16 @@ use crate::support::{Lab, eventually};
 
 /// Hosts of a lab have no systemd, so that `lab start` stands for this remedy.
 const START: &str = "systemctl start drover";
-const BLOCK_MANAGER_PORT: &str = "nft 'add table inet blocked; add chain inet blocked input { type filter hook input priority -10; }; \
-                                  add rule inet blocked input iif != lo tcp dport 2377 drop'";
+/// Stands for a firewall outside of the node, which does not inspect this hook.
+const BLOCK_MANAGER_PORT: &str = "nft 'add table inet blocked; add chain inet blocked outside { type filter hook prerouting priority -10; }; \
+                                  add rule inet blocked outside iif != lo tcp dport 2377 drop'";
+
+fn drop_new_connections(port: u16) -> String {
+    format!(
+        "nft 'add table inet own; add chain inet own input {{ type filter hook input priority 0; }}; \
+         add rule inet own input ct state established accept; add rule inet own input tcp dport {port} drop'"
+    )
+}
 
 #[test]
 fn failures_of_nodes_and_managers_are_named_and_remedied() {
@@ -31,6 +39,15 @@ fn failures_of_nodes_and_managers_are_named_and_remedied() {
     table.check(&[Failure::new("manager port blocked", "manager-unreachable", "m3")
         .induce_on("m3", BLOCK_MANAGER_PORT)
         .repair("2377/tcp", || drop(lab.sh("m3", "nft delete table inet blocked").success()))]);
+    table.check(&[Failure::new("manager port dropped by the node's firewall", "firewall-drop", "")
+        .induce_on("w1", &drop_new_connections(2377))
+        .induce_on("m2", &drop_new_connections(2377))
+        .says(&["the firewall of m2 drops", "2377/tcp"])
+        .remedy_on("m2", "tcp dport 2377 accept")]);
+    table.check(&[Failure::new("port of images dropped by the node's firewall", "firewall-drop", "")
+        .induce_on("w1", &drop_new_connections(7946))
+        .says(&["for images", "7946/tcp"])
+        .remedy_on("w1", "tcp dport 7946 accept")]);
     table.check(&[Failure::new("lost quorum", "quorum-lost", "")
         .induce_with(|| run("kill", &["m2", "m3"]))
         .says(&["no answer from m2, m3"])

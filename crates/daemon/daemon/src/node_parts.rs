@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
 use dataplane::Dataplane;
 use engine::Engine;
-use identity::{AnyManager, Tls, Tunnel};
+use identity::{AnyManager, Role, Tls, Tunnel};
 use image::ImageStore;
 use membership::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 use model::{NodeDescription, NodeId};
@@ -61,6 +61,7 @@ pub struct NodeParts {
 struct WorkerParts {
     parts: NodeParts,
     runtime: Arc<Runtime>,
+    manager_port: u16,
 }
 
 #[async_trait]
@@ -98,7 +99,7 @@ impl NodeEnvironment for NodeParts {
             reporter: self.reporter.clone(),
             evidence: task_runtime::TaskEvidence::default(),
         });
-        Arc::new(WorkerParts { parts: self.clone(), runtime })
+        Arc::new(WorkerParts { parts: self.clone(), runtime, manager_port })
     }
 }
 
@@ -109,7 +110,7 @@ impl WorkerEnvironment for WorkerParts {
     }
 
     async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: IpAddr) -> BackgroundWork {
-        let Self { parts, runtime } = self;
+        let Self { parts, runtime, manager_port } = self;
         let managers = AnyManager::new(tls.clone(), agent.managers());
         let attachments = agent::Attachments::new(managers.clone());
         let cluster =
@@ -121,14 +122,16 @@ impl WorkerEnvironment for WorkerParts {
         let exchange = parts.content_exchange.join(data_path, tls.clone(), managers, nodes, providers).await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
+        let (tls, port) = (tls.clone(), *manager_port);
+        let manager_port = move || (tls.identity().role() == Role::Manager).then_some(port);
         Box::pin(async move {
             tokio::select! {
-                            never = overlays.release_unused_forever() => match never {},
-                            never = host_report => never,
+                never = overlays.release_unused_forever() => match never {},
+                never = host_report => never,
                 never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
-            never = runtime.networks.monitor(&runtime.reporter) => never,
-                            never = exchange_content(exchange, runtime.clone()) => never,
-                        }
+                never = runtime.networks.monitor(&runtime.reporter, &manager_port) => never,
+                never = exchange_content(exchange, runtime.clone()) => never,
+            }
         })
     }
 

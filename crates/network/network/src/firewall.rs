@@ -36,6 +36,8 @@ pub(crate) struct HostFirewall {
     logged_legacy_drops: Mutex<Vec<FirewallDrop>>,
     /// The ports on which services are published.
     service_ports: Mutex<BTreeSet<(Protocol, u16)>>,
+    /// The TCP ports on which the daemon serves other nodes.
+    daemon_ports: Mutex<Vec<u16>>,
 }
 
 impl HostFirewall {
@@ -46,6 +48,7 @@ impl HostFirewall {
             locals,
             logged_legacy_drops: Mutex::default(),
             service_ports: Mutex::default(),
+            daemon_ports: Mutex::default(),
         }
     }
 
@@ -90,6 +93,15 @@ impl HostFirewall {
         let vxlan =
             |port| InputPort { protocol: Protocol::Udp, port, senders: "other nodes", links: &towards_nodes };
         let mut ports: Vec<_> = vxlan_port.map(vxlan).into_iter().collect();
+        if !towards_nodes.is_empty() {
+            // Nodes may reach the daemon over another link than that of the data path.
+            ports.extend(self.lock_daemon_ports().iter().map(|&port| InputPort {
+                protocol: Protocol::Tcp,
+                port,
+                senders: "other nodes",
+                links: &towards_clients,
+            }));
+        }
         ports.extend(service_ports.into_iter().map(|(protocol, port)| InputPort {
             protocol,
             port,
@@ -97,6 +109,15 @@ impl HostFirewall {
             links: &towards_clients,
         }));
         Ok(self.ruleset.diff_input(&ports)?)
+    }
+
+    pub(crate) fn set_daemon_ports(&self, ports: Vec<u16>) {
+        *self.lock_daemon_ports() = ports;
+    }
+
+    fn lock_daemon_ports(&self) -> MutexGuard<'_, Vec<u16>> {
+        // The list is replaced in a single step.
+        self.daemon_ports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn set_service_ports(&self, ports: BTreeSet<(Protocol, u16)>) {

@@ -250,6 +250,11 @@ impl Network {
         self.controller.firewall.set_service_ports(ports);
     }
 
+    /// Sets the TCP ports on which the daemon serves other nodes. They are checked while overlays have such nodes.
+    pub fn set_daemon_ports(&self, ports: Vec<u16>) {
+        self.controller.firewall.set_daemon_ports(ports);
+    }
+
     /// Sets or removes the node's underlay address, which overlays need.
     ///
     /// Existing overlays change when they are applied again.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use model::DaemonPorts;
 use network::{Network, PathFault, Peer, Protocol};
 use node_report::Reporter;
 use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
@@ -49,6 +50,7 @@ pub(crate) struct NetworkMonitor<'a> {
     pub(crate) dns_server: &'a DnsServer,
     pub(crate) targets: watch::Receiver<ProbeTargets>,
     pub(crate) data_path_port: watch::Receiver<Option<u16>>,
+    pub(crate) manager_port: &'a (dyn Fn() -> Option<u16> + Sync),
     pub(crate) reporter: &'a Reporter,
 }
 
@@ -97,11 +99,15 @@ impl NetworkMonitor<'_> {
     }
 
     async fn check_firewall(&self) -> Result<(), network::Error> {
+        let manager_port = (self.manager_port)();
+        self.network.set_daemon_ports(manager_port.into_iter().chain([DaemonPorts::CONTENT]).collect());
         let drops = self.network.firewall_drops().await?;
         let data_path_port = *self.data_path_port.borrow();
         let convert = |network::FirewallDrop { port, description, command }| {
             let traffic = match port {
                 Some((Protocol::Udp, port)) if Some(port) == data_path_port => Traffic::DataPath,
+                Some((Protocol::Tcp, port)) if Some(port) == manager_port => Traffic::ManagerPort,
+                Some((Protocol::Tcp, DaemonPorts::CONTENT)) => Traffic::ImageContent,
                 Some((_, port)) => Traffic::PublishedPort(port),
                 None => Traffic::Forwarded,
             };

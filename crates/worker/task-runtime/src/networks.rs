@@ -102,11 +102,15 @@ impl Networks {
         self.port_failures.subscribe()
     }
 
-    /// Checks the networks for problems, periodically and forever.
-    pub async fn monitor(&self, reporter: &Reporter) -> Infallible {
+    /// Checks the networks for problems, periodically and forever. `manager_port` returns `None` on a worker.
+    pub async fn monitor(
+        &self,
+        reporter: &Reporter,
+        manager_port: &(dyn Fn() -> Option<u16> + Sync),
+    ) -> Infallible {
         let (targets, data_path_port) = (self.probe_targets.subscribe(), self.data_path_port.subscribe());
         let Self { network, dns_server, .. } = self;
-        NetworkMonitor { network, dns_server, targets, data_path_port, reporter }.run().await
+        NetworkMonitor { network, dns_server, targets, data_path_port, manager_port, reporter }.run().await
     }
 
     /// Returns the applied networks, as objects of the cluster.
