@@ -4,6 +4,7 @@
 mod labels;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
 
 use rand::SeedableRng;
@@ -78,9 +79,13 @@ fn start() -> Lab {
     std::fs::write(&file, "http.middlewares.marked.headers.customRequestHeaders.X-Set = 'yes'").unwrap();
     let mounts =
         [(find_program("traefik"), "traefik"), (lab.socket("m1"), "api.sock"), (file, "dynamic.toml")];
-    let mounts =
-        mounts.map(|(source, target)| format!("--mount type=bind,src={},dst=/{target}", source.display()));
-    let ([http, https], mounts) = (TRAEFIK, mounts.join(" "));
+    // The image has no dynamic loader.
+    let libraries = ["lib", "lib64"].map(|name| (Path::new("/").join(name), name));
+    let mounts = mounts.iter().chain(&libraries).filter(|(source, _)| source.exists());
+    let mounts: String = mounts
+        .map(|(source, target)| format!(" --mount type=bind,ro,src={},dst=/{target}", source.display()))
+        .collect();
+    let [http, https] = TRAEFIK;
     let flags = format!(
         "--network web {mounts} --publish mode=host,published={http},target=80 --publish mode=host,published={https},target=443 \
          --entrypoint /traefik drover/whoami --global.checknewversion=false --global.sendanonymoususage=false \
