@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 
+import { App } from "../assets/core/app.js";
 import { Connection } from "../assets/core/connection.js";
 import { ClusterState } from "../assets/core/state.js";
 import { stateAge } from "../assets/frame/alerts.js";
@@ -46,4 +47,16 @@ test("a page that is opened without a quorum has the age of the state", (context
   connection.receive({ Time: 90000, IsSnapshot: true, Problems: list({ IsQuorumLost: true, Problems: [{ Kind: "quorum-lost", Since: 50000 }] }) });
 
   assert.equal(stateAge(connection), "The state is at least 40 s old.");
+});
+
+test("a change opens its page only if the user has stayed", async () => {
+  for (const [meanwhile, expected] of [["#/nodes/a", "#/nodes"], ["#/stacks", "#/stacks"]]) {
+    globalThis.location = { hash: "#/nodes/a" };
+
+    const change = new App(() => {}).navigateAfter(Promise.resolve(), "#/nodes");
+    location.hash = meanwhile;
+    await change;
+
+    assert.equal(location.hash, expected);
+  }
 });

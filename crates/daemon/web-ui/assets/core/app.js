@@ -97,6 +97,20 @@ export class App {
   }
 
   /**
+   * Waits for a change, and then opens an address, unless the user has gone to another page meanwhile.
+   *
+   * @template T
+   * @param {Promise<T>} change
+   * @param {string} address
+   */
+  async navigateAfter(change, address) {
+    const page = location.hash;
+    const result = await change;
+    if (location.hash === page) location.hash = address;
+    return result;
+  }
+
+  /**
    * Shows an error until the user dismisses it.
    *
    * @param {unknown} reason

@@ -75,9 +75,8 @@ function openRemoveDialog(app, node) {
     },
     command: () => commandLine("node", "rm", ...(isForced ? ["--force"] : []), app.state.nodeReference(node)),
     apply: async () => {
-      const response = await request("DELETE", `/nodes/${node.ID}?force=${isForced}`);
+      const response = await app.navigateAfter(request("DELETE", `/nodes/${node.ID}?force=${isForced}`), href("nodes"));
       if (response?.Warnings?.length) app.showError(`${node.Name} was removed: ${response.Warnings.join("; ")}`);
-      location.hash = href("nodes");
     },
   });
 }

@@ -48,8 +48,8 @@ export function openDeployDialog(app) {
     },
     command: () => (isComplete() ? commandLine("service", "create", ...flags(), values.image.trim()) : ""),
     apply: async () => {
-      await request("POST", "/services/create", options.pin ? await withDigest(spec()) : spec());
-      location.hash = href("services", values.name);
+      const create = async () => request("POST", "/services/create", options.pin ? await withDigest(spec()) : spec());
+      await app.navigateAfter(create(), href("services", values.name));
     },
   });
 }

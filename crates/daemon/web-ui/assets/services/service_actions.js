@@ -200,9 +200,6 @@ function remove(app, service) {
       return [`Warning: this stops ${tasks}, closes the ports and routes of the service, and deletes its logs.`, "Named volumes stay."];
     },
     command: () => commandLine("service", "rm", service.Name),
-    apply: async () => {
-      await request("DELETE", `/services/${service.ID}`);
-      location.hash = href(sectionOf(service));
-    },
+    apply: () => app.navigateAfter(request("DELETE", `/services/${service.ID}`), href(sectionOf(service))),
   });
 }

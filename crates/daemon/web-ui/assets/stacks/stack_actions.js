@@ -68,11 +68,9 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth }) {
     },
     command: () => commandLine("stack", "deploy", "-c", COMPOSE_FILE, ...flags().flatMap((flag) => flag || []), Stack),
     apply: async () => {
-      const page = location.hash;
-      const { Warnings } = await run({ Command: "deploy", Stack, Project, Index, WithRegistryAuth });
+      const { Warnings } = await app.navigateAfter(run({ Command: "deploy", Stack, Project, Index, WithRegistryAuth }), href("stacks", Stack));
       const unseen = Warnings.split("\n").filter((line) => !shownWarnings.includes(line));
       if (unseen.length > 0) app.showError(`${Stack} is deployed, with warnings:\n${unseen.join("\n")}`);
-      if (location.hash === page) location.hash = href("stacks", Stack);
     },
   });
 }
@@ -118,10 +116,6 @@ export function openRemoveDialog(app, name) {
       return ["Warning: this cannot be undone without the files of the stack.", "Named volumes stay.", ...removed.flat()];
     },
     command: () => commandLine("stack", "rm", name),
-    apply: async () => {
-      const page = location.hash;
-      await run({ Command: "rm", Stack: name });
-      if (location.hash === page) location.hash = href("stacks");
-    },
+    apply: () => app.navigateAfter(run({ Command: "rm", Stack: name }), href("stacks")),
   });
 }
