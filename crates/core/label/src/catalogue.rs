@@ -336,106 +336,56 @@ catalogue! {
         example: "https://shop.example.com/api",
         summary: "[routes](../routes.md) on ports 80 and 443",
     };
-    ROUTE_PORT = route_option!(
-        "port", V3, Type::Text("a port"), "8080",
-        "the port of the containers"
-    );
-    ROUTE_WEIGHT = route_option!(
-        "weight", V3, Type::Text("0 to 65535"), "10",
-        "the share of requests, among services with the same URL"
-    );
-    ROUTE_CERTIFICATE = route_option!(
-        "certificate", V3, Type::Text("names between commas"), "shop.crt,shop.key",
-        "the secrets with the certificate chain and its key"
-    );
-    ROUTE_REDIRECT = route_option!(
-        "redirect", V3, Type::Text("a URL"), "https://www.example.com",
-        "redirects requests to this URL"
-    );
-    ROUTE_STRIP_PREFIX = route_option!(
-        "strip_prefix", V3, Type::Boolean, "true",
-        "removes the path of the route from requests"
-    );
-    ROUTE_BASIC_AUTH = route_option!(
-        "basic_auth", V3, Type::Text("lines of `htpasswd` between commas"), "user:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI=",
-        "asks for a password"
-    );
-    ROUTE_RATE_LIMIT = route_option!(
-        "rate_limit", V3, Type::Text("a number per `s`, `m` or `h`"), "100/s",
-        "the requests per client and node"
-    );
-    ROUTE_BODY_LIMIT = route_option!(
-        "body_limit", V3, Type::Size, "10MB",
-        "the maximum size of a request body"
-    );
-    ROUTE_STICKY = route_option!(
-        "sticky", V3, Type::Text("true, false, or the name of a cookie"), "true",
-        "keeps a client with its replica"
-    );
-    ROUTE_COMPRESS = route_option!(
-        "compress", V3, Type::Boolean, "true",
-        "compresses responses with gzip"
-    );
-    ROUTE_HSTS = route_option!(
-        "hsts", V3, Type::BooleanOrDuration, "true",
-        "sends `Strict-Transport-Security`"
-    );
-    ROUTE_USE = route_option!(
-        "use", V4, Type::Text("names between commas"), "sso",
-        "the option sets that apply too"
-    );
-    ROUTE_ALLOW = route_option!(
-        "allow", V4, Type::Text("addresses or ranges between commas"), "192.0.2.0/24",
-        "refuses all other clients"
-    );
-    ROUTE_DENY = route_option!(
-        "deny", V4, Type::Text("addresses or ranges between commas"), "192.0.2.7",
-        "refuses these clients"
-    );
-    ROUTE_FORWARD_AUTH = route_option!(
-        "forward_auth", V4, Type::Text("a URL"), "http://auth:9091/verify",
-        "asks this server whether to admit each request"
-    );
-    ROUTE_FORWARD_AUTH_HEADERS = route_option!(
-        "forward_auth_headers", V4, Type::Text("names between commas"), "Remote-User",
-        "the headers that replicas get from that server"
-    );
-    ROUTE_FORWARD_AUTH_COOKIES = route_option!(
-        "forward_auth_cookies", V4, Type::Text("names between commas"), "session",
-        "the cookies that admitted clients get from that server"
-    );
-    ROUTE_REQUEST_HEADERS = route_option!(
-        "request_headers", V4, Type::Text("lines of `NAME: VALUE`"), "X-Tenant: shop",
-        "sets or removes headers of requests"
-    );
-    ROUTE_RESPONSE_HEADERS = route_option!(
-        "response_headers", V4, Type::Text("lines of `NAME: VALUE`"), "X-Frame-Options: DENY",
-        "sets or removes headers of responses"
-    );
-    ROUTE_REDIRECT_REGEX = route_option!(
-        "redirect_regex", V4, Type::Text("lines of `PATTERN URL [permanent]`"), "/old/ /new/",
-        "redirects URLs that match a regular expression"
-    );
-    ROUTE_REWRITE = route_option!(
-        "rewrite", V4, Type::Text("lines of `PATTERN PATH`"), "^/v1/ /api/",
-        "changes paths that match a regular expression"
-    );
-    ROUTE_RESPONSE_TIMEOUT = route_option!(
-        "response_timeout", V4, Type::Duration, "30s",
-        "the time that a replica has to begin its response"
-    );
-    ROUTE_STREAM_IDLE_TIMEOUT = route_option!(
-        "stream_idle_timeout", V4, Type::Duration, "5m",
-        "the time that a request may be without a byte in either direction"
-    );
-    ROUTE_DOT_SEGMENTS = route_option!(
-        "dot_segments", V4, Type::Boolean, "true",
-        "forwards paths with `.` and `..` segments"
-    );
-    ROUTE_ACCESS_LOG = route_option!(
-        "access_log", V4, Type::Boolean, "true",
-        "logs each request"
-    );
+    ROUTE_PORT = route_option!("port", V3, Type::Text("a port"), "8080",
+        "the port of the containers");
+    ROUTE_WEIGHT = route_option!("weight", V3, Type::Text("0 to 65535"), "10",
+        "the share of requests, among services with the same URL");
+    ROUTE_CERTIFICATE = route_option!("certificate", V3, Type::Text("names between commas"),
+        "shop.crt,shop.key", "the secrets with the certificate chain and its key");
+    ROUTE_REDIRECT = route_option!("redirect", V3, Type::Text("a URL"), "https://www.example.com",
+        "redirects requests to this URL");
+    ROUTE_STRIP_PREFIX = route_option!("strip_prefix", V3, Type::Boolean, "true",
+        "removes the path of the route from requests");
+    ROUTE_BASIC_AUTH = route_option!("basic_auth", V3, Type::Text("lines of `htpasswd` between commas"),
+        "user:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI=", "asks for a password");
+    ROUTE_RATE_LIMIT = route_option!("rate_limit", V3, Type::Text("a number per `s`, `m` or `h`"), "100/s",
+        "the requests per client and node");
+    ROUTE_BODY_LIMIT = route_option!("body_limit", V3, Type::Size, "10MB",
+        "the maximum size of a request body");
+    ROUTE_STICKY = route_option!("sticky", V3, Type::Text("true, false, or the name of a cookie"), "true",
+        "keeps a client with its replica");
+    ROUTE_COMPRESS = route_option!("compress", V3, Type::Boolean, "true",
+        "compresses responses with gzip");
+    ROUTE_HSTS = route_option!("hsts", V3, Type::BooleanOrDuration, "true",
+        "sends `Strict-Transport-Security`");
+    ROUTE_USE = route_option!("use", V4, Type::Text("names between commas"), "sso",
+        "the option sets that apply too");
+    ROUTE_ALLOW = route_option!("allow", V4, Type::Text("addresses or ranges between commas"), "192.0.2.0/24",
+        "refuses all other clients");
+    ROUTE_DENY = route_option!("deny", V4, Type::Text("addresses or ranges between commas"), "192.0.2.7",
+        "refuses these clients");
+    ROUTE_FORWARD_AUTH = route_option!("forward_auth", V4, Type::Text("a URL"), "http://auth:9091/verify",
+        "asks this server whether to admit each request");
+    ROUTE_FORWARD_AUTH_HEADERS = route_option!("forward_auth_headers", V4, Type::Text("names between commas"),
+        "Remote-User", "the headers that replicas get from that server");
+    ROUTE_FORWARD_AUTH_COOKIES = route_option!("forward_auth_cookies", V4, Type::Text("names between commas"),
+        "session", "the cookies that admitted clients get from that server");
+    ROUTE_REQUEST_HEADERS = route_option!("request_headers", V4, Type::Text("lines of `NAME: VALUE`"),
+        "X-Tenant: shop", "sets or removes headers of requests");
+    ROUTE_RESPONSE_HEADERS = route_option!("response_headers", V4, Type::Text("lines of `NAME: VALUE`"),
+        "X-Frame-Options: DENY", "sets or removes headers of responses");
+    ROUTE_REDIRECT_REGEX = route_option!("redirect_regex", V4, Type::Text("lines of `PATTERN URL [permanent]`"),
+        "/old/ /new/", "redirects URLs that match a regular expression");
+    ROUTE_REWRITE = route_option!("rewrite", V4, Type::Text("lines of `PATTERN PATH`"), "^/v1/ /api/",
+        "changes paths that match a regular expression");
+    ROUTE_RESPONSE_TIMEOUT = route_option!("response_timeout", V4, Type::Duration, "30s",
+        "the time that a replica has to begin its response");
+    ROUTE_STREAM_IDLE_TIMEOUT = route_option!("stream_idle_timeout", V4, Type::Duration, "5m",
+        "the time that a request may be without a byte in either direction");
+    ROUTE_DOT_SEGMENTS = route_option!("dot_segments", V4, Type::Boolean, "true",
+        "forwards paths with `.` and `..` segments");
+    ROUTE_ACCESS_LOG = route_option!("access_log", V4, Type::Boolean, "true",
+        "logs each request");
     PRIVILEGED = Label {
         name: "drover.privileged",
         object: Object::Container,
