@@ -47,7 +47,15 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     (&["rtnetlink"], &["netlink"]),
     (
         &["reqwest"],
-        &["http-client", "registry-client", "node-metrics", "acme", "dns-provider", "problem-notification"],
+        &[
+            "http-client",
+            "registry-client",
+            "node-metrics",
+            "acme",
+            "auth-client",
+            "dns-provider",
+            "problem-notification",
+        ],
     ),
     (&["instant-acme"], &["acme"]),
     (
