@@ -347,6 +347,30 @@ async fn rollback_does_not_take_https_from_a_service_that_has_become_strict() {
 }
 
 #[tokio::test]
+async fn unusable_authentication_service_and_a_share_without_it_are_reported() {
+    let cluster = Cluster::new().await;
+    let open = "route=http://x.test route.weight=1";
+    let expect = |text: &str| {
+        let problems: String =
+            route_statuses(&cluster.view(), clock()).iter().flat_map(problem_texts).collect();
+        assert!(problems.contains(text), "{problems}");
+    };
+
+    cluster
+        .control
+        .create_service(labeled("a", &format!("{open} route.forward_auth=http://sso:81")))
+        .await
+        .unwrap();
+    expect("'sso' does not exist");
+    cluster.control.create_service(labeled("sso", "route=http://sso.test")).await.unwrap();
+    expect("'sso' has no route to its port 81");
+    update(&cluster, labeled("sso", "route=http://sso.test route.port=81")).await.unwrap();
+    expect("'sso' has no running task");
+    cluster.control.create_service(labeled("b", open)).await.unwrap();
+    expect("'b' serves http://x.test without the authentication of 'a'");
+}
+
+#[tokio::test]
 async fn share_of_a_url_without_its_password_is_reported() {
     let open = "route=https://x.test route.weight=1";
     let protected = format!("{open} route.basic_auth=u:{{SHA}}{}=", "A".repeat(27));
