@@ -149,14 +149,15 @@ impl ChangedItems {
                 Object::Task(task) => {
                     self.may_change_networks |= task.node == Some(self.node);
                     keys.insert(ItemKey::Task(task.id));
-                    keys.insert(ItemKey::TaskTemplate(task.template_id()));
                     keys.extend(endpoint_keys(task));
                     if task.node == Some(self.node) {
+                        keys.insert(ItemKey::TaskTemplate(task.template_id()));
                         keys.extend([before, after].into_iter().flat_map(|view| secret_keys(view, task)));
                     }
                 }
                 Object::TaskTemplate(spec) => {
-                    keys.insert(ItemKey::TaskTemplate(spec.id));
+                    // A new one comes with its first task on the node. Looking it up would visit all tasks there.
+                    keys.extend(before_object.map(|_| ItemKey::TaskTemplate(spec.id)));
                 }
                 Object::Node(node) => {
                     keys.insert(ItemKey::Node(node.id));
