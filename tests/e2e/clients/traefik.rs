@@ -49,7 +49,9 @@ fn traefik_and_drover_agree_on_generated_labels() {
 
     let (mut differences, mut seen) = (Vec::new(), Outcome::new());
     for site in &sites {
-        let requests: Vec<_> = (0..REQUESTS_PER_SITE).map(|_| labels::request(random, site)).collect();
+        let mut requests: Vec<_> = (0..REQUESTS_PER_SITE).map(|_| labels::request(random, site)).collect();
+        // After a response with HSTS, curl sends no plain HTTP.
+        requests.sort_by_key(|request| request.url.starts_with("https"));
         let [drover, traefik] = [DROVER, TRAEFIK].map(|ports| send(&lab, ports, &requests).unwrap());
         let first = requests.iter().zip(drover.iter().zip(&traefik)).find(|(_, (own, other))| own != other);
         differences.extend(first.map(|(request, (own, other))| {
