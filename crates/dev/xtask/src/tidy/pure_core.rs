@@ -23,6 +23,7 @@ const LIBRARIES: &[&str] = &[
     "format-version",
     "label",
     "route",
+    "route-resolution",
     "schedule",
     "mutant",
 ];
