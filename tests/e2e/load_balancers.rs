@@ -57,7 +57,7 @@ fn shared_options_apply_to_the_client_that_a_trusted_proxy_names() {
 
 fn access_log_has_the_requests_of_its_route(lab: &Lab) {
     let (entries, _) = eventually(60, "the access log has the last request", || {
-        let text = lab.sh("w1", "cat /var/lib/drover/access.log").into_result()?;
+        let text = std::fs::read_to_string(lab.host_dir("w1").join("data/access.log")).unwrap_or_default();
         let entries: Vec<Value> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         if entries.iter().any(|entry| entry["status"] == 200 && entry["task"] != "") {
             Ok(entries)
