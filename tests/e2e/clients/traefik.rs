@@ -27,6 +27,8 @@ const IGNORED_IN_REQUESTS: [&str; 4] =
     ["forwarded", "x-forwarded-server", "accept-encoding", "content-length"];
 const IGNORED_IN_RESPONSES: [&str; 4] = ["date", "content-length", "content-type", "connection"];
 
+const AMBIGUOUS: &str = "a backend may take this path for that of a route with other restrictions";
+
 /// The status, the headers of the response, and the service, request and headers that the replica reports.
 type Outcome = BTreeSet<String>;
 
@@ -47,13 +49,18 @@ fn traefik_and_drover_agree_on_generated_labels() {
         });
     }
 
-    let (mut differences, mut seen) = (Vec::new(), Outcome::new());
+    let (mut differences, mut seen, mut ambiguous) = (Vec::new(), Outcome::new(), 0);
     for site in &sites {
         let mut requests: Vec<_> = (0..REQUESTS_PER_SITE).map(|_| labels::request(random, site)).collect();
         // After a response with HSTS, curl sends no plain HTTP.
         requests.sort_by_key(|request| request.url.starts_with("https"));
         let [drover, traefik] = [DROVER, TRAEFIK].map(|ports| send(&lab, ports, &requests).unwrap());
-        let first = requests.iter().zip(drover.iter().zip(&traefik)).find(|(_, (own, other))| own != other);
+        // Without the prefix `/api`, `/apis` is the same as `/api/s`, which another router may restrict.
+        ambiguous += drover.iter().filter(|own| own.contains(AMBIGUOUS)).count();
+        let first = requests
+            .iter()
+            .zip(drover.iter().zip(&traefik))
+            .find(|(_, (own, other))| own != other && !own.contains(AMBIGUOUS));
         differences.extend(first.map(|(request, (own, other))| {
             let routers: Vec<_> = routers.iter().filter(|router| router.name.starts_with(site)).collect();
             format!("{request:?}\n  Drover: {:?}\n  Traefik: {:?}\n  {routers:?}", own - other, other - own)
@@ -62,6 +69,7 @@ fn traefik_and_drover_agree_on_generated_labels() {
     }
 
     assert!(differences.is_empty(), "{}", differences.join("\n"));
+    assert!(ambiguous * 100 <= SITES * REQUESTS_PER_SITE, "{ambiguous} paths are refused as ambiguous");
     for status in [200, 301, 302, 307, 308, 401, 403, 404] {
         assert!(seen.contains(&format!("status {status}")), "no request got {status}");
     }
@@ -158,6 +166,10 @@ fn send(lab: &Lab, ports: [u16; 2], requests: &[Request]) -> Result<Vec<Outcome>
 
 fn outcome(response: &str) -> Outcome {
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
+    if body.starts_with(AMBIGUOUS) {
+        return [AMBIGUOUS.to_owned()].into();
+    }
+    let head = head.replace(", charset=\"UTF-8\"", "");
     let status = head.split_whitespace().nth(1).unwrap();
     // Without a router, no labels apply.
     let headers = head.lines().filter(|_| status != "404").filter_map(|line| line.split_once(": "));

@@ -20,7 +20,7 @@ cors.headers.accessControlAllowOriginList=https://app.test
 cors.headers.accessControlAllowMethods=GET, PUT
 cors.headers.accessControlMaxAge=60
 cors.headers.addVaryHeader=1
-custom.headers.customRequestHeaders.X-Forwarded-Proto=https
+custom.headers.customRequestHeaders.X-Forwarded-Port=8443
 custom.headers.customRequestHeaders.X-Version=
 custom.headers.customResponseHeaders.X-Frame-Options=SAMEORIGIN
 custom.headers.frameDeny=true
@@ -29,6 +29,7 @@ moved.redirectregex.regex=^https?://([^/]+)/api/(.*)
 moved.redirectregex.replacement=https://www.$1/${2}
 moved.redirectregex.permanent=True
 path.replacepath.path=/index
+proto.headers.customRequestHeaders.X-Forwarded-Proto=https
 regex.replacepathregex.regex=^/api/?(.*)$
 regex.replacepathregex.replacement=/${1}
 secure.headers.stsSeconds=600
@@ -99,7 +100,9 @@ pub fn routers(random: &mut StdRng, site: &str, services: &[&'static str]) -> Ve
         let rule = if number == 0 { host.clone() } else { format!("{host} && {}", expression(random, 2)) };
         let priority = if random.random_bool(0.3) { random.random_range(1..120) } else { 0 };
         let count = random.random_range(1..4);
-        let middlewares: Vec<&str> = names.choose_multiple(random, count).copied().collect();
+        let mut middlewares: Vec<&str> = names.choose_multiple(random, count).copied().collect();
+        // Traefik's later middlewares would take this header for the scheme.
+        middlewares.sort_by_key(|name| *name == "proto");
         let mut options = vec![
             format!("rule={rule}"),
             format!("priority={priority}"),
