@@ -16,7 +16,7 @@ const BLOCK_MANAGER_PORT: &str = "nft 'add table inet blocked; add chain inet bl
 fn drop_new_connections(port: u16) -> String {
     format!(
         "nft 'add table inet own; add chain inet own input {{ type filter hook input priority 0; }}; \
-         add rule inet own input ct state established accept; add rule inet own input tcp dport {port} drop'"
+         add rule inet own input ct state established accept; add rule inet own input iif != lo tcp dport {port} drop'"
     )
 }
 
@@ -39,11 +39,18 @@ fn failures_of_nodes_and_managers_are_named_and_remedied() {
     table.check(&[Failure::new("manager port blocked", "manager-unreachable", "m3")
         .induce_on("m3", BLOCK_MANAGER_PORT)
         .repair("2377/tcp", || drop(lab.sh("m3", "nft delete table inet blocked").success()))]);
-    table.check(&[Failure::new("manager port dropped by the node's firewall", "firewall-drop", "")
+    table.check(&[Failure::new("manager port dropped by the leader's firewall", "firewall-drop", "")
         .induce_on("w1", &drop_new_connections(2377))
+        .induce_on("m1", &drop_new_connections(2377))
+        .says(&["the firewall of m1 drops", "2377/tcp"])
+        .remedy_on("m1", "tcp dport 2377 accept")]);
+    table.check(&[Failure::new("manager port dropped by a follower's firewall", "node-unreported", "")
         .induce_on("m2", &drop_new_connections(2377))
-        .says(&["the firewall of m2 drops", "2377/tcp"])
-        .remedy_on("m2", "tcp dport 2377 accept")]);
+        .repair("drover network doctor", || {
+            let doctor = lab.drover("m2", "network doctor").stdout;
+            assert!(doctor.contains("tcp dport 2377 accept"), "{doctor}");
+            lab.sh("m2", "nft delete table inet own").success();
+        })]);
     table.check(&[Failure::new("port of images dropped by the node's firewall", "firewall-drop", "")
         .induce_on("w1", &drop_new_connections(7946))
         .says(&["for images", "7946/tcp"])

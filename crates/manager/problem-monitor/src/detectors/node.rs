@@ -3,6 +3,7 @@
 use format_version::FormatVersion;
 use model::{Node, NodeId, NodeState, Role, Timestamp};
 use network_problems::is_under_maintenance;
+use node_client::Error;
 use node_report::Reports;
 use problem::{Detected, NODE_UNREPORTED, Object, Remedy, Severity, name_some};
 use store::View;
@@ -47,13 +48,19 @@ fn down(node: &Node) -> Detected {
 pub(crate) fn unreported(view: &View, coverage: &Coverage) -> Option<Detected> {
     let nodes: Vec<_> =
         coverage.missing.iter().filter_map(|(id, error)| Some((view.node(*id)?, error))).collect();
-    let (first, _) = nodes.first()?;
+    let (first, first_error) = nodes.first()?;
     let is_old = |node: &Node| node.format_version().is_some_and(|version| version < FormatVersion::V4);
     let remedy = match view.nodes().any(|node| is_old(node)) {
         true => Remedy::new(
             "upgrade all nodes with `drover upgrade`",
             "the daemons restart one by one; containers keep running",
         ),
+        // A manager cannot report that it blocks the port through which its report is fetched.
+        false if matches!(first_error, Some(Error::Connect(_))) => Remedy::new(
+            "let all nodes reach the manager port, 2377/tcp by default. On a manager, the command prints the rule \
+             that its firewall lacks. If the port is open, read the log of the daemon",
+            "none",
+        ).command(["drover", "network", "doctor"]).on_node(first.name()),
         false => Remedy::new("read the log of the daemon on these nodes", "none")
             .command(DAEMON_LOG)
             .on_node(first.name()),
