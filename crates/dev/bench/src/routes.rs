@@ -75,7 +75,8 @@ fn create(api: &mut EngineClient, number: usize) -> Result<()> {
         "Name": format!("site{number}"),
         "Labels": { "drover.route": format!("https://site{number}.test") },
         "TaskTemplate": {
-            "ContainerSpec": { "Image": "drover/whoami" },
+            // Simulated nodes pull nothing. For an image without a registry, nodes would rewrite the list of its owners.
+            "ContainerSpec": { "Image": "127.0.0.1:1/site" },
             "Placement": { "Constraints": ["engine.labels.simulated==yes"] },
         },
     });
