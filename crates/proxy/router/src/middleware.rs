@@ -44,6 +44,8 @@ struct Context<'c, H> {
     client: Client,
     budget: Budget,
     effects: Effects,
+    /// The whole path was removed as a prefix, and `/` stands for it.
+    has_empty_path: bool,
     /// The index of the current middleware.
     index: usize,
 }
@@ -72,7 +74,15 @@ impl Chain {
             return Err(Reply::new(503, "this route is closed, because some of its options are missing\n"));
         }
         let effects = Effects { is_https: client.scheme == Scheme::Https, ..Effects::default() };
-        let mut context = Context { route, head, client, budget: Budget::default(), effects, index: 0 };
+        let mut context = Context {
+            route,
+            head,
+            client,
+            budget: Budget::default(),
+            effects,
+            has_empty_path: false,
+            index: 0,
+        };
         for (middleware, state) in route.policy.middlewares.iter().zip(&self.0) {
             // The futures are boxed, as they are large and rarely needed.
             let result = match (middleware, state) {
@@ -100,7 +110,7 @@ impl Chain {
 impl<H: RequestHead> Context<'_, H> {
     /// Applies a middleware without state.
     fn apply(&mut self, middleware: &Middleware) -> Result<(), Reply> {
-        let Context { route, head, client, budget, effects, index } = self;
+        let Context { route, head, client, budget, effects, has_empty_path: _, index } = self;
         let request = || head.request(*client);
         let has_client = |ranges: &[AddressRange]| ranges.iter().any(|range| range.contains(client.address));
         let forbidden = || Reply::new(403, "this route does not admit your address\n");

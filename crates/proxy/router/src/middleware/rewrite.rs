@@ -14,9 +14,9 @@ pub(crate) fn without_prefix<'p>(prefixes: &'p [String], target: &[u8]) -> Optio
 
 impl<H: RequestHead> Context<'_, H> {
     pub(super) fn strip_prefix(&mut self, prefixes: &[String]) -> Result<(), Reply> {
-        let Some((prefix, target)) = without_prefix(prefixes, self.head.request(self.client).target) else {
-            return Ok(());
-        };
+        let sent = self.head.request(self.client).target;
+        let Some((prefix, target)) = without_prefix(prefixes, sent) else { return Ok(()) };
+        self.has_empty_path = matches!(path::strip_prefix(sent, prefix), Some([] | [b'?', ..]));
         self.head.fields_mut().append("X-Forwarded-Prefix", prefix.as_bytes());
         self.set_target(&target)
     }
@@ -24,12 +24,15 @@ impl<H: RequestHead> Context<'_, H> {
     pub(super) fn rewrite(&mut self, rewrite: &Rewrite) -> Result<(), Reply> {
         let target = String::from_utf8_lossy(self.head.request(self.client).target).into_owned();
         let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
+        // As in Traefik, `/a` without `/a` and with `/b` is `/b`. A pattern such as `^/(.*)` must still match all paths.
+        let path = if self.has_empty_path && !matches!(rewrite, Rewrite::Regex(_)) { "" } else { path };
         let changed = match rewrite {
             Rewrite::AddPrefix(prefix) => Some(format!("{prefix}{path}")),
             Rewrite::Replace(path) => Some(path.clone()),
             Rewrite::Regex(substitution) => substitution.apply(path, &mut self.budget)?,
         };
         let Some(changed) = changed else { return Ok(()) };
+        self.has_empty_path = false;
         if !matches!(rewrite, Rewrite::AddPrefix(_)) {
             self.head.fields_mut().append("X-Replaced-Path", path.as_bytes());
         }
