@@ -17,7 +17,7 @@ use crate::{
 pub enum Command {
     /// Manage the swarm
     #[command(subcommand, arg_required_else_help = true)]
-    Swarm(swarm::Command),
+    Swarm(Box<swarm::Command>),
     /// Manage the cluster's nodes
     #[command(subcommand, arg_required_else_help = true)]
     Node(node::Command),
