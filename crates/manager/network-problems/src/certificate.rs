@@ -10,12 +10,17 @@ pub(crate) fn problems(view: &View, of_routes: &[Detected]) -> Vec<Detected> {
     let Some(settings) = view.acme_settings() else { return all };
     all.extend(refused_contact(view, settings));
     let wildcards = settings.wildcards().filter(|name| settings.directory_for(name).is_ok());
-    let failed = wildcards.filter_map(|name| failed_order(view.certificate(CertificateId::of_host(&name))?));
+    let failed =
+        wildcards.filter_map(|name| failed_order(view, view.certificate(CertificateId::of_host(&name))?));
     all.extend(failed.filter(|new| of_routes.iter().all(|known| known.problem.id != new.problem.id)));
     all
 }
 
-pub(crate) fn order_remedy(name: &str) -> Remedy {
+pub(crate) fn order_remedy(view: &View, name: &str) -> Remedy {
+    let failure = view.certificate(CertificateId::of_host(name)).and_then(|it| it.failure.as_ref());
+    if failure.is_some_and(|failure| failure.rate_limited_by.is_some()) {
+        return Remedy::new("wait: the order is repeated when the ACME server allows it", "none");
+    }
     let text = "remove this cause, then wait for the next order, or repeat it at once";
     Remedy::new(text, "failed orders count towards the rate limits of the ACME server")
         .command(["drover", "route", "renew", name])
@@ -26,9 +31,9 @@ fn object(certificate: &Certificate) -> Object {
     Object::new(ObjectKind::Route, &url, &url)
 }
 
-fn failed_order(certificate: &Certificate) -> Option<Detected> {
+fn failed_order(view: &View, certificate: &Certificate) -> Option<Detected> {
     let cause = format!("the order of its certificate has failed: {}", certificate.failure.as_ref()?.message);
-    let remedy = order_remedy(&certificate.host);
+    let remedy = order_remedy(view, &certificate.host);
     Some(Detected::new("certificate-order-failed", Severity::Warning, object(certificate), cause, remedy))
 }
 

@@ -20,7 +20,7 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
     let mut by_id: BTreeMap<String, Detected> = BTreeMap::new();
     for status in statuses.iter().filter(|status| !status.problems.is_empty()) {
         let others = status.problems.iter().filter_map(|problem| route_problem(status, problem, &served));
-        for detected in certificate_problem(status).into_iter().chain(others) {
+        for detected in certificate_problem(view, status).into_iter().chain(others) {
             let problem = &mut by_id.entry(detected.problem.id.clone()).or_insert(detected).problem;
             problem.evidence.push(format!("{} is a route of {}", status.route, status.service.spec.name));
             problem.related.push(Object::service(status.service));
@@ -89,7 +89,7 @@ fn route_problem(
 }
 
 /// Returns the problem of a route's certificate. A failed order explains an expiry, and so replaces it.
-fn certificate_problem(status: &RouteStatus<'_>) -> Option<Detected> {
+fn certificate_problem(view: &View, status: &RouteStatus<'_>) -> Option<Detected> {
     use control::CertificateFault::{Expired, Expiring, Invalid, NotOrdered, OrderFailed, Staging};
 
     let find = |fault| status.problems.iter().find(|problem| problem.fault == RouteFault::Certificate(fault));
@@ -98,7 +98,7 @@ fn certificate_problem(status: &RouteStatus<'_>) -> Option<Detected> {
         Remedy::new(text, "none: open connections stay")
     };
     let (kind, cause, remedy) = if let Some(failure) = find(OrderFailed) {
-        let remedy = crate::certificate::order_remedy(&status.certificate_name);
+        let remedy = crate::certificate::order_remedy(view, &status.certificate_name);
         (
             "certificate-order-failed",
             format!("the order of its certificate has failed: {}", failure.text),

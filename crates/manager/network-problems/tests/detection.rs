@@ -311,3 +311,17 @@ fn wildcards_revocations_and_the_contact_address_have_problems() {
         cluster.expect(cause);
     }
 }
+
+#[test]
+fn renewal_is_not_advised_during_a_rate_limit() {
+    for (rate_limited_by, advice) in [(None, "repeat it at once"), (Some(String::new()), "wait: ")] {
+        let mut cluster = Cluster::new("web : 1→a running");
+        cluster.route("web", "https://a.org");
+        let failure =
+            Some(OrderFailure { message: "refused".into(), count: 1, retry_at: NOW, rate_limited_by });
+
+        cluster.put(Certificate { failure, ..Certificate::new("a.org") });
+
+        assert!(cluster.expect("refused").remedy.text.contains(advice));
+    }
+}
