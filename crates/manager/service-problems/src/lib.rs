@@ -37,10 +37,12 @@ pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected>
             None => restart::problems(&replicas, reports, now),
         };
         // A program that fails does not listen either, and has the symptoms of its failure.
-        if failures.is_empty() {
-            found.extend(listener::problem(&replicas, reports, now));
-            found.extend(symptom::problems(&replicas, reports));
-        }
+        let remaining = (!failures.is_empty()).then(|| restart::without_failing_slots(&replicas, now));
+        let others = remaining.as_ref().unwrap_or(&replicas);
+        found.extend(listener::problem(others, reports, now));
+        let is_new =
+            |symptom: &Detected| failures.iter().all(|failure| failure.problem.id != symptom.problem.id);
+        found.extend(symptom::problems(others, reports).into_iter().filter(is_new));
         found.extend(update::paused(&replicas, reports).map_or(failures, |paused| vec![paused]));
         found.extend(update::blocked(&replicas, now));
         found.extend(placement::problems(&replicas, &mut budget, now));

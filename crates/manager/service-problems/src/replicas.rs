@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use model::{Node, NodeId, Service, Task, TaskState};
+use model::{Availability, Node, NodeId, Service, Task, TaskState};
 use problem::{Detected, Object, Remedy, Severity, name_some};
 use store::View;
 
@@ -59,10 +59,18 @@ impl<'a> Replicas<'a> {
         slots.filter(|slot| {
             self.service.spec.mode.has_slots()
                 || !slot[0].desired_state.is_stop()
+                || self.has_lasting_failure(slot[0])
                 || self
                     .node(slot[0])
                     .is_some_and(|node| scheduler::is_available(node) && self.may_run_on(node))
         })
+    }
+
+    /// Returns `true` for a failure that counts although its node takes no tasks: that of a job, or on a paused node.
+    fn has_lasting_failure(&self, task: &Task) -> bool {
+        let is_paused = |node: &Node| node.spec.availability == Availability::Pause && self.may_run_on(node);
+        matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
+            && (self.service.spec.mode.is_job() || self.node(task).is_some_and(is_paused))
     }
 
     pub fn live(&self) -> impl Iterator<Item = &'a Task> {

@@ -36,6 +36,12 @@ pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports, now: Timestam
     by_kind.iter().map(|(kind, slots)| problem(replicas, reports, kind, slots)).collect()
 }
 
+/// Returns the replicas that have none of these problems.
+pub(crate) fn without_failing_slots<'a>(replicas: &Replicas<'a>, now: Timestamp) -> Replicas<'a> {
+    let slots = replicas.slots().filter(|slot| inspect(replicas, slot, now).is_none());
+    Replicas { tasks: slots.flatten().copied().collect(), ..*replicas }
+}
+
 fn inspect<'a>(
     replicas: &Replicas<'_>,
     tasks: &[&'a Task],

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::{BlockReason, Blocker, Service, Task, Timestamp, UpdateState};
 use node_report::Reports;
-use problem::{Detected, Remedy};
+use problem::{Detected, Remedy, Severity};
 
 use crate::failure::Failure;
 use crate::kind;
@@ -48,8 +48,10 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
     let restarted: Vec<_> =
         replicas.slots().map(|slot| slot[0]).filter(|task| task.restarts.consecutive > 0).collect();
     let restarts: u64 = restarted.iter().map(|task| u64::from(task.restarts.total)).sum();
+    let is_stopped = service.spec.replicas() == Some(0);
+    let severity = if is_stopped { Severity::Warning } else { replicas.severity(&restarted) };
     let problem = replicas
-        .problem(kind::UPDATE_PAUSED, replicas.severity(&restarted), cause, remedy)
+        .problem(kind::UPDATE_PAUSED, severity, cause, remedy)
         .evidence([format!("restarts: {restarts}")]);
     Some(match failure {
         Some(failure) => failure.add_evidence(problem, reports),

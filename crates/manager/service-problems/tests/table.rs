@@ -364,3 +364,32 @@ fn remedy_is_to_wait_if_only_the_old_version_lacks_a_node() {
         assert_eq!(found[0].remedy.text.starts_with("wait for the update"), waits, "{new}");
     }
 }
+
+#[test]
+fn failed_replica_does_not_hide_the_faults_of_the_others() {
+    let mut view = cluster("node a | web x2 publish=1:80 restart=none : 1→a running, 2→a failed to-shutdown");
+    change_tasks(&mut view, |task| task.status.listeners = Some(Arc::default()));
+
+    let found = problems(&view, &Reports::new());
+
+    assert_eq!(
+        Vec::from_iter(found.iter().map(|it| (it.severity.as_str(), it.kind.as_str()))),
+        [("critical", "not-listening"), ("warning", "not-restarted")]
+    );
+}
+
+#[test]
+fn pausing_a_node_or_scaling_to_zero_neither_ends_nor_escalates_a_problem() {
+    for (service, expected) in [
+        ("global-job : 0→a complete to-complete, 0→b failed to-shutdown", "critical job-failed"),
+        ("global restart=none : 0→a running, 0→b failed to-shutdown", "warning not-restarted"),
+        ("x0 v2 status=paused", "warning update-paused"),
+    ] {
+        let found = problems(&cluster(&format!("node a | node b pause | web {service}")), &Reports::new());
+
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|it| format!("{} {}", it.severity.as_str(), it.kind))),
+            [expected]
+        );
+    }
+}
