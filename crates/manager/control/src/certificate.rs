@@ -6,6 +6,7 @@ use model::{
 use route::Route;
 use store::{Change, View};
 
+use crate::certificate_source::WITHHELD;
 use crate::{CertificateSource, CertificateSources, Control, Error, ErrorKind};
 
 /// Each has a whole chain, and stays until its server accepts it.
@@ -35,7 +36,17 @@ impl Control {
 
 fn with_renewal(view: &View, host: &str, now: Timestamp) -> Result<Certificate, Error> {
     let sources = CertificateSources::new(view, now);
+    if let CertificateSource::Provided(_) = sources.source(host)
+        && let Some(mut superseded) = sources.served(host).filter(|it| it.host == host).cloned()
+    {
+        // The leader removes it.
+        superseded.request_renewal(now);
+        return Ok(superseded);
+    }
     let name = ordered_name(&sources, host)?;
+    if sources.is_withheld(name) {
+        return Err(invalid(format!("no certificate is ordered for {name}: {WITHHELD}")));
+    }
     let directory = view.acme_settings().ok_or(AcmeRefusal::Disabled).and_then(|it| it.directory_for(name));
     let directory =
         directory.map_err(|reason| invalid(format!("no certificate is ordered for {name}: {reason}")))?;
@@ -87,7 +98,7 @@ fn ordered_name<'a>(sources: &'a CertificateSources<'_>, host: &'a str) -> Resul
     match sources.source(host) {
         _ if !sources.contains(host) => Err(Error::not_found("HTTPS route for the host", host)),
         CertificateSource::Ordered(name) => Ok(name),
-        CertificateSource::Provided(pattern) => Err(invalid(format!(
+        CertificateSource::Provided(pattern) => sources.served(host).map(|it| it.host.as_str()).filter(|name| sources.contains(name)).ok_or_else(|| invalid(format!(
             "the certificate of {host} is in secrets: change the option certificate of the route https://{pattern}"
         ))),
     }

@@ -3,11 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{CertificateId, IssuedCertificate, STACK_LABEL, Service, Timestamp, Version};
+use model::{Certificate, CertificateId, IssuedCertificate, STACK_LABEL, Service, Timestamp, Version};
 use route::{Host, Route, Scheme};
 use store::View;
 
 use crate::routes::read_certificate;
+
+/// Explains [`CertificateSources::is_withheld`] to users.
+pub(crate) const WITHHELD: &str = "one from a staging server would replace a valid certificate";
 
 /// The certificate of a host, by the host or pattern that it belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +30,8 @@ pub struct CertificateSources<'v> {
     provided: BTreeSet<String>,
     /// Those for which a provided certificate is valid, each with the pattern of that certificate.
     covered: BTreeMap<String, String>,
+    /// The wildcards that include a name of the valid certificate of `*`.
+    overlapping_wildcards: BTreeSet<String>,
 }
 
 impl<'v> CertificateSources<'v> {
@@ -45,7 +50,14 @@ impl<'v> CertificateSources<'v> {
         }
         let provided: BTreeMap<_, _> = with_secrets.into_iter().map(|it| (it.1.host.as_str(), it)).collect();
         let covered = covered_hosts(view, now, &without_secrets, &provided);
-        Self { view, now, wanted, provided: provided.into_keys().map(str::to_owned).collect(), covered }
+        let overlapping_wildcards = provided
+            .get(Host::ANY)
+            .and_then(|(service, route)| read_certificate(view, &service.spec, route).ok())
+            .filter(|certificate| Timestamp::from_seconds(certificate.not_after) > now)
+            .map(|certificate| certificate.names.iter().map(|name| wildcard_of(name)).collect())
+            .unwrap_or_default();
+        let provided = provided.into_keys().map(str::to_owned).collect();
+        Self { view, now, wanted, provided, covered, overlapping_wildcards }
     }
 
     pub fn contains(&self, host: &str) -> bool {
@@ -63,7 +75,31 @@ impl<'v> CertificateSources<'v> {
     /// Returns the names that need their own order, each with the latest version of its services.
     pub fn ordered(&self) -> impl Iterator<Item = (&str, Version)> {
         let all = self.wanted.iter().map(|(name, version)| (name.as_str(), *version));
-        all.filter(|(name, _)| self.source(name) == CertificateSource::Ordered(name))
+        all.filter(|(name, _)| {
+            self.source(name) == CertificateSource::Ordered(name) && !self.is_withheld(name)
+        })
+    }
+
+    /// Returns `true` if a name would get a certificate of a staging server that nodes prefer to a valid one.
+    pub fn is_withheld(&self, name: &str) -> bool {
+        let is_trusted = |name: &str| self.valid(name).is_some_and(|it| !it.is_staging());
+        let Some(Ok(directory)) = self.view.acme_settings().map(|it| it.directory_for(name)) else {
+            return false;
+        };
+        let next = IssuedCertificate { directory: directory.to_owned(), ..Default::default() };
+        next.is_staging()
+            && !is_trusted(name)
+            && (self.overlapping_wildcards.contains(name) || is_trusted(&wildcard_of(name)))
+    }
+
+    /// Returns the ordered certificate that nodes serve for a host at present, which need not be that of its source.
+    pub(crate) fn served(&self, host: &str) -> Option<&'v Certificate> {
+        [host, &wildcard_of(host)]
+            .into_iter()
+            .take_while(|name| !self.provided.contains(*name))
+            .filter_map(|name| self.view.certificate(CertificateId::of_host(name)))
+            .find(|certificate| certificate.issued.is_some())
+            .map(|certificate| &**certificate)
     }
 
     fn provided_for(&self, host: &str) -> Option<&String> {
@@ -74,6 +110,7 @@ impl<'v> CertificateSources<'v> {
     fn can_share(&self, host: &str, wildcard: &str) -> bool {
         let is_ordered = |name| {
             self.provided_for(name).is_none()
+                && !self.is_withheld(name)
                 && self.view.acme_settings().is_some_and(|it| it.directory_for(name).is_ok())
         };
         match (self.valid(host), self.valid(wildcard)) {

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use model::{CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
+use model::{Certificate, CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
 use route_resolution::Resolution;
 use store::View;
 
+use crate::certificate_source::WITHHELD;
 use crate::route_warning::missing_password;
 use crate::routes::{describe_conflict, read_certificate};
 use crate::traefik_warning::ServiceRoute;
@@ -49,13 +50,16 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     let mut of_nodes: BTreeMap<_, Vec<RouteProblem>> = BTreeMap::new();
     let status =
         |(((service, route), conflict), warning): (((_, Route), Option<RouteProblem>), Option<String>)| {
-            let source = sources.source(route.host.as_str());
-            let (CertificateSource::Provided(name) | CertificateSource::Ordered(name)) = source;
+            let served = sources.served(route.host.as_str());
+            let name = match sources.source(route.host.as_str()) {
+                CertificateSource::Provided(pattern) => served.map_or(pattern, |it| &it.host),
+                CertificateSource::Ordered(name) => name,
+            };
             let certificate_name = name.to_owned();
             let CertificateState { validity, problem } = match provided.get(name) {
                 _ if route.scheme != Scheme::Https => CertificateState::default(),
                 Some(state) => state.clone(),
-                None => ordered_certificate(view, name, now),
+                None => ordered_certificate(view, &sources, name, served, now),
             };
             let expiry = validity.as_ref().and_then(|validity| expiry(validity, now));
             let mut problems: Vec<RouteProblem> = [expiry, problem, conflict].into_iter().flatten().collect();
@@ -157,14 +161,29 @@ fn provided_certificate(view: &View, service: &Service, route: &Route) -> Certif
     }
 }
 
-fn ordered_certificate(view: &View, name: &str, now: Timestamp) -> CertificateState {
+/// Returns the validity of the served certificate, and the problem of the orders for a name.
+fn ordered_certificate(
+    view: &View,
+    sources: &CertificateSources<'_>,
+    name: &str,
+    served: Option<&Certificate>,
+    now: Timestamp,
+) -> CertificateState {
     let certificate = view.certificate(CertificateId::of_host(name));
-    let issued = certificate.and_then(|certificate| certificate.issued.as_ref());
+    let issued = served.and_then(|certificate| certificate.issued.as_ref());
     let refusal = view.acme_settings().and_then(|settings| settings.directory_for(name).err());
     let not_ordered = |text| RouteProblem::of_certificate(CertificateFault::NotOrdered, text);
     let problem = match (refusal, certificate.and_then(|certificate| certificate.failure.as_ref()), issued) {
         (Some(reason), _, None) => Some(not_ordered(format!("self-signed certificate: {reason}"))),
+        (Some(reason), _, Some(_)) if served.is_some_and(|it| it.is_renewal_requested) => {
+            let text =
+                format!("the certificate is still served after `route revoke` or `route renew`: {reason}");
+            Some(RouteProblem::of_certificate(CertificateFault::OrderFailed, text))
+        }
         (Some(reason), _, Some(_)) => Some(not_ordered(format!("the certificate is not renewed: {reason}"))),
+        (None, ..) if sources.is_withheld(name) => {
+            Some(not_ordered(format!("no certificate is ordered: {WITHHELD}")))
+        }
         (None, Some(failure), _) => Some(RouteProblem {
             retry_in: Some(failure.retry_at.duration_since(now)),
             ..RouteProblem::of_certificate(CertificateFault::OrderFailed, &failure.message)

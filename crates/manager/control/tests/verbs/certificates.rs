@@ -23,6 +23,14 @@ async fn with_dns_secret() -> Cluster {
     cluster
 }
 
+/// Stores an ordered certificate, and returns the end of its validity.
+async fn issue(cluster: &Cluster, name: &str) -> Timestamp {
+    let not_after = Timestamp::from_seconds(1_100_000_000);
+    let issued = Some(IssuedCertificate { not_after, ..Default::default() });
+    cluster.put(vec![Change::Put(Certificate { issued, ..Certificate::new(name) }.into())]).await;
+    not_after
+}
+
 #[track_caller]
 fn is_refused<T: std::fmt::Debug>(result: Result<T, Error>, expected: &str) {
     let error = result.unwrap_err();
@@ -53,6 +61,59 @@ async fn host_that_a_provided_certificate_covers_needs_no_order() {
         assert_eq!(route_statuses(&view, clock())[1].expires_at.is_some(), stack.is_empty());
         assert_eq!(cluster.control.renew_certificate("a.own.org").await.is_err(), stack.is_empty());
     }
+}
+
+#[tokio::test]
+async fn staging_wildcard_does_not_replace_a_provided_certificate() {
+    let cluster = with_dns_secret().await;
+    create_certificate(&cluster, "own", "a.own.org", 2030).await;
+    cluster
+        .control
+        .create_service(labeled("owner", "route=* route.certificate=own.crt,own.key"))
+        .await
+        .unwrap();
+    cluster.control.create_service(labeled("web", "route=a.own.org,b.own.org")).await.unwrap();
+    set(&cluster, "dns", "*.own.org=dns").await.unwrap();
+
+    for (directory, expected) in [("https://ca.test", "*.own.org"), ("https://staging.test", "b.own.org")] {
+        set(&cluster, "directory", directory).await.unwrap();
+        let view = cluster.view();
+
+        let sources = CertificateSources::new(&view, clock());
+
+        assert_eq!(sources.ordered().map(|(name, _)| name).collect::<Vec<_>>(), [expected]);
+    }
+    is_refused(cluster.control.renew_certificate("*.own.org").await, "staging server");
+}
+
+#[tokio::test]
+async fn status_and_renewal_concern_the_certificate_that_nodes_serve() {
+    for (pattern, served) in [("*.own.org", "a.own.org"), ("*", "*.own.org")] {
+        let cluster = with_dns_secret().await;
+        set(&cluster, "dns", "*.own.org=dns").await.unwrap();
+        create_certificate(&cluster, "own", "*.own.org", 2030).await;
+        let labels = format!("route={pattern} route.certificate=own.crt,own.key");
+        cluster.control.create_service(labeled("owner", &labels)).await.unwrap();
+        cluster.control.create_service(labeled("web", "route=a.own.org")).await.unwrap();
+
+        let end = issue(&cluster, served).await;
+
+        assert_eq!(route_statuses(&cluster.view(), clock())[1].expires_at, Some(end), "{pattern}");
+        assert_eq!(cluster.control.renew_certificate("a.own.org").await.unwrap(), served);
+    }
+}
+
+#[tokio::test]
+async fn revoked_certificate_that_cannot_be_replaced_is_reported() {
+    let cluster = Cluster::with_clock(clock).await;
+    cluster.control.create_service(labeled("web", "route=a.org")).await.unwrap();
+    issue(&cluster, "a.org").await;
+    set(&cluster, "directory", "none").await.unwrap();
+
+    cluster.control.revoke_certificate("a.org", RevocationReason::Unspecified).await.unwrap();
+
+    let text = route_statuses(&cluster.view(), clock())[0].problems[0].text.clone();
+    assert!(text.contains("still served after `route revoke`"), "{text}");
 }
 
 #[tokio::test]
