@@ -133,7 +133,7 @@ fn remove_at(
     suggestions: &Suggestions,
 ) -> Option<Timestamp> {
     let (host, issued) = (certificate.host.as_str(), certificate.issued.as_ref());
-    let is_superseded = sources.source(host) != CertificateSource::Ordered(host);
+    let is_superseded = sources.source(host) != CertificateSource::Ordered(host) || sources.is_withheld(host);
     if sources.contains(host) && !is_superseded {
         return None;
     }
@@ -179,6 +179,10 @@ mod tests {
             }),
             ..Certificate::new("gone.test")
         }
+    }
+
+    fn stored(host: &str, issuer: Option<&str>) -> Certificate {
+        Certificate { issued: certificate(issuer, None).issued, ..Certificate::new(host) }
     }
 
     #[test]
@@ -227,14 +231,11 @@ mod tests {
             let mut web = (**view.services().next().unwrap()).clone();
             web.spec.endpoint.route_format = Some(LabelFormat::Drover);
             web.spec.labels.insert("drover.route".into(), "old.a.org new.a.org".into());
-            let stored = |host, issuer| {
-                Certificate { issued: certificate(issuer, None).issued, ..Certificate::new(host) }.into()
-            };
             let objects = [
                 cluster.into(),
                 web.into(),
-                stored("old.a.org", Some(DIRECTORY)),
-                stored("*.a.org", wildcard_issuer),
+                stored("old.a.org", Some(DIRECTORY)).into(),
+                stored("*.a.org", wildcard_issuer).into(),
             ];
             view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
 
@@ -247,6 +248,29 @@ mod tests {
                 "{wildcard_issuer:?} {now}"
             );
         }
+    }
+
+    #[test]
+    fn staging_certificate_gives_way_to_a_valid_wildcard_that_is_no_longer_ordered() {
+        let mut view = testkit::notation::parse("web");
+        let mut cluster = (**view.cluster().unwrap()).clone();
+        cluster.spec.labels.insert("drover.acme.directory".into(), "https://staging.test".into());
+        let mut web = (**view.services().next().unwrap()).clone();
+        web.spec.endpoint.route_format = Some(LabelFormat::Drover);
+        web.spec.labels.insert("drover.route".into(), "old.a.org new.a.org".into());
+        let objects = [
+            cluster.into(),
+            web.into(),
+            stored("old.a.org", Some("https://staging.test")).into(),
+            stored("*.a.org", Some(DIRECTORY)).into(),
+        ];
+        view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
+
+        let [valid, expired] = [100, 901]
+            .map(|now| plan(&view, Timestamp::from_seconds(now), &BTreeSet::new(), &Suggestions::default()));
+
+        assert_eq!((valid.due.len(), expired.due.len()), (0, 2));
+        assert_eq!(valid.unused.iter().map(|it| &it.host).collect::<Vec<_>>(), ["old.a.org"]);
     }
 
     #[test]
