@@ -110,12 +110,15 @@ impl OrderProgress<'_> {
     async fn create(&self, account: &Account) -> Result<Order, Error> {
         let OrderRequest { host, directory, settings, .. } = self.request;
         let mut offered: Vec<String> = account.profiles().map(|it| it.name.to_owned()).collect();
-        if let Some(profile) = settings.profile.as_ref().filter(|profile| !offered.contains(profile)) {
+        // A profile that is tried on a staging server must not stop the renewals of other issuers.
+        let is_configured = settings.directory.as_ref() == Some(directory);
+        let profile = settings.profile.as_ref().filter(|profile| is_configured || offered.contains(profile));
+        if let Some(profile) = profile.filter(|profile| !offered.contains(profile)) {
             offered.sort();
             return Err(Error::UnknownProfile { profile: profile.clone(), offered });
         }
         let identifiers = [Identifier::Dns(host.clone())];
-        let new = || settings.profile.iter().fold(NewOrder::new(&identifiers), |new, name| new.profile(name));
+        let new = || profile.iter().fold(NewOrder::new(&identifiers), |new, name| new.profile(name));
         let present = self.controller.certificate(host).and_then(|it| it.issued.clone());
         let present = present.filter(|issued| issued.directory == *directory);
         // This exempts a renewal from rate limits. The server may lack the feature, or know another replacement.

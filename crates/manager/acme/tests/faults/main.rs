@@ -183,6 +183,11 @@ async fn profile_is_sent_if_the_server_has_it() {
 
     assert!(cluster.result("b").await.failure.unwrap().message.contains("one of [short]"));
     assert_eq!(cluster.fields("new-order", "profile"), json!(["short"]));
+
+    cluster.set("directory", STAGING).await;
+    cluster.manager.control.renew_certificate("a").await.unwrap();
+
+    assert_eq!(cluster.result("a").await.failure, None, "its issuer needs no profile of the staging server");
 }
 
 #[tokio::test]
