@@ -3,7 +3,7 @@
 mod cors;
 pub(crate) mod forward_auth;
 mod headers;
-mod redirect;
+pub(crate) mod redirect;
 pub(crate) mod rewrite;
 
 use std::time::{Duration, Instant};
@@ -46,6 +46,8 @@ struct Context<'c, H> {
     effects: Effects,
     /// The whole path was removed as a prefix, and `/` stands for it.
     has_empty_path: bool,
+    /// `X-Replaced-Path` is from an earlier middleware, and not from the client.
+    owns_replaced_path: bool,
     /// The index of the current middleware.
     index: usize,
 }
@@ -70,10 +72,13 @@ impl Chain {
         client: Client,
         transport: &impl AuthTransport,
     ) -> Result<Effects, Reply> {
-        if route.policy.is_closed() {
-            return Err(Reply::new(503, "this route is closed, because some of its options are missing\n"));
-        }
         let effects = Effects { is_https: client.scheme == Scheme::Https, ..Effects::default() };
+        if route.policy.is_closed() {
+            let mut reply =
+                Reply::new(503, "this route is closed, because some of its options are missing\n");
+            effects.filter_response(&route.policy.middlewares, &mut reply.fields);
+            return Err(reply);
+        }
         let mut context = Context {
             route,
             head,
@@ -81,6 +86,7 @@ impl Chain {
             budget: Budget::default(),
             effects,
             has_empty_path: false,
+            owns_replaced_path: false,
             index: 0,
         };
         for (middleware, state) in route.policy.middlewares.iter().zip(&self.0) {
@@ -110,7 +116,8 @@ impl Chain {
 impl<H: RequestHead> Context<'_, H> {
     /// Applies a middleware without state.
     fn apply(&mut self, middleware: &Middleware) -> Result<(), Reply> {
-        let Context { route, head, client, budget, effects, has_empty_path: _, index } = self;
+        let Context { route, head, client, budget, effects, has_empty_path: _, owns_replaced_path: _, index } =
+            self;
         let request = || head.request(*client);
         let has_client = |ranges: &[AddressRange]| ranges.iter().any(|range| range.contains(client.address));
         let forbidden = || Reply::new(403, "this route does not admit your address\n");
@@ -177,6 +184,8 @@ impl Effects {
     /// Changes the fields of a response by the middlewares that its request has `passed`.
     pub(crate) fn filter_response(&self, passed: &[Middleware], fields: &mut impl Fields) {
         const HSTS: &str = "Strict-Transport-Security";
+        // The route's own option precedes those of its sets.
+        let first_hsts = || passed.iter().position(|it| matches!(it, Middleware::Hsts(_)));
         for (index, middleware) in passed.iter().enumerate().rev() {
             let prepared = self.fields.iter().find(|(own, _)| *own == index).map(|(_, fields)| fields);
             match (middleware, prepared) {
@@ -184,7 +193,9 @@ impl Effects {
                 (Middleware::HttpsResponseHeaders(headers), _) if self.is_https => {
                     headers::change_response(headers, fields)
                 }
-                (Middleware::Hsts(seconds), _) if self.is_https && fields.first(HSTS).is_none() => {
+                (Middleware::Hsts(seconds), _)
+                    if self.is_https && first_hsts() == Some(index) && fields.first(HSTS).is_none() =>
+                {
                     fields.append(HSTS, format!("max-age={seconds}").as_bytes());
                 }
                 (Middleware::Cors(cors), Some(prepared)) => cors::change_response(cors, prepared, fields),

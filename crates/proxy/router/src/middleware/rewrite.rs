@@ -3,7 +3,10 @@
 use route::Rewrite;
 
 use super::Context;
+use super::headers::{is_spelling_of, remove_from_request};
 use crate::{Fields, Reply, RequestHead, path};
+
+const REPLACED_PATH: &str = "X-Replaced-Path";
 
 /// Returns the first of the prefixes with which a target begins, and the target without it.
 pub(crate) fn without_prefix<'p>(prefixes: &'p [String], target: &[u8]) -> Option<(&'p str, Vec<u8>)> {
@@ -22,6 +25,11 @@ impl<H: RequestHead> Context<'_, H> {
     }
 
     pub(super) fn rewrite(&mut self, rewrite: &Rewrite) -> Result<(), Reply> {
+        let reports_path = !matches!(rewrite, Rewrite::AddPrefix(_));
+        if reports_path && !self.owns_replaced_path {
+            remove_from_request(self.head.fields_mut(), |name| is_spelling_of(name, REPLACED_PATH));
+            self.owns_replaced_path = true;
+        }
         let target = String::from_utf8_lossy(self.head.request(self.client).target).into_owned();
         let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
         // As in Traefik, `/a` without `/a` and with `/b` is `/b`. A pattern such as `^/(.*)` must still match all paths.
@@ -33,8 +41,8 @@ impl<H: RequestHead> Context<'_, H> {
         };
         let Some(changed) = changed else { return Ok(()) };
         self.has_empty_path = false;
-        if !matches!(rewrite, Rewrite::AddPrefix(_)) {
-            self.head.fields_mut().append("X-Replaced-Path", path.as_bytes());
+        if reports_path {
+            self.head.fields_mut().append(REPLACED_PATH, path.as_bytes());
         }
         self.set_target(&path::with_leading_slash((changed + query).as_bytes()))
     }

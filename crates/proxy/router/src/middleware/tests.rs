@@ -165,3 +165,27 @@ async fn only_listed_origins_are_allowed() {
         assert_eq!(run(&chain, line, fields).await.replace("Access-Control-", ""), expected);
     }
 }
+
+#[tokio::test]
+async fn client_cannot_forge_the_replaced_path() {
+    let chain =
+        [("/a", "/b"), ("/b", "/c")].map(|(from, to)| Middleware::Rewrite(Rewrite::regex(from, to).unwrap()));
+    let forged = "X-Replaced-Path: /x|x_replaced_path: /x|";
+
+    assert_eq!(run(&chain, "GET /a", forged).await, "GET /c|X-Replaced-Path: /a|X-Replaced-Path: /b||");
+    assert_eq!(run(&chain, "GET /d", forged).await, "GET /d||");
+}
+
+#[tokio::test]
+async fn closed_route_sends_its_response_headers() {
+    assert_eq!(run(&options("use=missing response_headers=A:1"), "GET /", "").await, "503|A: 1|");
+}
+
+#[test]
+fn hsts_of_a_route_overrides_that_of_its_set() {
+    let (effects, mut fields) = (Effects { is_https: true, ..Effects::default() }, FieldList::default());
+
+    effects.filter_response(&[options("hsts=0"), options("hsts=true")].concat(), &mut fields);
+
+    assert_eq!(Vec::from_iter(fields.values("strict-transport-security")), [b"max-age=0"]);
+}
