@@ -32,6 +32,8 @@ pub(crate) struct RoutesSnapshot {
     pub(crate) router: Router<Port>,
     pub(crate) certificates: Certificates,
     named: NamedUpstreams,
+    /// The names in lower case of the services that have a route with TLS.
+    tls_services: imbl::HashSet<String>,
 }
 
 /// The upstreams that speak HTTP, by the name of their service in lower case and the port of its containers.
@@ -47,6 +49,7 @@ struct Sources {
     /// The certificates from ACME, by host.
     certificates: BTreeMap<String, HostCertificate>,
     named: NamedUpstreams,
+    tls_services: imbl::HashSet<String>,
 }
 
 #[derive(Default)]
@@ -134,6 +137,13 @@ impl Routes {
     }
 }
 
+impl RoutesSnapshot {
+    /// Returns `true` if the service of an upstream has a route with TLS.
+    pub(crate) fn has_tls_route(&self, upstream: &Port) -> bool {
+        self.tls_services.contains(&service_name(&upstream.snapshot().service).to_lowercase())
+    }
+}
+
 impl Sources {
     fn insert(&mut self, id: String, service: RoutedService, ports: BTreeMap<UpstreamKey, Arc<Port>>) {
         let hosts = service.routes.iter().map(|route| route.host.to_string()).collect();
@@ -147,6 +157,9 @@ impl Sources {
             if route.scheme != Scheme::Tls {
                 self.named.insert((name.clone(), route.port), upstream.clone());
             }
+            if route.scheme != Scheme::Http {
+                self.tls_services.insert(name.clone());
+            }
             entry.routes.push((route, upstream));
         }
         self.upstreams.insert(id, ServiceUpstreams { name, ports, hosts });
@@ -154,6 +167,7 @@ impl Sources {
 
     fn remove(&mut self, id: &str) -> ServiceUpstreams {
         let removed = self.upstreams.remove(id).unwrap_or_default();
+        self.tls_services.remove(&removed.name);
         for (_, port) in removed.ports.keys() {
             self.named.remove(&(removed.name.clone(), *port));
         }
@@ -185,6 +199,7 @@ impl Sources {
             router,
             certificates: previous.certificates.with_hosts(certificates.collect()),
             named: self.named.clone(),
+            tls_services: self.tls_services.clone(),
         }
     }
 }
@@ -227,6 +242,11 @@ fn update_upstreams(
         (*key, port)
     };
     keys.iter().map(upstream).collect()
+}
+
+/// The upstreams of a service with several ports are named `SERVICE:PORT`.
+pub(crate) fn service_name(upstream_name: &str) -> &str {
+    upstream_name.split(':').next().unwrap_or_default()
 }
 
 fn upstream_key(route: &Route) -> UpstreamKey {

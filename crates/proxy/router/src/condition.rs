@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use percent_encoding::percent_decode;
-use route::{Budget, Condition, Matcher, PathMatch, Pattern, ValueMatch};
+use route::{Budget, Condition, Matcher, PathMatch, Pattern, Scheme, ValueMatch};
 
 use crate::{Fields, Request, host, path};
 
@@ -37,6 +37,11 @@ impl Case {
 impl<'r, F: Fields> Evaluation<'r, F> {
     pub(crate) fn new(request: &'r Request<'r, F>) -> Self {
         Self { request, budget: RefCell::default(), is_exhausted: Cell::new(false) }
+    }
+
+    /// Returns the scheme that the client has used.
+    pub(crate) fn scheme(&self) -> Scheme {
+        self.request.scheme
     }
 
     /// Returns `true` if a condition was too costly. All results are void then, and the request must be refused.

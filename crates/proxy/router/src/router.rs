@@ -83,13 +83,23 @@ impl<U> Router<U> {
 
     /// Returns the targets of a request, or the reply if it has none.
     pub fn select<F: Fields>(&self, request: &Request<'_, F>) -> Result<&Targets<U>, Reply> {
+        self.select_among(request.scheme, request)
+    }
+
+    /// Does the same among the routes of a `scheme`, which is not that of the client if TLS has ended at a proxy.
+    pub fn select_among<F: Fields>(
+        &self,
+        scheme: Scheme,
+        request: &Request<'_, F>,
+    ) -> Result<&Targets<U>, Reply> {
         let evaluation = Evaluation::new(request);
-        let selected = self.search(request, &evaluation);
+        let selected = self.search(scheme, request, &evaluation);
         if evaluation.is_exhausted() { Err(BudgetExceeded.into()) } else { selected }
     }
 
     fn search<F: Fields>(
         &self,
+        scheme: Scheme,
         request: &Request<'_, F>,
         evaluation: &Evaluation<'_, F>,
     ) -> Result<&Targets<U>, Reply> {
@@ -106,19 +116,17 @@ impl<U> Router<U> {
         let path = path
             .or_else(|| path::normalize_with_dots(request.target))
             .ok_or_else(|| PathRefusal::Invalid.reply())?;
-        let found = candidates.find(request.scheme, |group| {
+        let found = candidates.find(scheme, |group| {
             group.path.matches(&path) && evaluation.holds(&group.conditions, &path, Case::Exact)
         });
-        if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group)) {
+        if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group, request.scheme)) {
             return Err(PathRefusal::Invalid.reply());
         }
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
-            group if group.scheme == request.scheme => {
-                match candidates.check(group, request.target, evaluation) {
-                    Ok(()) => Ok(group),
-                    Err(refusal) => Err(refusal.reply()),
-                }
-            }
+            group if group.scheme == scheme => match candidates.check(group, request.target, evaluation) {
+                Ok(()) => Ok(group),
+                Err(refusal) => Err(refusal.reply()),
+            },
             group if group.scheme == Scheme::Https => Err(Reply::redirect(308, https_url(request))),
             // Browsers reuse a connection for all hosts of its certificate, and open another one after this status.
             _ => Err(Reply::new(421, "this host needs a connection of its own\n")),
@@ -193,10 +201,10 @@ impl<'r, U> Candidates<'r, U> {
     }
 
     /// Dot segments can lead to any path of the host, so that no route may have a restriction that the `chosen` one lacks.
-    fn allows_dot_segments(&self, chosen: &Targets<U>) -> bool {
+    fn allows_dot_segments(&self, chosen: &Targets<U>, client: Scheme) -> bool {
         chosen.iter().all(|target| target.route.policy.allows_dot_segments())
             && chosen.conditions.is_empty()
-            && !self.eligible(chosen.scheme).any(|other| chosen.admits_more_than(other))
+            && !self.eligible(chosen.scheme).any(|other| chosen.admits_more_than(other, client))
     }
 
     /// Refuses a target that a backend may read as one of another route, whose restrictions the `chosen` one lacks.
@@ -208,7 +216,8 @@ impl<'r, U> Candidates<'r, U> {
     ) -> Result<(), PathRefusal> {
         for (prefix, stripped) in chosen.iter().filter_map(|it| it.strip_prefix(target)) {
             // Without the prefix `/a`, `/a..` is `/..`, and `/ab` is the same as `/a/b`.
-            if path::normalize(&stripped).is_none() && !self.allows_dot_segments(chosen) {
+            if path::normalize(&stripped).is_none() && !self.allows_dot_segments(chosen, evaluation.scheme())
+            {
                 return Err(PathRefusal::Invalid);
             }
             self.check_readings(
@@ -247,7 +256,7 @@ impl<'r, U> Candidates<'r, U> {
                 matches(group, Case::Any) && !group.differs_in_case_from(chosen)
             });
             let mut others = [exact, in_any_case].into_iter().flatten().filter(|group| may_restrict(group));
-            if others.any(|other| chosen.admits_more_than(other)) {
+            if others.any(|other| chosen.admits_more_than(other, evaluation.scheme())) {
                 return Err(PathRefusal::Ambiguous);
             }
         }
@@ -272,8 +281,8 @@ impl<U> Targets<U> {
         self.path.path != other.path.path && self.path.path.eq_ignore_ascii_case(&other.path.path)
     }
 
-    fn admits_more_than(&self, other: &Self) -> bool {
-        self.iter().any(|own| other.iter().any(|others| own.admits_more_than(others)))
+    fn admits_more_than(&self, other: &Self, client: Scheme) -> bool {
+        self.iter().any(|own| other.iter().any(|others| own.admits_more_than(others, client)))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Target<U>>> {

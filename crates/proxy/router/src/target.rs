@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use route::{Middleware, Redirect, Route, Scheme};
+use route::{Budget, Middleware, Redirect, Route, Scheme};
 
-use crate::middleware::{Chain, rewrite};
-use crate::{AdmittedRequest, AuthTransport, Client, Fields, Reply, RequestHead};
+use crate::middleware::{Chain, redirect, rewrite};
+use crate::{AdmittedRequest, AuthTransport, Client, Fields, Reply, Request, RequestHead};
 
 /// A route and its upstream.
 pub struct Target<U> {
@@ -32,13 +32,26 @@ impl<U> Target<U> {
         self.restrictions().next().is_some() || self.route.policy.body_limit_bytes().is_some()
     }
 
-    /// Returns `true` if this route forwards requests that the other one refuses.
-    pub(crate) fn admits_more_than(&self, other: &Self) -> bool {
+    /// Returns `true` if this route forwards requests that the other one refuses, of a `client` with this scheme.
+    pub(crate) fn admits_more_than(&self, other: &Self, client: Scheme) -> bool {
         let body_limit = |target: &Self| target.route.policy.body_limit_bytes().unwrap_or(u64::MAX);
-        !self.route.is_redirect()
+        // Behind a proxy that ends TLS, requests pass a redirect to HTTPS.
+        (!self.route.is_redirect() || client != self.route.scheme)
             && (self.route.scheme != other.route.scheme
                 || other.restrictions().any(|it| !self.route.policy.middlewares.contains(it))
                 || body_limit(self) > body_limit(other))
+    }
+
+    /// Returns `true` if the route redirects a request with HTTP, and not the same one with HTTPS.
+    pub fn redirects_only_http<F>(&self, request: &Request<'_, F>) -> bool {
+        let is_redirected = |scheme| {
+            let (request, mut budget) = (Request { scheme, ..*request }, Budget::default());
+            self.route.policy.middlewares.iter().any(|middleware| {
+                let Middleware::Redirect(rule) = middleware else { return false };
+                redirect::check(rule, &self.route, &request, &mut budget).is_err()
+            })
+        };
+        is_redirected(Scheme::Http) && !is_redirected(Scheme::Https)
     }
 
     fn restrictions(&self) -> impl Iterator<Item = &Middleware> {

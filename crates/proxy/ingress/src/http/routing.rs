@@ -10,7 +10,7 @@ use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
 use crate::port::Port;
-use crate::routes::{Routes, RoutesSnapshot};
+use crate::routes::{Routes, RoutesSnapshot, service_name};
 use crate::worker_state::WorkerState;
 
 /// A request that is forwarded to a service.
@@ -63,11 +63,8 @@ pub(super) async fn route(
         attempts.cancel_counted_reservation();
     }
     let log = state.routes.access_log.get().filter(|_| target.route.policy.logs_access());
-    let mut entry = log.map(|log| {
-        // The upstreams of a service with several ports are named `SERVICE:PORT`.
-        let upstream = target.upstream.snapshot();
-        log.begin(upstream.service.split(':').next().unwrap_or_default(), &head.request(client))
-    });
+    let mut entry =
+        log.map(|log| log.begin(service_name(&target.upstream.snapshot().service), &head.request(client)));
     let admitted = target.admit(head, client, state).await;
     if let (Some(entry), Err(reply)) = (&mut entry, &admitted) {
         entry.status = reply.status;
@@ -115,10 +112,16 @@ fn select<F: Fields>(
     }
     let targets = match routes.router.select(request) {
         // TLS has ended at a trusted proxy, so that the cluster needs no route with it.
-        Err(Reply { status: 404 | 421, .. })
+        Err(reply @ Reply { status: 404 | 421, .. })
             if (request.scheme, connection) == (Scheme::Https, Scheme::Http) =>
         {
-            routes.router.select(&Request { scheme: Scheme::Http, ..*request })?
+            let targets = routes.router.select_among(Scheme::Http, request)?;
+            // Such a route only leads to those with TLS, and lacks their restrictions.
+            if targets.iter().any(|it| it.redirects_only_http(request) && routes.has_tls_route(&it.upstream))
+            {
+                return Err(reply);
+            }
+            targets
         }
         found => found?,
     };

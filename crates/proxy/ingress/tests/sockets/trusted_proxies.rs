@@ -2,7 +2,7 @@
 
 use std::io::{BufReader, Write};
 
-use route::TrustedProxies;
+use route::{Middleware, Redirect, Substitution, TrustedProxies};
 
 use crate::http2::echo_request;
 use crate::routes::{EdgeProxy, Service, read_head};
@@ -34,6 +34,44 @@ fn only_trusted_proxies_name_the_client_and_the_scheme() {
         expect("192.0.2.7 --interface 127.0.0.2 https://shop.test/", &[" 403"]);
         expect(&format!("192.0.2.{index} http://plain.test/"), &["proto: https"]);
         expect(&format!("192.0.2.{index} http://plain.test/"), &[" 429"]);
+    }
+}
+
+#[test]
+fn redirect_to_https_evades_no_restriction_behind_a_proxy() {
+    let web = [echo_request(false, "web")];
+    let services: [Service<'_>; 3] = [
+        ("http://*.shop.test https://a.shop.test/app", "", &web),
+        ("http://plain.test", "", &web),
+        ("http://plain.test/admin", "deny=192.0.2.7", &web),
+    ];
+    let edge = EdgeProxy::start(&services);
+    let substitution = Substitution::new("^http:", "https:").unwrap();
+
+    for redirect in
+        [Redirect::Https { is_permanent: true }, Redirect::Regex { substitution, is_permanent: true }]
+    {
+        let mut table = edge.table(&services);
+        table.routing.trusted_proxies = TrustedProxies::parse("127.0.0.1").unwrap();
+        for route in table.routing.services.values_mut().flat_map(|service| &mut service.routes) {
+            route.policy.middlewares.push(Middleware::Redirect(redirect.clone()));
+        }
+        assert!(edge.ingress.apply(table).is_empty());
+
+        for (url, expected) in [
+            ("a.shop.test/app", "web http"),
+            ("a.shop.test/metrics", " 404"),
+            ("b.shop.test/app", " 404"),
+            ("plain.test/", "web http"),
+            ("plain.test/admin", " 403"),
+            ("plain.test/ADMIN", " 400"),
+        ] {
+            let (host, path) = url.split_once('/').unwrap();
+            edge.expect(
+                &format!("{HTTPS_FOR}:192.0.2.7 -H Host:{host} http://shop.test/{path}"),
+                &[expected],
+            );
+        }
     }
 }
 

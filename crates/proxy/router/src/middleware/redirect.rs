@@ -6,7 +6,7 @@ use crate::router::https_url;
 use crate::{Reply, Request, path};
 
 /// Returns the redirect as an error, if it applies to the request.
-pub(super) fn check<F>(
+pub(crate) fn check<F>(
     redirect: &Redirect,
     route: &Route,
     request: &Request<'_, F>,
