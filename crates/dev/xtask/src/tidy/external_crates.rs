@@ -77,7 +77,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         &["axum"],
         &["docker-api", "api-http", "api-backend", "node-client", "registry-server", "simulation", "testkit"],
     ),
-    (&["imbl"], &["store", "wire"]),
+    (&["imbl"], &["store", "wire", "ingress", "router"]),
     (
         &["clap"],
         &[
