@@ -201,7 +201,7 @@ fn on_other_network(client: &Client<'_>, owners: &[Owner<'_>]) -> (String, Remed
             let names: BTreeSet<_> = owners.iter().map(|(service, _)| &service.spec.name).collect();
             let remedy = Remedy::new(
                 "if that service is meant, add both to one overlay network; otherwise correct the name",
-                "their tasks are replaced, and can reach each other on all ports",
+                "their tasks are replaced, keep only the files in named volumes and bind mounts, and can reach each other on all ports",
             );
             return (format!("it belongs to {}, with which they share no network", name_some(names)), remedy);
         }
@@ -211,7 +211,7 @@ fn on_other_network(client: &Client<'_>, owners: &[Owner<'_>]) -> (String, Remed
     let remedy = Remedy::new(
         format!("add {name} to the network {network}{also}"),
         format!(
-            "the tasks of {name} are replaced, and they and all services on {network} can reach each other"
+            "the tasks of {name} are replaced and keep only the files in named volumes and bind mounts; they and all services on {network} can reach each other"
         ),
     );
     (reason, remedy.command(["drover", "service", "update", "--network-add", network, name]))

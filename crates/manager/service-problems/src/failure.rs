@@ -145,11 +145,11 @@ impl<'a> Failure<'a> {
     fn memory_remedy(&self) -> Remedy {
         let Some(limit) = self.memory_limit() else {
             let text = "reserve what it needs with --reserve-memory, and set --limit-memory on the services of that node";
-            return Remedy::new(text, "an update replaces the tasks of each service");
+            return Remedy::new(text, REPLACES_TASKS);
         };
         self.replicas.change(
             "raise --limit-memory, or make the program use less memory",
-            "replaces the tasks, which may then take twice as much of their nodes' memory",
+            &format!("{REPLACES_TASKS}, and may then take twice as much of their nodes' memory"),
             &["--limit-memory", &format!("{}M", limit.div_ceil(MEBIBYTE) * 2)],
         )
     }

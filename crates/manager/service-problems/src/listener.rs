@@ -110,7 +110,7 @@ fn internal_problem(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detect
     let cause = format!("replicas refuse port {port}: {sockets}");
     Some(
         replicas
-            .problem(kind::NOT_LISTENING, Severity::Warning, cause, remedy)
+            .problem(kind::NOT_LISTENING, replicas.severity(&tasks), cause, remedy)
             .evidence([replicas.affected(&tasks), format!("its image exposes port {port}")])
             .delay(INTERNAL_DELAY)
             .reported_by(nodes_of(&tasks)),
@@ -208,7 +208,7 @@ fn retarget(replicas: &Replicas<'_>, from: u16, to: u16) -> Option<Remedy> {
             ("--publish-add", format!("{published}target={to}{mode}")),
         ]);
     }
-    let replaces_tasks = if flags.is_empty() { "" } else { "; the tasks are replaced" };
+    let replaces_tasks = if flags.is_empty() { String::new() } else { format!("; {REPLACES_TASKS}") };
     for (urls, _) in spec
         .labels
         .iter()

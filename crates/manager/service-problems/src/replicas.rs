@@ -10,7 +10,8 @@ use store::View;
 use crate::listener::target_ports;
 
 /// The risk of a change of the task template.
-pub(crate) const REPLACES_TASKS: &str = "an update replaces the tasks of the service";
+pub(crate) const REPLACES_TASKS: &str =
+    "an update replaces the tasks, which keep only the files in named volumes and bind mounts";
 
 /// A service with its tasks, except for those that are being removed.
 pub(crate) struct Replicas<'a> {

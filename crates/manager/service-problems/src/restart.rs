@@ -143,7 +143,9 @@ fn fix_and_start_again(replicas: &Replicas<'_>, fix: Remedy) -> Remedy {
 fn start_again(replicas: &Replicas<'_>, text: &str) -> Remedy {
     let risk = match replicas.service.spec.mode.is_job() {
         true => "the whole job runs again, including the tasks that have completed",
-        false => "replaces all tasks of the service, including those that run",
+        false => {
+            "replaces all tasks of the service, including those that run; they keep only the files in named volumes and bind mounts"
+        }
     };
     Remedy::new(text, risk).command(replicas.command("update", &["--force"]))
 }

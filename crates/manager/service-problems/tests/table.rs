@@ -199,6 +199,7 @@ fn command_corrects_only_the_wrong_port_and_drops_no_option() {
         let remedy = listening(&format!("{settings} : 1→a running"), &[8080], None).unwrap().remedy;
 
         assert_eq!(remedy.command.trim_start_matches("drover service update --detach "), expected);
+        assert_eq!(remedy.risk.contains("named volumes"), !expected.contains("--label-add"));
     }
 }
 
@@ -265,6 +266,7 @@ fn exposed_port_on_a_loopback_address_is_a_problem_in_a_network() {
         let unreachable = [([127, 0, 0, 1], 6379).into()].into();
         let sockets = Sockets { unreachable, unreachable_exposed_port, ..Sockets::default() };
         listening(&format!("{network} : 1→a running | net app"), &[], Some(sockets))
+            .filter(|problem| problem.severity.as_str() == "critical")
             .map(|problem| problem.cause)
     };
 
