@@ -79,7 +79,7 @@ function volumeTable(app, rows) {
       { title: "Status", value: (copy) => status(copy).text, cell: statusCell },
       { ...usedByColumn(({ Replicas }) => Replicas, (replica) => replicaLink(app.state, replica)), title: "Replicas" },
     ],
-    empty: emptyState("No node has a volume.", "drover service create --name cache --mount source=data,target=/data redis"),
+    empty: emptyState("No node has a named volume.", "drover service create --name cache --mount source=data,target=/data redis"),
     sort: "Name",
   });
 }
