@@ -174,6 +174,9 @@ fn ordered_certificate(
     let refusal = view.acme_settings().and_then(|settings| settings.directory_for(name).err());
     let not_ordered = |text| RouteProblem::of_certificate(CertificateFault::NotOrdered, text);
     let problem = match (refusal, certificate.and_then(|certificate| certificate.failure.as_ref()), issued) {
+        (Some(_), _, None) if name == Host::ANY => {
+            Some(not_ordered("self-signed certificate for hosts that no other certificate covers".to_owned()))
+        }
         (Some(reason), _, None) => Some(not_ordered(format!("self-signed certificate: {reason}"))),
         (Some(reason), _, Some(_)) if served.is_some_and(|it| it.is_renewal_requested) => {
             let text =

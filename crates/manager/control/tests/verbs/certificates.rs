@@ -117,6 +117,30 @@ async fn revoked_certificate_that_cannot_be_replaced_is_reported() {
 }
 
 #[tokio::test]
+async fn routers_of_traefik_use_the_certificates_of_other_routes() {
+    let cluster = Cluster::with_clock(clock).await;
+    create_certificate(&cluster, "own", "a.own.org", 2030).await;
+    let mut settings = (**cluster.view().cluster().unwrap()).clone();
+    settings.spec.labels.insert("drover.traefik_labels".into(), "true".into());
+    cluster.put(vec![Change::Put(settings.into())]).await;
+    for (name, rule) in [("any", "HostRegexp(`^t[0-9]+.own.org$`)"), ("web", "Host(`a.own.org`)")] {
+        let router = format!("traefik.http.routers.{name}");
+        let port = format!("traefik.http.services.{name}.loadbalancer.server.port=80");
+        let labels = format!("traefik.enable=true {router}.rule={rule} {router}.tls=true {port}");
+        cluster.control.create_service(labeled(name, &labels)).await.unwrap();
+    }
+
+    let labels = "route=https://a.own.org/.certificate route.certificate=own.crt,own.key";
+    cluster.control.create_service(labeled("owner", labels)).await.unwrap();
+
+    let view = cluster.view();
+    let statuses = route_statuses(&view, clock());
+    let of = |name: &str| statuses.iter().find(|it| it.service.spec.name == name).unwrap();
+    assert!(of("web").expires_at.is_some());
+    assert!(of("any").problems[0].text.contains("that no other certificate covers"));
+}
+
+#[tokio::test]
 async fn secrets_of_the_settings_are_checked_and_kept() {
     let cluster = with_dns_secret().await;
 
