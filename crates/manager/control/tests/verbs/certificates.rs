@@ -6,7 +6,7 @@ use model::{
 };
 use store::Change;
 
-use crate::routes::{clock, create_certificate, labeled};
+use crate::routes::{clock, create_certificate, labeled, set_settings};
 use crate::support::Cluster;
 
 async fn set(cluster: &Cluster, setting: &str, value: &str) -> Result<(), Error> {
@@ -120,9 +120,7 @@ async fn revoked_certificate_that_cannot_be_replaced_is_reported() {
 async fn routers_of_traefik_use_the_certificates_of_other_routes() {
     let cluster = Cluster::with_clock(clock).await;
     create_certificate(&cluster, "own", "a.own.org", 2030).await;
-    let mut settings = (**cluster.view().cluster().unwrap()).clone();
-    settings.spec.labels.insert("drover.traefik_labels".into(), "true".into());
-    cluster.put(vec![Change::Put(settings.into())]).await;
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap();
     for (name, rule) in [("any", "HostRegexp(`^t[0-9]+.own.org$`)"), ("web", "Host(`a.own.org`)")] {
         let router = format!("traefik.http.routers.{name}");
         let port = format!("traefik.http.services.{name}.loadbalancer.server.port=80");

@@ -23,7 +23,7 @@ async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
 }
 
 /// Replaces the labels of the cluster by these, each with the value `true`.
-async fn set_settings(cluster: &Cluster, labels: &[&str]) -> Result<(), Error> {
+pub async fn set_settings(cluster: &Cluster, labels: &[&str]) -> Result<(), Error> {
     let mut settings = (**cluster.view().cluster().unwrap()).clone();
     settings.spec.labels = labels.iter().map(|label| ((*label).to_owned(), "true".to_owned())).collect();
     cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await
