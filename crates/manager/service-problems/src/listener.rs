@@ -73,7 +73,8 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
             let is_slow = is_proven && !is_evident && (is_served || others.is_empty());
             let start_time = if is_slow { PROVEN_START_TIME } else { START_TIME };
             (is_evident || !is_unused)
-                && is_expected_to_listen(replicas, it.task, is_served)
+                && (contains(it.opened, port) && it.task.is_ready()
+                    || is_expected_to_listen(replicas, it.task, is_served))
                 && now.duration_since(it.task.meta.updated_at) >= start_time
         });
         let first = refusing.first()?;
@@ -133,8 +134,8 @@ fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<Observed<'a>> {
 fn is_expected_to_listen(replicas: &Replicas<'_>, task: &Task, is_served: bool) -> bool {
     let is_updated = task.spec_version == replicas.service.spec_version;
     match replicas.service.is_rolling_out() {
-        true => is_updated,
-        false => task.is_ready() || !is_served || is_updated && replicas.is_update_paused(),
+        true => is_updated || replicas.is_update_paused() && !is_served,
+        false => task.is_ready() || !is_served,
     }
 }
 

@@ -133,8 +133,10 @@ impl<'a> Replicas<'a> {
 
     /// Returns the remedy for a task that a running update is going to replace.
     pub fn wait_for_update(&self, task: &Task) -> Option<Remedy> {
-        (task.spec_version != self.service.spec_version && self.service.is_rolling_out())
-            .then(|| Remedy::new("wait for the update, which replaces the failing version", "none"))
+        (task.spec_version != self.service.spec_version
+            && self.service.is_rolling_out()
+            && !self.is_update_paused())
+        .then(|| Remedy::new("wait for the update, which replaces the failing version", "none"))
     }
 
     /// Returns a remedy that changes the spec, which the next deployment of a stack would revert.

@@ -395,3 +395,21 @@ fn pausing_a_node_or_scaling_to_zero_neither_ends_nor_escalates_a_problem() {
         );
     }
 }
+
+#[test]
+fn old_replica_that_closes_its_port_during_an_update_is_a_problem() {
+    let service = "publish=1:80 v2 status=updating : 1→a running v1";
+
+    let problem = listening(service, &[80], Some(Sockets::default())).unwrap();
+
+    assert_eq!((problem.severity.as_str(), problem.kind.as_str()), ("critical", "not-listening"));
+}
+
+#[test]
+fn no_remedy_waits_for_a_paused_update() {
+    let view = cluster("node a | web x2 v2 status=paused : 1 pending v1 err=no, 2→a running");
+
+    let found = problems(&view, &Reports::new());
+
+    assert!(found.len() == 2 && found.iter().all(|it| !it.remedy.text.starts_with("wait")), "{found:?}");
+}
