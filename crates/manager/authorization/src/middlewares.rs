@@ -11,6 +11,9 @@ pub(crate) fn check(
     spec: &ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Result<(), Denied> {
+    if current.is_none() {
+        check_new_name(scope, spec)?;
+    }
     let present = current.map(auth_servers).unwrap_or_default();
     for server in auth_servers(spec).iter().filter(|server| !present.contains(server)) {
         check_auth_server(scope, spec, server)?;
@@ -39,6 +42,28 @@ pub(crate) fn check_removal(scope: Scope<'_>, current: &ServiceSpec) -> Result<(
         Some(other) => refuse(format!("changes middlewares that the service {} uses", other.spec.name)),
         None => Ok(()),
     }
+}
+
+/// Refuses a name that would make a service the authentication server of others. Those who name `STACK_NAME` have chosen
+/// that stack.
+fn check_new_name(scope: Scope<'_>, spec: &ServiceSpec) -> Result<(), Denied> {
+    if scope.check_prefix("service", &spec.name, &spec.labels).is_ok() {
+        return Ok(());
+    }
+    let is_named = |server: &AuthServer| matches!(server, AuthServer::Service { name, .. } if name.eq_ignore_ascii_case(&spec.name));
+    let sets =
+        scope.view.cluster().into_iter().flat_map(|it| it.spec.labels.extensions().option_sets.values());
+    let specs = scope.view.services().flat_map(|service| service.stored_specs());
+    let mut others = specs.filter(|other| !scope.includes(&other.labels));
+    if sets.flatten().any(|it| matches!(it, Middleware::ForwardAuth(auth) if is_named(&auth.server)))
+        || others.any(|other| auth_servers(other).iter().any(is_named))
+    {
+        return refuse(format!(
+            "uses the name {}, which others use for forward authentication; choose another",
+            spec.name
+        ));
+    }
+    Ok(())
 }
 
 fn auth_servers(spec: &ServiceSpec) -> Vec<AuthServer> {

@@ -482,6 +482,26 @@ fn forward_authentication_reaches_only_services_of_the_stacks() {
 }
 
 #[test]
+fn name_of_a_missing_authentication_service_of_others_is_not_taken() {
+    let mut view = notation::parse("node a");
+    let mut wiki = routed(notation::service("wiki"), "a.test");
+    wiki.spec.labels.insert("drover.route.forward_auth".into(), "http://gone/".into());
+    put(&mut view, wiki);
+    let mut cluster = (**view.cluster().unwrap()).clone();
+    cluster.spec.labels.insert("drover.options.a.forward_auth".into(), "http://sso/".into());
+    cluster.spec.labels.insert("drover.options.b.forward_auth".into(), "http://shop_sso/".into());
+    put(&mut view, cluster);
+
+    for (names, expected) in
+        [(&["gone", "GONE", "sso"][..], "forward authentication"), (&["free", "shop_sso"], "")]
+    {
+        for name in names {
+            check(&view, notation::service(&format!("{name} stack=shop")), expected);
+        }
+    }
+}
+
+#[test]
 fn secrets_of_the_acme_settings_are_neither_created_nor_mounted() {
     let mut view = notation::parse("node a");
     let (kind, id, name) = (model::SecretKind::Secret, model::SecretId::from_bits(1), "shop_dns".to_owned());
