@@ -38,6 +38,16 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     routes.iter().filter_map(warning).take(NAMES_MAX).collect()
 }
 
+/// Refuses the next spec of a service, or with `None` its removal, if routes would stay open without its restrictions.
+pub(crate) fn check_middlewares(
+    view: &View,
+    service: &Service,
+    next: Option<&ServiceSpec>,
+) -> Result<(), Error> {
+    route_resolution::check_replacement(view, service, next)
+        .map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))
+}
+
 /// Refuses settings of the cluster that lack an option set which is in use.
 pub(crate) fn check_sets(view: &View, current: &ClusterLabels, next: &ClusterLabels) -> Result<(), Error> {
     let [current, next] = [current, next].map(|labels| &labels.extensions().option_sets);

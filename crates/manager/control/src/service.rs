@@ -99,6 +99,7 @@ impl Control {
         self.proposer
             .update(|view| {
                 let service = find::service(view, name)?;
+                crate::route_references::check_middlewares(view, service, None)?;
                 Ok::<_, Error>(vec![Change::Delete(Key::Service(service.id), service.meta.version)])
             })
             .await

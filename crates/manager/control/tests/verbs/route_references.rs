@@ -99,6 +99,30 @@ async fn middleware_of_a_deploy_user_neither_preempts_nor_shadows_that_of_others
 }
 
 #[tokio::test]
+async fn restriction_is_not_replaced_by_a_middleware_of_another_stack() {
+    let cluster = start().await;
+    define(&cluster, "other_x").await;
+    for name in ["shop_x", "shop_copy"] {
+        create(&cluster, name, "middlewares.m.ipallowlist.sourcerange=::1").await;
+    }
+    refer(&cluster, "m").await;
+    cluster.control.remove_service("shop_copy").await.unwrap();
+    let service = cluster.service("shop_x");
+
+    let removed = cluster.control.remove_service("shop_x").await;
+    let updated = cluster.control.update_service(service.id, service.meta.version, spec("shop_x")).await;
+
+    for error in [removed.unwrap_err(), updated.unwrap_err()] {
+        assert!(error.message.contains("shop_web uses the middleware m"), "{error}");
+    }
+    check(&cluster, "Allow");
+    for name in ["other_x", "shop_x"] {
+        cluster.control.remove_service(name).await.unwrap();
+    }
+    check(&cluster, "no service defines");
+}
+
+#[tokio::test]
 async fn cycle_of_chains_closes_the_route() {
     let cluster = start().await;
     create(&cluster, "a_x", "middlewares.a.chain.middlewares=b,b").await;
