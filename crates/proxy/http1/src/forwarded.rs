@@ -24,13 +24,20 @@ pub enum ProxyRole {
     EdgeHttp,
     /// The same with TLS.
     EdgeHttps,
+    /// The edge for a client whose TLS has ended at a load balancer, according to the PROXY protocol.
+    EdgeOffloadedHttps,
     /// The peer is a trusted proxy. Fields of proxies stay as they are, for the caller to interpret and replace.
     BehindProxy,
 }
 
 impl ProxyRole {
     pub fn is_edge(self) -> bool {
-        matches!(self, ProxyRole::EdgeHttp | ProxyRole::EdgeHttps)
+        self == ProxyRole::EdgeHttp || self.is_https()
+    }
+
+    /// Returns `true` if the client uses TLS, wherever that ends.
+    pub fn is_https(self) -> bool {
+        matches!(self, ProxyRole::EdgeHttps | ProxyRole::EdgeOffloadedHttps)
     }
 
     /// Returns the port to which the client has connected, according to the valid host of its request.
@@ -38,14 +45,14 @@ impl ProxyRole {
         let digits = host.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
         match host.split_at(host.len() - digits) {
             ([.., b':'], port @ [_, ..]) => port,
-            _ if self == ProxyRole::EdgeHttps => b"443",
+            _ if self.is_https() => b"443",
             _ => b"80",
         }
     }
 
     /// Returns the scheme of the client's connection.
     pub fn scheme(self) -> &'static str {
-        if self == ProxyRole::EdgeHttps { "https" } else { "http" }
+        if self.is_https() { "https" } else { "http" }
     }
 }
 

@@ -185,22 +185,23 @@ pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGua
             });
         }
         AppProtocol::Http | AppProtocol::RoutedHttp | AppProtocol::RoutedHttps => {
-            serve_http((stream, address), Vec::new(), protocol, guard, state)
+            let role =
+                if protocol == AppProtocol::Http { ProxyRole::Intermediate } else { ProxyRole::EdgeHttp };
+            serve_http((stream, ClientInfo { client: address, role }), Vec::new(), protocol, guard, state)
         }
     }
 }
 
 /// Does the same for HTTP with or without TLS, of which the first bytes may have been `received`.
 fn serve_http(
-    (stream, client): (TcpStream, SocketAddr),
+    (stream, caller): (TcpStream, ClientInfo),
     received: Vec<u8>,
     protocol: AppProtocol,
     guard: ConnectionGuard,
     state: Arc<WorkerState>,
 ) {
     if protocol == AppProtocol::RoutedHttps {
-        return drop(tokio::spawn(tls::serve(stream, client, received, guard, state)));
+        return drop(tokio::spawn(tls::serve(stream, caller.client, received, guard, state)));
     }
-    let role = if protocol == AppProtocol::Http { ProxyRole::Intermediate } else { ProxyRole::EdgeHttp };
-    http::serve(ClientStream::Plain(stream), ClientInfo { client, role }, received, guard, state);
+    http::serve(ClientStream::Plain(stream), caller, received, guard, state);
 }

@@ -4,18 +4,19 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 
 use forwarded::proxy_protocol::{Parsed, parse};
+use http1::{ClientInfo, ProxyRole};
 use tokio::net::TcpStream;
 
 use crate::read_buffer;
 use crate::timer::Timer;
 
-/// Returns the address of the client, and the bytes that were read after the header. Returns `None` if the header is
+/// Returns the client, and the bytes that were read after the header. Returns `None` if the header is
 /// invalid or late.
 pub(crate) async fn read(
     stream: &mut TcpStream,
     peer: SocketAddr,
     mut timer: Timer,
-) -> Option<(SocketAddr, Vec<u8>)> {
+) -> Option<(ClientInfo, Vec<u8>)> {
     let mut received = Vec::new();
     loop {
         let start = received.len();
@@ -28,10 +29,16 @@ pub(crate) async fn read(
             () = poll_fn(|context| timer.poll(context)) => return None,
         }
         match parse(&received) {
-            Parsed::Header { size_bytes, client } => {
-                return Some((client.unwrap_or(peer), received.split_off(size_bytes)));
+            Parsed::Header { size_bytes, client, has_tls } => {
+                let role = if has_tls { ProxyRole::EdgeOffloadedHttps } else { ProxyRole::EdgeHttp };
+                return Some((
+                    ClientInfo { client: client.unwrap_or(peer), role },
+                    received.split_off(size_bytes),
+                ));
             }
-            Parsed::Absent => return Some((peer, received)),
+            Parsed::Absent => {
+                return Some((ClientInfo { client: peer, role: ProxyRole::EdgeHttp }, received));
+            }
             Parsed::Incomplete if received.len() > start => {}
             Parsed::Incomplete | Parsed::Invalid => return None,
         }

@@ -55,8 +55,9 @@ pub(super) async fn route(
     } else {
         peer
     };
+    let connection = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
     let (Selection { target, sticky }, mut attempts) =
-        select_with_retry(&head.request(client), peer.scheme, &state.routes)
+        select_with_retry(&head.request(client), connection, &state.routes)
             .map_err(|reply| RefusedRequest { reply, target: None })?;
     if target.route.policy.is_protected() {
         // Authentication takes time, in which strangers must neither occupy replicas nor add any.
@@ -77,7 +78,7 @@ pub(super) async fn route(
 }
 
 fn client_of(caller: ClientInfo) -> Client {
-    let scheme = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
+    let scheme = if caller.role.is_https() { Scheme::Https } else { Scheme::Http };
     Client { scheme, address: caller.client.ip() }
 }
 

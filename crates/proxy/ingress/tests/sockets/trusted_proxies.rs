@@ -124,3 +124,27 @@ fn change_of_trust_applies_to_open_connections() {
         assert!(read_head(&mut stream).contains(status), "{ranges}");
     }
 }
+
+#[test]
+fn proxy_protocol_states_that_tls_has_ended_at_the_proxy() {
+    const START: &[u8] =
+        b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x18\xc0\0\x02\x07\x7f\0\0\x01\0\x05\0\x50\x04\0\x01\0";
+    let services: [Service<'_>; 1] =
+        [("https://shop.test http://plain.test", "", &[echo_request(false, "web")])];
+    let edge = EdgeProxy::start(&services);
+    trust(&edge, &services, "127.0.0.1");
+
+    for (extension, host, status) in [
+        (b"\x20\0\x05\x01\0\0\0\0", "shop", " 200"),
+        (b"\x20\0\x05\x01\0\0\0\0", "plain", " 200"),
+        // Without the flag, and with a length beyond the header.
+        (b"\x20\0\x05\0\0\0\0\0", "shop", " 308"),
+        (b"\x20\0\x06\x01\0\0\0\0", "shop", " 308"),
+    ] {
+        let mut stream = connect(edge.http);
+        let request = format!("GET / HTTP/1.1\r\nHost: {host}.test\r\n\r\n");
+        stream.write_all(&[START, extension, request.as_bytes()].concat()).unwrap();
+
+        assert!(read_head(&mut BufReader::new(stream)).contains(status), "{host} {extension:?}");
+    }
+}
