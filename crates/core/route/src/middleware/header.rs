@@ -34,6 +34,12 @@ pub fn is_connection_header(name: &str) -> bool {
     NAMES.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
+/// Returns `true` for the values of `A:,B: c` and `A: b,C:`, which would keep a header that is meant to be removed.
+fn has_joined_removal(value: &str) -> bool {
+    let is_removal = |item: &str| item.trim().strip_suffix(':').is_some_and(values::is_name);
+    value.trim_start().starts_with(',') || value.split(',').skip(1).any(is_removal)
+}
+
 impl HeaderName {
     pub fn new(text: &str) -> Result<Self, Reason> {
         if !values::is_name(text) {
@@ -73,6 +79,9 @@ impl Header {
     pub(crate) fn parse_lines(text: &str) -> Result<Vec<Self>, Reason> {
         values::bounded_list(values::lines(text), HEADERS_MAX, |line| {
             let (name, value) = line.split_once(':').ok_or(OptionError::HeaderSyntax)?;
+            if has_joined_removal(value) {
+                return Err(OptionError::HeaderSyntax.into());
+            }
             Self::new(name, value)
         })
     }
