@@ -37,7 +37,7 @@ pub use middleware::{
     AddressRange, AuthServer, BasicAuth, Cors, ForwardAuth, Header, HeaderName, Middleware, RateLimit,
     Redirect, Reference, Rewrite, is_connection_header,
 };
-pub use options::{OptionError, parse_option_set};
+pub use options::{OptionError, list_separator, parse_option_set};
 pub use pattern::{Budget, BudgetExceeded, Pattern, Substitution};
 pub use policy::{MIDDLEWARES_MAX, Policy};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};

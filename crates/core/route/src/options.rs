@@ -188,6 +188,22 @@ fn substitution(pattern: &str, replacement: &str) -> Result<Substitution, Reason
     Ok(substitution)
 }
 
+/// Returns what separates the items of an option in its label; `None` if it has a single value.
+pub fn list_separator(option: &str) -> Option<&'static str> {
+    match option {
+        // These items may contain commas.
+        "request_headers" | "response_headers" | "redirect_regex" | "rewrite" => Some("\n"),
+        "allow"
+        | "deny"
+        | "basic_auth"
+        | "forward_auth_headers"
+        | "forward_auth_cookies"
+        | "use"
+        | "certificate" => Some(","),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
@@ -244,6 +260,8 @@ pub(crate) mod tests {
             ("deny", "::ffff:10.0.0.1", "a range such as"),
             ("deny", "10.0.0.0/33", "a range such as"),
             ("request_headers", "A=secret", "NAME: VALUE"),
+            ("request_headers", "A:,B: secret", "its own line"),
+            ("request_headers", "A: secret, B:", "its own line"),
             ("request_headers", "A=secret:b", "the name of a header"),
             ("request_headers", "A: secret\rB: c", "control character"),
             ("request_headers", "Transfer-Encoding:", "the proxy sets"),

@@ -27,7 +27,7 @@ pub enum Command {
 pub struct SetArguments {
     /// The name of the set
     name: String,
-    /// The options of the set, as routes have them
+    /// The options of the set, as routes have them. Repeat one for several headers, rules or addresses
     #[arg(required_unless_present = "rm", value_name = "OPTION=VALUE")]
     options: Vec<String>,
     /// Remove an option from the set
@@ -61,7 +61,7 @@ impl Command {
             Self::Ls(arguments) => return Ok(context.console.write(&list(&spec.labels, &arguments)?)?),
             Self::Set(SetArguments { name, options, rm }) => {
                 rm.iter().try_for_each(|option| unset(&mut spec.labels, &name, option))?;
-                options.iter().try_for_each(|option| set(&mut spec.labels, &name, option))?;
+                spec.labels.extend(to_labels(&name, &options)?);
                 vec![name]
             }
             Self::Rm(RemoveArguments { names }) => {
@@ -75,13 +75,23 @@ impl Command {
     }
 }
 
-fn set(labels: &mut Labels, name: &str, assignment: &str) -> Result<()> {
+fn to_labels(name: &str, assignments: &[String]) -> Result<Labels> {
     ensure!(!name.contains('.'), "invalid name {name:?}: use lower-case letters, digits, - and _");
-    let (option, value) = assignment.split_once('=').with_context(|| {
-        format!("invalid option {assignment:?}: use OPTION=VALUE, such as rate_limit=100/s")
-    })?;
-    labels.insert(label::of_option_set(name, option), value.to_owned());
-    Ok(())
+    let mut labels = Labels::new();
+    for assignment in assignments {
+        let (option, value) = assignment.split_once('=').with_context(|| {
+            format!("invalid option {assignment:?}: use OPTION=VALUE, such as rate_limit=100/s")
+        })?;
+        let label = label::of_option_set(name, option);
+        if let Some(list) = labels.get_mut(&label) {
+            let separator = route::list_separator(option)
+                .with_context(|| format!("the option {option} is not a list: give it only once"))?;
+            list.extend([separator, value]);
+        } else {
+            labels.insert(label, value.to_owned());
+        }
+    }
+    Ok(labels)
 }
 
 fn unset(labels: &mut Labels, name: &str, option: &str) -> Result<()> {
@@ -105,4 +115,18 @@ fn list(labels: &Labels, ListArguments { format, quiet }: &ListArguments) -> Res
     rows.dedup_by(|one, other| *quiet && one["Name"] == other["Name"]);
     Ok(Listing { columns: COLUMNS, extra: &[], rows }
         .render(format.as_deref().or(quiet.then_some("{{.Name}}")))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_options_are_joined_or_refused() {
+        let lists = ["deny=::1", "request_headers=A:", "deny=::2", "request_headers=B:"].map(String::from);
+        let single = ["rate_limit=1/s", "rate_limit=2/s"].map(String::from);
+
+        assert_eq!(Vec::from_iter(to_labels("a", &lists).unwrap().into_values()), ["::1,::2", "A:\nB:"]);
+        assert!(to_labels("a", &single).unwrap_err().to_string().contains("only once"));
+    }
 }

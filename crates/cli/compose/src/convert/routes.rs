@@ -9,14 +9,6 @@ use crate::location::Problem;
 use crate::schema::route::ROUTE;
 use crate::yaml::Node;
 
-/// The options whose items may contain commas, and are lines of their label.
-const LINE_OPTIONS: [&label::Label; 4] = [
-    &label::ROUTE_REQUEST_HEADERS,
-    &label::ROUTE_RESPONSE_HEADERS,
-    &label::ROUTE_REDIRECT_REGEX,
-    &label::ROUTE_REWRITE,
-];
-
 /// Adds the labels of the key `routes`, and replaces the keys of secrets in all route labels by their names in the cluster.
 pub(super) fn add_labels(labels: &mut Labels, node: &Node, namespace: &Namespace<'_>) -> Result<(), Problem> {
     let items = node.items_of("routes");
@@ -41,7 +33,7 @@ pub(super) fn add_labels(labels: &mut Labels, node: &Node, namespace: &Namespace
             let texts: Vec<&str> = value.items().iter().chain([value]).filter_map(Node::as_text).collect();
             labels.insert(
                 if name == "url" { label.clone() } else { format!("{label}.{name}") },
-                texts.join(if LINE_OPTIONS.iter().any(|it| it.option() == name) { "\n" } else { "," }),
+                texts.join(route::list_separator(name).unwrap_or(",")),
             );
         }
     }
