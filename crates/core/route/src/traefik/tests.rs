@@ -62,6 +62,7 @@ fn all_refused_labels_are_named_at_once() {
         ("r.f.rule=HostSNI(`a`)", "HostSNI is no matcher"),
         ("s.a.loadbalancer.server.scheme=https", "http or h2c"),
         ("s.a.loadbalancer.healthcheck.path=/", "a health check"),
+        ("r.a.observability.accessLogs=true", "access_log=true"),
         ("m.a.plugin.waf.enabled=true", "does not support"),
         ("m.b.chain.middlewares=b", "contains itself"),
         ("m.c.ipAllowList.sourceRange=", "1000"),
@@ -226,4 +227,12 @@ fn rules_chains_and_errors_are_bounded() {
 
         assert!(message.contains(expected) && message.lines().count() <= 100, "{message}");
     }
+}
+
+#[test]
+fn refused_limit_of_authentication_responses_names_the_fixed_one() {
+    let error =
+        strict("m.a.forwardauth.address=http://a | m.a.forwardauth.maxResponseBodySize=8192").unwrap_err();
+
+    assert!(error.to_string().contains("limited to 256 KiB"), "{error}");
 }
