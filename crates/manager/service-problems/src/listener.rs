@@ -222,7 +222,7 @@ fn retarget(replicas: &Replicas<'_>, from: u16, to: u16) -> Option<Remedy> {
     }
     let flags: Vec<&str> = flags.iter().flat_map(|(flag, value)| [flag, value.as_str()]).collect();
     let risk = format!("clients reach whatever the program serves on port {to}{replaces_tasks}");
-    (!flags.is_empty()).then(|| replicas.change(&format!("lead clients to port {to}"), &risk, &flags))
+    (!flags.is_empty()).then(|| replicas.change(&format!("change the target port to {to}"), &risk, &flags))
 }
 
 /// Returns `true` if setting this label to the new port changes routes to the old port, and no others.

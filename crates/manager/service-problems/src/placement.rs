@@ -56,8 +56,8 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
     } else if lacks_eligible_node(replicas) {
         let (evidence, remedy) = explain(replicas, None, budget, now);
         let cause = "no node is eligible for its tasks";
-        found
-            .push(replicas.problem(kind::UNSCHEDULABLE, Severity::Warning, cause, remedy).evidence(evidence));
+        let severity = if replicas.has_ports() { Severity::Critical } else { Severity::Warning };
+        found.push(replicas.problem(kind::UNSCHEDULABLE, severity, cause, remedy).evidence(evidence));
     }
     found.into_iter().map(|problem| problem.delay(DELAY)).collect()
 }

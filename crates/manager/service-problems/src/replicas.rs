@@ -45,8 +45,13 @@ impl<'a> Replicas<'a> {
     pub fn is_server(&self, task: &Task) -> bool {
         let spec = &self.service.spec;
         let has_listened = task.status.listeners.as_ref().is_some_and(|it| !it.open.is_empty());
-        !spec.mode.is_job()
-            && (has_listened || !spec.endpoint.ports.is_empty() || !target_ports(spec).is_empty())
+        !spec.mode.is_job() && (has_listened || self.has_ports())
+    }
+
+    /// Returns `true` if the service has a published, routed or balanced port.
+    pub fn has_ports(&self) -> bool {
+        let spec = &self.service.spec;
+        !spec.endpoint.ports.is_empty() || !target_ports(spec).is_empty()
     }
 
     /// Returns `true` if a task has done its work and ended.

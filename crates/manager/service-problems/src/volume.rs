@@ -82,7 +82,12 @@ fn unavailability(node: &Node) -> &'static str {
 pub(crate) fn restore_node(node: &Node) -> Option<Remedy> {
     let name = node.name();
     if node.status.state != NodeState::Ready {
-        return Some(Remedy::new(format!("start {name}, or restore its connection to the managers"), "none"));
+        let activation =
+            if node.spec.availability == Availability::Active { "" } else { ", and make it active" };
+        return Some(Remedy::new(
+            format!("start {name}, or restore its connection to the managers{activation}"),
+            "none",
+        ));
     }
     // Several nodes can have one name.
     (node.spec.availability != Availability::Active).then(|| {

@@ -87,6 +87,7 @@ fn one_cause_is_one_problem() {
         ("web x2 cpu=4 : 1 pending err=no, 2 pending err=no", "pending, critical unschedulable"),
         ("web : 1 new err=no_free_address", "pending, critical unschedulable"),
         ("web global where=node.labels.a==b", "pending, warning unschedulable"),
+        ("web global publish=1:80 where=node.labels.a==b", "pending, critical unschedulable"),
         ("web : 1→a preparing 601s", "pending, critical start-stalled"),
         (
             "db job=1/1 restart=none : 0→a failed to-shutdown | web after=db:service_completed_successfully",
