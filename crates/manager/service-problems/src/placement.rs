@@ -77,7 +77,9 @@ fn is_ready(node: &Node) -> bool {
 fn lacks_eligible_node(replicas: &Replicas<'_>) -> bool {
     let spec = &replicas.service.spec;
     let is_due = spec.mode == Mode::Global
-        || spec.mode == Mode::GlobalJob && spec.schedule().is_none() && replicas.tasks.is_empty();
+        || spec.mode == Mode::GlobalJob
+            && spec.schedule().is_none()
+            && replicas.tasks.iter().all(|task| task.status.state != TaskState::Complete);
     is_due && replicas.slots().next().is_none()
 }
 

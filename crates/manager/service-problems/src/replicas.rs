@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use model::{Availability, Node, NodeId, Service, Task, TaskState};
+use model::{Availability, Node, NodeId, Service, SpecVersion, Task, TaskState};
 use problem::{Detected, Object, Remedy, Severity, name_some};
 use store::View;
 
@@ -19,6 +19,8 @@ pub(crate) struct Replicas<'a> {
     pub service: &'a Service,
     /// Sorted by slot. Each slot starts with its newest task that should run, or else with its newest one.
     pub tasks: Vec<&'a Task>,
+    /// The newest version of which a task has opened a port. A task that ends at once may not be seen to do so.
+    pub listening_version: Option<SpecVersion>,
 }
 
 impl<'a> Replicas<'a> {
@@ -30,7 +32,9 @@ impl<'a> Replicas<'a> {
         tasks.sort_by_key(|task| {
             (slot_of(service, task), task.desired_state.is_stop(), Reverse(task.meta.created_at))
         });
-        Self { view, service, tasks }
+        let listening_version =
+            tasks.iter().filter(|task| has_opened_port(task)).map(|task| task.spec_version).max();
+        Self { view, service, tasks, listening_version }
     }
 
     pub fn name(&self) -> &'a str {
@@ -44,7 +48,7 @@ impl<'a> Replicas<'a> {
     /// Returns `true` if clients rely on a task, so that even an exit with status 0 is an outage.
     pub fn is_server(&self, task: &Task) -> bool {
         let spec = &self.service.spec;
-        let has_listened = task.status.listeners.as_ref().is_some_and(|it| !it.open.is_empty());
+        let has_listened = has_opened_port(task) || self.listening_version == Some(task.spec_version);
         !spec.mode.is_job() && (has_listened || self.has_ports())
     }
 
@@ -154,6 +158,10 @@ impl<'a> Replicas<'a> {
 
 pub(crate) fn nodes_of(tasks: &[&Task]) -> BTreeSet<NodeId> {
     tasks.iter().filter_map(|task| task.node).collect()
+}
+
+fn has_opened_port(task: &Task) -> bool {
+    task.status.listeners.as_ref().is_some_and(|it| !it.open.is_empty())
 }
 
 fn slot_of(service: &Service, task: &Task) -> (u32, Option<NodeId>) {

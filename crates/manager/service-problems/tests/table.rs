@@ -414,3 +414,21 @@ fn no_remedy_waits_for_a_paused_update() {
 
     assert!(found.len() == 2 && found.iter().all(|it| !it.remedy.text.starts_with("wait")), "{found:?}");
 }
+
+#[test]
+fn global_job_that_a_drain_has_stopped_on_its_only_node_is_a_problem() {
+    let view = cluster("node a drain | web global-job : 0→a shutdown to-shutdown");
+
+    assert_eq!(problems(&view, &Reports::new())[0].kind, "unschedulable");
+}
+
+#[test]
+fn version_is_a_server_if_one_of_its_tasks_has_listened() {
+    let mut view = cluster("node a | web : 1→a complete to-shutdown 9s, 1→a complete 1s restarts=2");
+    let listeners = Arc::new(Listeners { open: [80].into_iter().collect(), ..Listeners::default() });
+    change_tasks(&mut view, |task| {
+        task.status.listeners = task.desired_state.is_stop().then(|| listeners.clone())
+    });
+
+    assert_eq!(problems(&view, &Reports::new())[0].remedy.command, "");
+}
