@@ -16,7 +16,7 @@ use crate::{
     Error, Labels, Middleware, ROUTES_MAX, Reason, Route, Routes, Scheme, shorten, stack_of, values,
 };
 use chain::Middlewares;
-use reader::{Allowance, Object, Reader};
+use reader::{MemoryBudget, Object, Reader};
 use router::{Router, Service};
 pub use rule::RuleError;
 

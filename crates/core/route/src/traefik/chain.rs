@@ -35,7 +35,7 @@ pub(super) fn expand(
             stack.pop();
             continue;
         };
-        reader.allowance.deduct(step.size_bytes())?;
+        reader.memory_budget.deduct(step.size_bytes())?;
         if let Middleware::Reference(Reference::Middleware(name)) = step
             && let Some(members) = defined.get(name)
         {

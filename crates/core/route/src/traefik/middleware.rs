@@ -47,7 +47,7 @@ pub(super) fn read(mut object: Object<'_>, stack: Option<&str>) -> Vec<Middlewar
         let added = read(&mut object, stack);
         reader.check(
             &object.label(name),
-            reader.allowance.deduct(added.iter().map(Middleware::size_bytes).sum()),
+            reader.memory_budget.deduct(added.iter().map(Middleware::size_bytes).sum()),
         );
         steps.extend(added);
     }

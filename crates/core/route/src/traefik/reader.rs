@@ -10,12 +10,12 @@ use crate::{Error, ROUTES_BYTES_MAX, Reason, values};
 const ERRORS_MAX: usize = 100;
 
 /// The memory that rules and chains may still expand to.
-pub(super) struct Allowance(Cell<usize>);
+pub(super) struct MemoryBudget(Cell<usize>);
 
 /// What all labels of one service share.
 pub(super) struct Reader {
     pub(super) mode: Mode,
-    pub(super) allowance: Allowance,
+    pub(super) memory_budget: MemoryBudget,
     errors: RefCell<Vec<Error>>,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Object<'r> {
     options: BTreeMap<String, (&'r str, &'r str)>,
 }
 
-impl Allowance {
+impl MemoryBudget {
     pub(super) fn deduct(&self, size_bytes: usize) -> Result<(), Reason> {
         let before = self.0.replace(self.0.get().saturating_sub(size_bytes));
         if size_bytes > before { Err(Reason::OptionsTooLarge) } else { Ok(()) }
@@ -38,7 +38,11 @@ impl Allowance {
 impl Reader {
     pub(super) fn new(mode: Mode) -> Self {
         // A middleware counts for its definition, and again for its routers.
-        Self { mode, allowance: Allowance(Cell::new(2 * ROUTES_BYTES_MAX)), errors: RefCell::default() }
+        Self {
+            mode,
+            memory_budget: MemoryBudget(Cell::new(2 * ROUTES_BYTES_MAX)),
+            errors: RefCell::default(),
+        }
     }
 
     pub(super) fn refuse(&self, label: &str, reason: impl Into<Reason>) {

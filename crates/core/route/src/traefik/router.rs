@@ -39,7 +39,7 @@ impl Router {
         let rule_bytes = i64::try_from(object.peek("rule").map_or(0, str::len)).unwrap_or(i64::MAX);
         let priority =
             object.take("priority", values::go_integer).filter(|it| *it != 0).unwrap_or(rule_bytes);
-        let rule = object.require("rule", |text| Rule::parse(text, reader.mode, &reader.allowance));
+        let rule = object.require("rule", |text| Rule::parse(text, reader.mode, &reader.memory_budget));
         let schemes = schemes(&mut object);
         let service = Service::find(object.take("service", Ok), services, reader.mode);
         let service = reader.check(&object.label("service"), service);

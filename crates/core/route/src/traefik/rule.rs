@@ -1,6 +1,6 @@
 //! The rules of Traefik's routers: matchers, combined by `&&`, `||`, `!` and parentheses.
 
-use super::{Allowance, IF_LENIENT, Mode, matcher};
+use super::{IF_LENIENT, MemoryBudget, Mode, matcher};
 use crate::{Condition, Host, Matcher, PathKind, PathMatch, ROUTES_MAX, Reason, shorten};
 
 const DEPTH_MAX: u32 = 16;
@@ -54,13 +54,15 @@ pub(super) struct Alternative {
 }
 
 impl Rule {
-    pub(super) fn parse(text: &str, mode: Mode, allowance: &Allowance) -> Result<Self, Reason> {
-        let mut parser = Parser { rest: text, is_negated: false, conditions: Vec::new(), mode, allowance };
+    pub(super) fn parse(text: &str, mode: Mode, memory_budget: &MemoryBudget) -> Result<Self, Reason> {
+        let mut parser =
+            Parser { rest: text, is_negated: false, conditions: Vec::new(), mode, memory_budget };
         let mut terms = parser.disjunction(0)?;
         if !parser.rest.trim().is_empty() {
             return Err(parser.expected("&& or ||"));
         }
-        allowance.deduct(terms.iter().map(|term| size_of_val(term) + size_of_val(term.as_slice())).sum())?;
+        memory_budget
+            .deduct(terms.iter().map(|term| size_of_val(term) + size_of_val(term.as_slice())).sum())?;
         let conditions = parser.conditions;
         let parts = |term: &Vec<usize>| Parts::of(term, &conditions);
         if mode == Mode::Lenient && !terms.iter().all(|term| parts(term).is_url()) {
@@ -133,7 +135,7 @@ struct Parser<'t> {
     is_negated: bool,
     conditions: Vec<Condition>,
     mode: Mode,
-    allowance: &'t Allowance,
+    memory_budget: &'t MemoryBudget,
 }
 
 impl<'t> Parser<'t> {
@@ -202,7 +204,7 @@ impl<'t> Parser<'t> {
 
     fn condition(&mut self, name: &str, arguments: &[&str]) -> Result<Terms, Reason> {
         let condition = Condition { matcher: matcher::parse(name, arguments)?, is_negated: self.is_negated };
-        self.allowance.deduct(condition.size_bytes())?;
+        self.memory_budget.deduct(condition.size_bytes())?;
         self.conditions.push(condition);
         Ok(vec![vec![self.conditions.len() - 1]])
     }
