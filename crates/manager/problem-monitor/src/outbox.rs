@@ -64,7 +64,7 @@ enum Delivered {
 
 /// Whether the absence of a problem from a list means that it has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Coverage {
+pub enum Completeness {
     Complete,
     Partial,
 }
@@ -75,7 +75,7 @@ impl Outbox {
     }
 
     /// Records the problems that are open now.
-    pub fn observe(&mut self, problems: &[&Problem], coverage: Coverage, now: i64) {
+    pub fn observe(&mut self, problems: &[&Problem], completeness: Completeness, now: i64) {
         self.0.retain(|_, entry| {
             entry.delivered != Delivered::Close || !entry.is_absent_for(FLAP_WINDOW_MS, now)
         });
@@ -93,7 +93,7 @@ impl Outbox {
             if entry.delivered != Delivered::Close && failing.contains(&entry.problem.object) {
                 // A crash loop that has used up its restarts has another kind, but is not resolved.
                 entry.absent_since = None;
-            } else if coverage == Coverage::Complete && !open.contains(id) {
+            } else if completeness == Completeness::Complete && !open.contains(id) {
                 entry.absent_since.get_or_insert(now);
             }
         }
@@ -115,9 +115,12 @@ impl Outbox {
     }
 
     /// Returns the notifications for the next request, critical ones first.
-    pub fn due(&self, coverage: Coverage, now: i64) -> Vec<Notification> {
-        let mut due: Vec<_> =
-            self.0.values().filter_map(|entry| Some((entry.due(coverage, now)?, &entry.problem))).collect();
+    pub fn due(&self, completeness: Completeness, now: i64) -> Vec<Notification> {
+        let mut due: Vec<_> = self
+            .0
+            .values()
+            .filter_map(|entry| Some((entry.due(completeness, now)?, &entry.problem)))
+            .collect();
         due.sort_by_key(|(action, problem)| (problem.severity, *action, problem.object.kind));
         due.into_iter()
             .take(BATCH_MAX)
@@ -175,14 +178,13 @@ impl Entry {
         self.is_flapping |= self.absent_since.take().is_some();
     }
 
-    fn due(&self, coverage: Coverage, now: i64) -> Option<Action> {
+    fn due(&self, completeness: Completeness, now: i64) -> Option<Action> {
         let delay = if self.is_flapping { FLAP_WINDOW_MS } else { CLOSE_DELAY_MS };
         match self.delivered {
             Delivered::Nothing => Some(Action::Open),
             Delivered::Open(severity) if self.problem.severity < severity => Some(Action::Escalate),
-            Delivered::Open(_) => {
-                (coverage == Coverage::Complete && self.is_absent_for(delay, now)).then_some(Action::Close)
-            }
+            Delivered::Open(_) => (completeness == Completeness::Complete && self.is_absent_for(delay, now))
+                .then_some(Action::Close),
             Delivered::Close => None,
         }
     }
@@ -208,10 +210,14 @@ mod tests {
         for (step, letter) in (0..).zip(timeline.chars()) {
             let severity = if letter == 'c' { Severity::Critical } else { Severity::Warning };
             let problem = Problem { severity, output: vec!["password".into()], ..Problem::default() };
-            let coverage = if letter == '?' { Coverage::Partial } else { Coverage::Complete };
-            outbox.observe(letter.is_alphabetic().then_some(&problem).as_slice(), coverage, step * 10_000);
+            let completeness = if letter == '?' { Completeness::Partial } else { Completeness::Complete };
+            outbox.observe(
+                letter.is_alphabetic().then_some(&problem).as_slice(),
+                completeness,
+                step * 10_000,
+            );
             if !letter.is_uppercase() && letter != '_' {
-                let due = outbox.due(coverage, step * 10_000);
+                let due = outbox.due(completeness, step * 10_000);
                 sent.extend(due.iter().map(|it| format!("{}@{step}", it.action.as_str())));
                 outbox.acknowledge(&due);
             }
@@ -235,9 +241,9 @@ mod tests {
         let mut outbox = Outbox::default();
 
         let counts = ["first", "first", "second", "second"].map(|url| {
-            outbox.observe(&[&problem], Coverage::Complete, 0);
+            outbox.observe(&[&problem], Completeness::Complete, 0);
             outbox.address_to(url, &[&problem]);
-            let due = outbox.due(Coverage::Complete, 0);
+            let due = outbox.due(Completeness::Complete, 0);
             assert!(due.iter().all(|it| it.action == Action::Open && it.problem == problem));
             outbox.acknowledge(&due);
             outbox = serde_json::from_str(&serde_json::to_string(&outbox).unwrap()).unwrap();
@@ -269,11 +275,11 @@ mod tests {
         let mut outbox = Outbox::default();
 
         for list in problems.chunks(1000) {
-            outbox.observe(&list.iter().collect::<Vec<_>>(), Coverage::Complete, 0);
+            outbox.observe(&list.iter().collect::<Vec<_>>(), Completeness::Complete, 0);
         }
 
         assert!(outbox.0.values().map(|entry| entry.problem.since).eq(1000..3000));
-        assert_eq!(outbox.due(Coverage::Complete, 0).len(), 20);
+        assert_eq!(outbox.due(Completeness::Complete, 0).len(), 20);
     }
 
     #[test]
@@ -287,8 +293,8 @@ mod tests {
         let (mut outbox, mut sent) = (Outbox::default(), Vec::new());
 
         for (step, open) in (0..).zip([Some(&first), None, Some(&second), Some(&second), None, None]) {
-            outbox.observe(open.as_slice(), Coverage::Complete, step * CLOSE_DELAY_MS);
-            let due = outbox.due(Coverage::Complete, step * CLOSE_DELAY_MS);
+            outbox.observe(open.as_slice(), Completeness::Complete, step * CLOSE_DELAY_MS);
+            let due = outbox.due(Completeness::Complete, step * CLOSE_DELAY_MS);
             sent.extend(due.iter().map(|it| format!("{}@{step}", it.action.as_str())));
             outbox.acknowledge(&due);
         }

@@ -100,7 +100,7 @@ impl SnapshotFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outbox::Coverage;
+    use crate::outbox::Completeness;
 
     #[test]
     fn file_keeps_starts_and_notifications_but_no_output() {
@@ -112,7 +112,7 @@ mod tests {
             output: vec!["password".into()],
             ..Problem::default()
         });
-        snapshot.outbox.observe(&[&snapshot.list.problems[0]], Coverage::Complete, 7);
+        snapshot.outbox.observe(&[&snapshot.list.problems[0]], Completeness::Complete, 7);
 
         file.save(&snapshot).unwrap();
 

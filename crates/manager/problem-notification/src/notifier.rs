@@ -7,7 +7,7 @@ use consensus::{Proposer, Status};
 use model::ClusterId;
 use problem::{ProblemList, QUORUM_LOST, milliseconds};
 use problem_monitor::ProblemState;
-use problem_monitor::outbox::{Coverage, Notification, Outbox};
+use problem_monitor::outbox::{Completeness, Notification, Outbox};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -87,10 +87,10 @@ impl Sender {
             .filter(|problem| ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind))
             .collect();
         let mut outbox = self.problems.outbox();
-        outbox.observe(&open, coverage(&list), now);
+        outbox.observe(&open, completeness(&list), now);
         outbox.address_to(&webhook.url, &open);
         self.store(&outbox);
-        let due = outbox.due(coverage(&list), now);
+        let due = outbox.due(completeness(&list), now);
         if due.is_empty() {
             return true;
         }
@@ -113,9 +113,9 @@ impl Sender {
             if outbox.is_empty() && !is_first_reachable(&list, &self.proposer.status()) {
                 return true;
             }
-            outbox.observe(lost.as_slice(), coverage(&list), now);
+            outbox.observe(lost.as_slice(), completeness(&list), now);
             outbox.address_to(&webhook.url, lost.as_slice());
-            outbox.due(coverage(&list), now)
+            outbox.due(completeness(&list), now)
         };
         let is_done = due.is_empty() || self.deliver(webhook, &list, &due).await;
         if is_done {
@@ -146,8 +146,8 @@ impl Sender {
     }
 }
 
-fn coverage(list: &ProblemList) -> Coverage {
-    if list.is_complete() { Coverage::Complete } else { Coverage::Partial }
+fn completeness(list: &ProblemList) -> Completeness {
+    if list.is_complete() { Completeness::Complete } else { Completeness::Partial }
 }
 
 /// Returns `true` for one of the managers that reach each other.
