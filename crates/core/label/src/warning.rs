@@ -111,6 +111,12 @@ impl Suggestion {
     pub fn for_name(name: &str) -> Self {
         Self(nearest(name).filter(|_| find(name).is_none()).map(|(_, name)| name))
     }
+
+    /// Suggests one of some options, without the rest of its label.
+    pub fn for_option(name: &str, options: &[&str]) -> Self {
+        let option = nearest(name).map(|(label, _)| label.option());
+        Self(option.filter(|option| options.contains(option)).map(str::to_owned))
+    }
 }
 
 impl fmt::Display for Suggestion {

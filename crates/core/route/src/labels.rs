@@ -47,22 +47,6 @@ pub fn rename_certificate_secrets(labels: &mut Labels, rename: impl Fn(&str) -> 
     }
 }
 
-/// Returns labels of format version 3 with the same URLs, and a password that nobody has.
-pub fn closed_labels(labels: &Labels) -> Labels {
-    const NOBODY: &str = "closed:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
-    let is_passthrough = |url| matches!(url::parse(url), Ok((Scheme::Tls, ..)));
-    let mut closed = labels.clone();
-    closed.retain(|label, _| {
-        matches!(split_route(label), Some((_, None | Some("certificate" | "port" | "weight"))))
-    });
-    for (label, urls) in labels {
-        if matches!(split_route(label), Some((_, None))) && !split_urls(urls).any(is_passthrough) {
-            closed.insert(format!("{label}.{}", label::ROUTE_BASIC_AUTH.option()), NOBODY.to_owned());
-        }
-    }
-    closed
-}
-
 fn is_certificate_label(label: &str) -> bool {
     matches!(split_route(label), Some((_, Some("certificate"))))
 }

@@ -9,6 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod closed;
 mod condition;
 mod error;
 mod htpasswd;
@@ -27,11 +28,12 @@ use std::collections::BTreeMap;
 
 use traefik::Mode;
 
+pub use closed::{closed_labels, closed_traefik_labels};
 pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};
 pub use labels::{
-    STACK_LABEL, certificate_secret_names, closed_labels, rename_certificate_secrets, split_urls, stack_of,
+    STACK_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls, stack_of,
 };
 pub use middleware::{
     AddressRange, AuthServer, BasicAuth, Cors, ForwardAuth, Header, HeaderName, Middleware, RateLimit,

@@ -32,6 +32,7 @@ const ORDER: [&Label; 19] = [
     &label::ROUTE_DOT_SEGMENTS,
     &label::ROUTE_ACCESS_LOG,
 ];
+const NOT_IN_SETS: [&str; 6] = ["port", "weight", "certificate", "strip_prefix", "sticky", "use"];
 const ITEMS_MAX: usize = 16;
 
 /// An error in an option. It never contains the value of a header or a URL, which may be a credential.
@@ -67,6 +68,8 @@ pub enum OptionError {
     DotSegmentsWithForwardAuth,
     #[error("an option set cannot have this option: give it to the route")]
     NotInSet,
+    #[error("the option is unknown: sets have {}{suggestion}", set_options().join(", "))]
+    UnknownInSet { suggestion: Suggestion },
 }
 
 /// The middlewares of the options, at their places in [`ORDER`].
@@ -78,16 +81,26 @@ pub fn parse_option_set(options: &Labels, stack: Option<&str>) -> Result<Vec<Mid
     let mut middlewares = Middlewares::default();
     for (option, value) in options {
         let mut add = || {
-            let label = find_option(&format!("{}.{option}", label::ROUTE.name))?;
-            if *label == label::ROUTE_USE {
-                return Err(OptionError::NotInSet.into());
-            }
+            let label = find_set_option(option)?;
             middlewares.set(label, value.trim(), stack)?;
             Policy { middlewares: middlewares.0.concat(), ..Policy::default() }.check_limits()
         };
         add().map_err(|reason| Error::new(option, reason))?;
     }
     Ok(middlewares.into_list())
+}
+
+fn set_options() -> Vec<&'static str> {
+    label::Group::Route.options().map(Label::option).filter(|option| !NOT_IN_SETS.contains(option)).collect()
+}
+
+fn find_set_option(option: &str) -> Result<&'static Label, OptionError> {
+    if NOT_IN_SETS.contains(&option) {
+        return Err(OptionError::NotInSet);
+    }
+    let name = format!("{}.{option}", label::ROUTE.name);
+    label::find(&name)
+        .ok_or_else(|| OptionError::UnknownInSet { suggestion: Suggestion::for_option(&name, &set_options()) })
 }
 
 /// Only the catalogue admits an option, so that each has a format version.
@@ -285,5 +298,13 @@ pub(crate) mod tests {
         assert_eq!(both.unwrap_err().reason, OptionError::DotSegmentsWithForwardAuth.into());
         let long = Policy { middlewares: vec![Middleware::Compress; 65], ..Policy::default() };
         assert_eq!(long.check_limits(), Err(OptionError::TooManyMiddlewares.into()));
+    }
+
+    #[test]
+    fn hint_for_a_set_names_only_options_of_sets() {
+        let error = |option: &str| parse_option_set(&[(option.into(), "1".into())].into(), None).unwrap_err().to_string();
+
+        assert!(error("alow").ends_with("(did you mean allow?)"), "{}", error("alow"));
+        assert!(!error("stiky").contains("sticky"), "{}", error("stiky"));
     }
 }

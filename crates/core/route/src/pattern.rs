@@ -58,9 +58,12 @@ impl Pattern {
         if text.len() > TEXT_BYTES_MAX {
             return invalid(format!("it has more than {TEXT_BYTES_MAX} bytes"));
         }
+        // The escaped text is serialized, and has to be accepted again.
+        let escaped = escape_hyphens(text);
+        let source = if escaped.len() > TEXT_BYTES_MAX { text } else { &escaped };
         let mut cause = String::new();
         for states_max in STATE_LIMITS {
-            match RegexBuilder::new(text).size_limit(states_max * STATE_BYTES).build() {
+            match RegexBuilder::new(source).size_limit(states_max * STATE_BYTES).build() {
                 Ok(regex) if regex.captures_len() > GROUPS_MAX + 1 => {
                     return invalid(format!("it captures more than {GROUPS_MAX} groups: use (?:…)"));
                 }
@@ -92,6 +95,20 @@ impl Pattern {
     fn steps(&self, bytes: usize) -> usize {
         self.states_max * (bytes + 1)
     }
+}
+
+/// Escapes each `-` that follows a class such as `\w`. In `[\w-.]`, Go reads a hyphen, and the library an invalid range.
+fn escape_hyphens(text: &str) -> String {
+    let (mut escaped, mut follows_backslash, mut follows_class) = (String::new(), false, false);
+    for c in text.chars() {
+        if follows_class && c == '-' {
+            escaped.push('\\');
+        }
+        escaped.push(c);
+        follows_class = follows_backslash && "dDsSwW".contains(c);
+        follows_backslash = !follows_backslash && c == '\\';
+    }
+    escaped
 }
 
 impl Substitution {
@@ -216,5 +233,17 @@ mod tests {
         assert_eq!(apply(".*b|a", "", &text), Err(BudgetExceeded));
         assert_eq!(apply("a{900}b", "", &text), Err(BudgetExceeded));
         assert_eq!(apply(".+", "$0$0$0$0$0", &text), Err(BudgetExceeded));
+    }
+
+    #[test]
+    fn hyphen_after_a_class_is_no_range() {
+        for (text, matching, other) in
+            [(r"^[\w-.]+$", "a-b.c", "a/b"), (r"[\d-z]", "-", "a"), (r"[\\w-z]", "x", "-"), (r"\d-\d", "1-2", "12")]
+        {
+            let pattern = Pattern::new(text).unwrap();
+
+            assert!(pattern.is_match(matching) && !pattern.is_match(other), "{text}");
+            assert_eq!(Pattern::new(pattern.as_str()), Ok(pattern));
+        }
     }
 }

@@ -54,6 +54,11 @@ impl Policy {
         self.middlewares.contains(&Middleware::AllowDotSegments) && self.auth_servers().next().is_none()
     }
 
+    /// Returns `true` if forward authentication overrides `dot_segments`, which happens if one of them is from a set.
+    pub fn ignores_dot_segments_option(&self) -> bool {
+        self.middlewares.contains(&Middleware::AllowDotSegments) && !self.allows_dot_segments()
+    }
+
     pub fn logs_access(&self) -> bool {
         self.middlewares.iter().any(|it| matches!(it, Middleware::AccessLog))
     }

@@ -6,13 +6,14 @@ mod headers;
 pub(crate) mod redirect;
 pub(crate) mod rewrite;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use route::{AddressRange, Budget, Middleware, Policy, Route, Scheme};
+use route::{AddressRange, Budget, Middleware, Policy, Redirect, Route, Scheme};
 
 use crate::basic_auth::BasicAuth;
 use crate::rate_limit::RateLimiter;
-use crate::{AuthTransport, Client, FieldList, Fields, Reply, RequestHead, compression};
+use crate::{AuthTransport, Client, FieldList, Fields, Reply, Request, RequestHead, compression};
 use forward_auth::Authenticator;
 
 /// The state of each middleware of a route.
@@ -20,7 +21,7 @@ pub(crate) struct Chain(Vec<State>);
 
 enum State {
     Stateless,
-    RateLimit(RateLimiter),
+    RateLimit(Arc<RateLimiter>),
     BasicAuth(Box<BasicAuth>),
     ForwardAuth(Box<Authenticator>),
 }
@@ -48,14 +49,23 @@ struct Context<'c, H> {
     has_empty_path: bool,
     /// `X-Replaced-Path` is from an earlier middleware, and not from the client.
     owns_replaced_path: bool,
+    /// The target before it was changed. It is kept only for routes that redirect.
+    sent_target: Option<Vec<u8>>,
     /// The index of the current middleware.
     index: usize,
 }
 
 impl Chain {
-    pub(crate) fn new(policy: &Policy) -> Chain {
+    /// Rate limits that the `previous` chain of the route has too keep their counts.
+    pub(crate) fn new(policy: &Policy, previous: Option<&Chain>) -> Chain {
+        let states = previous.into_iter().flat_map(|chain| &chain.0);
+        let mut limiters: Vec<_> =
+            states.filter_map(|it| if let State::RateLimit(limiter) = it { Some(limiter) } else { None }).collect();
         let state = |middleware: &Middleware| match middleware {
-            Middleware::RateLimit(limit) => State::RateLimit(RateLimiter::new(*limit)),
+            Middleware::RateLimit(limit) => State::RateLimit(match limiters.iter().position(|it| it.limit == *limit) {
+                Some(index) => limiters.remove(index).clone(),
+                None => RateLimiter::new(*limit).into(),
+            }),
             Middleware::BasicAuth(auth) => {
                 State::BasicAuth(BasicAuth::new(&auth.users, auth.realm.as_deref()).into())
             }
@@ -87,6 +97,7 @@ impl Chain {
             effects,
             has_empty_path: false,
             owns_replaced_path: false,
+            sent_target: None,
             index: 0,
         };
         for (middleware, state) in route.policy.middlewares.iter().zip(&self.0) {
@@ -116,7 +127,7 @@ impl Chain {
 impl<H: RequestHead> Context<'_, H> {
     /// Applies a middleware without state.
     fn apply(&mut self, middleware: &Middleware) -> Result<(), Reply> {
-        let Context { route, head, client, budget, effects, has_empty_path: _, owns_replaced_path: _, index } =
+        let Context { route, head, client, budget, effects, sent_target, index, .. } =
             self;
         let request = || head.request(*client);
         let has_client = |ranges: &[AddressRange]| ranges.iter().any(|range| range.contains(client.address));
@@ -126,6 +137,11 @@ impl<H: RequestHead> Context<'_, H> {
             Middleware::Deny(ranges) if has_client(ranges) => return Err(forbidden()),
             Middleware::BodyLimit(bytes) if request().fields.content_length() > Some(*bytes) => {
                 return Err(Reply::body_too_large());
+            }
+            Middleware::Redirect(redirect @ Redirect::Url(_)) => {
+                // A rewritten path may no longer be below that of the route.
+                let target = sent_target.as_deref().unwrap_or(request().target);
+                redirect::check(redirect, route, &Request { target, ..request() }, budget)?;
             }
             Middleware::Redirect(redirect) => redirect::check(redirect, route, &request(), budget)?,
             Middleware::Status(status) => return Err(Reply::new(*status, "")),

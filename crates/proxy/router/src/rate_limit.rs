@@ -12,7 +12,7 @@ const CLIENTS_MAX: usize = 100_000;
 const PRUNE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct RateLimiter {
-    limit: RateLimit,
+    pub(crate) limit: RateLimit,
     state: Mutex<State>,
 }
 

@@ -15,6 +15,7 @@ use crate::{Fields, Reply, Request, Target, host, path};
 enum PathRefusal {
     Invalid,
     Ambiguous,
+    DotSegmentsWithForwardAuth,
 }
 
 impl PathRefusal {
@@ -22,6 +23,7 @@ impl PathRefusal {
         let text = match self {
             Self::Invalid => "the path has . or .. segments, or NUL\n",
             Self::Ambiguous => "a backend may take this path for that of a route with other restrictions\n",
+            Self::DotSegmentsWithForwardAuth => "the path has . or .. segments: dot_segments has no effect with forward_auth\n",
         };
         Reply::new(400, text)
     }
@@ -120,7 +122,9 @@ impl<U> Router<U> {
             group.path.matches(&path) && evaluation.holds(&group.conditions, &path, Case::Exact)
         });
         if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group, request.scheme)) {
-            return Err(PathRefusal::Invalid.reply());
+            let is_ignored = found.into_iter().flat_map(Targets::iter).any(|it| it.route.policy.ignores_dot_segments_option());
+            let refusal = if is_ignored { PathRefusal::DotSegmentsWithForwardAuth } else { PathRefusal::Invalid };
+            return Err(refusal.reply());
         }
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
             group if group.scheme == scheme => match candidates.check(group, request.target, evaluation) {
@@ -158,9 +162,11 @@ fn group_by_url<U>(routes: Vec<(Route, Arc<U>)>, previous: &[Targets<U>]) -> Arc
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (route, upstream) in routes {
         let key = (route.scheme, route.path.clone(), route.conditions.clone(), route.priority);
-        let mut of_upstream = known.get(&Arc::as_ptr(&upstream)).into_iter().flatten().copied();
-        let same = of_upstream.find(|target| target.route == route).cloned();
-        groups.entry(key).or_default().push(same.unwrap_or_else(|| Arc::new(Target::new(route, upstream))));
+        let of_upstream = known.get(&Arc::as_ptr(&upstream)).into_iter().flatten().copied();
+        let mut of_url = of_upstream.filter(|target| target.route.has_same_requests(&route));
+        let same = of_url.clone().find(|target| target.route == route).cloned();
+        let replaced = of_url.next_back().map(Arc::as_ref);
+        groups.entry(key).or_default().push(same.unwrap_or_else(|| Arc::new(Target::new(route, upstream, replaced))));
     }
     let mut groups: Vec<_> = groups
         .into_iter()
@@ -563,5 +569,16 @@ pub(crate) mod tests {
         assert!(matches!(counts(&services), [_, 700..1300, 0]));
         assert_eq!(counts(&services[1..]), [0, 10_000, 0]);
         assert_eq!(counts(&services[2..]), [0, 0, 10_000]);
+    }
+
+    #[test]
+    fn refusal_of_dot_segments_names_the_forward_authentication_of_a_set() {
+        let mut route = routes("a dot_segments=true").remove(0);
+        route.policy.middlewares.extend(routes("a forward_auth=http://auth").remove(0).policy.middlewares);
+        let router = Router::default().with_routes([(route, Arc::new(()))]);
+
+        let reply = router.select(&request("https://a/b/../c", &HeaderMap::new())).err().unwrap();
+
+        assert!(reply.status == 400 && reply.body.ends_with(b"with forward_auth\n"));
     }
 }

@@ -15,8 +15,8 @@ pub struct Target<U> {
 }
 
 impl<U> Target<U> {
-    pub(crate) fn new(route: Route, upstream: Arc<U>) -> Target<U> {
-        Target { chain: Chain::new(&route.policy), route, upstream }
+    pub(crate) fn new(route: Route, upstream: Arc<U>, previous: Option<&Self>) -> Target<U> {
+        Target { chain: Chain::new(&route.policy, previous.map(|it| &it.chain)), route, upstream }
     }
 
     /// Returns the tasks that the sticky cookies of a request name.

@@ -33,9 +33,14 @@ impl RouteLabels {
     /// Returns labels with which a node that lacks some options refuses all requests for these URLs, if access to one is
     /// restricted. Without routes, the node would give the requests to less specific ones.
     pub fn closed(&self) -> Option<Self> {
-        let is_protected = self.routes().ok()?.iter().any(|route| route.policy.is_protected());
-        (is_protected && self.format == LabelFormat::Drover)
-            .then(|| Self { labels: route::closed_labels(&self.labels).into(), ..*self })
+        let routes = self.routes().ok().filter(|routes| routes.iter().any(|it| it.policy.is_protected()))?;
+        let (format, labels) = match self.format {
+            LabelFormat::Drover => (LabelFormat::Drover, route::closed_labels(&self.labels)),
+            LabelFormat::Traefik | LabelFormat::StrictTraefik => {
+                (LabelFormat::Traefik, route::closed_traefik_labels(&routes))
+            }
+        };
+        Some(Self { format, labels: labels.into(), default_port: self.default_port })
     }
 
     fn needs_wildcard_order(&self) -> bool {

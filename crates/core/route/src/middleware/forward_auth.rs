@@ -20,6 +20,9 @@ pub struct ForwardAuth {
     pub cookies: Vec<String>,
     /// The server is asked with the method of the request, instead of GET.
     pub preserves_method: bool,
+    /// The limit of the body of the server's response. The proxy's own limit applies too.
+    #[serde(default)]
+    pub body_limit_bytes: Option<usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +50,7 @@ impl ForwardAuth {
             response_header_pattern: None,
             cookies: Vec::new(),
             preserves_method: false,
+            body_limit_bytes: None,
         }
     }
 

@@ -97,6 +97,9 @@ fn forward_auth(object: &mut Object<'_>, stack: Option<&str>) -> Option<Middlewa
         response_header_pattern: object.take("forwardauth.authresponseheadersregex", Pattern::new),
         cookies: object.take("forwardauth.addauthcookiestoresponse", names).unwrap_or_default(),
         preserves_method: object.flag("forwardauth.preserverequestmethod"),
+        body_limit_bytes: object
+            .take("forwardauth.maxresponsebodysize", values::go_integer::<i64>)
+            .and_then(|bytes| bytes.try_into().ok()),
         server: object.require("forwardauth.address", |url| AuthServer::parse(url, stack))?,
     })))
 }

@@ -31,8 +31,7 @@ pub(super) const LENIENT_OPTIONS: [&str; 17] = [
 ];
 
 /// Remedies, by a word of the label.
-const REMEDIES: [(&str, &str); 11] = [
-    ("maxresponsebodysize", "remove it, since responses of authentication servers are limited to 256 KiB"),
+const REMEDIES: [(&str, &str); 10] = [
     ("accesslogs", "remove it; for an access log, refer to an option set with access_log=true"),
     ("observability", "remove it, since metrics and tracing are not set per router"),
     ("tcp", "publish the port, or use a tls:// route"),

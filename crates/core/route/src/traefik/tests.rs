@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::*;
@@ -230,9 +231,31 @@ fn rules_chains_and_errors_are_bounded() {
 }
 
 #[test]
-fn refused_limit_of_authentication_responses_names_the_fixed_one() {
-    let error =
-        strict("m.a.forwardauth.address=http://a | m.a.forwardauth.maxResponseBodySize=8192").unwrap_err();
+fn negative_limit_of_authentication_responses_is_none() {
+    for (text, expected) in [("8192", Some(8192)), ("0", Some(0)), ("-1", None)] {
+        let text = format!("m.a.forwardauth.address=http://a | m.a.forwardauth.maxResponseBodySize={text}");
 
-    assert!(error.to_string().contains("limited to 256 KiB"), "{error}");
+        let steps = &traefik_middlewares(&labels(&text))["a"];
+
+        assert!(matches!(&steps[0], Middleware::ForwardAuth(auth) if auth.body_limit_bytes == expected), "{text}");
+    }
+}
+
+#[test]
+fn closed_labels_protect_each_url_of_strict_routes() {
+    for rule in [
+        "Host(`a`, `*.b`) && PathPrefix(`/c d/`)",
+        "Host(`a`) && (Method(`GET`) || Method(`PUT`))",
+        "HostRegexp(`a`) || Path(`/`)",
+        r#"Path("/`") || Path(`/"`)"#,
+    ] {
+        let routes = strict(&format!("r.a.rule={rule} | r.a.entrypoints=web,websecure")).unwrap();
+
+        let closed = LabelFormat::Traefik.parse(&crate::closed_traefik_labels(&routes), None).unwrap();
+
+        let [found, expected] = [&closed, &routes]
+            .map(|routes| BTreeSet::from_iter(routes.iter().map(|it| (it.scheme, &it.host, &it.path))));
+        assert_eq!(found, expected);
+        assert!(closed.iter().all(|route| route.policy.is_protected()), "{rule}");
+    }
 }

@@ -153,11 +153,24 @@ fn strict_routes_reach_no_node_that_would_read_them_otherwise() {
 
 #[test]
 fn node_that_lacks_a_protection_refuses_the_requests_of_its_route() {
+    check_closed_on_version_3(
+        model::LabelFormat::Drover,
+        &[("drover.route", "https://a.test/admin"), ("drover.route.allow", "::1")],
+    );
+    check_closed_on_version_3(
+        model::LabelFormat::StrictTraefik,
+        &[
+            ("traefik.http.routers.a.rule", "Host(`a.test`) && PathPrefix(`/admin`)"),
+            ("traefik.http.routers.a.middlewares", "office@file"),
+        ],
+    );
+}
+
+fn check_closed_on_version_3(format: model::LabelFormat, labels: &[(&str, &str)]) {
     let mut view = notation::parse("node a plugin=Format:3 | web");
     let mut web = (**view.service_by_name("web").unwrap()).clone();
-    web.spec.labels.insert("drover.route".into(), "https://a.test/admin".into());
-    web.spec.labels.insert("drover.route.allow".into(), "::1".into());
-    web.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+    web.spec.labels = labels.iter().map(|&(name, text)| (name.into(), text.into())).collect();
+    web.spec.endpoint.route_format = Some(format);
     view.apply_unchecked(&store::Change::Put(web.clone().into()));
 
     let item = routes::routes(&view, &web, view.nodes().next().unwrap().id);
@@ -454,6 +467,31 @@ fn secrets_are_assigned_to_a_node_until_its_tasks_have_ended() {
     let input_of = |view| AssignmentInput { view, managers: &managers };
     let assignment = difference(input_of(&before), input_of(&after), node_id("a"), 1).unwrap();
     assert_eq!(assignment.removed, [ItemKey::Secret(reference("of-web").id)]);
+}
+
+#[test]
+fn credentials_of_dns_providers_reach_no_node() {
+    let before = notation::parse("node a plugin=Format:4 | web : 1→a running");
+    let mut cluster = (**before.cluster().unwrap()).clone();
+    cluster.spec.labels.insert("drover.acme.dns".into(), "*.a.org=dns".into());
+    let mut web = (**before.service_by_name("web").unwrap()).clone();
+    web.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+    for (label, value) in [("route", "*.a.org"), ("routes.b", "b.org"), ("routes.b.certificate", "pem")] {
+        web.spec.labels.insert(format!("drover.{label}"), value.into());
+    }
+    let (mut after, managers) = (before.clone(), ManagerAddresses::new());
+    let certificate = model::Certificate::new("*.a.org");
+    let objects = [cluster.into(), web.into(), certificate.into(), secret("dns").into(), secret("pem").into()];
+    after.apply(after.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
+    assert!(after.acme_settings().unwrap().dns_secret("*.a.org").is_some());
+    let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
+
+    let delta = difference(before, after, node_id("a"), 1).unwrap().put;
+
+    for items in [complete(after, node_id("a")), delta.into_iter().map(|item| (item.key(), item)).collect()] {
+        let sent = describe(&items).join(", ");
+        assert!(sent.contains(r#"routes web ["pem"], certificate *.a.org"#) && !sent.contains("dns"), "{sent}");
+    }
 }
 
 /// A random change of a cluster.

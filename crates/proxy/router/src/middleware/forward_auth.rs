@@ -45,6 +45,8 @@ pub enum AuthError {
     TimedOut,
     #[error("the server has switched protocols")]
     Upgraded,
+    #[error("the body of the response exceeds maxResponseBodySize")]
+    BodyTooLarge,
     #[error(transparent)]
     Transport(Box<dyn Error + Send + Sync>),
 }
@@ -86,6 +88,9 @@ impl Authenticator {
         let (parts, body) = answer.map_err(|error| self.fail(context.route, &error))?.into_parts();
         if parts.status.is_informational() {
             return Err(self.fail(context.route, &AuthError::Upgraded));
+        }
+        if self.options.body_limit_bytes.is_some_and(|limit| body.len() > limit) {
+            return Err(self.fail(context.route, &AuthError::BodyTooLarge));
         }
         let mut fields = FieldList::default();
         fields.append_all(&parts.headers);

@@ -52,6 +52,9 @@ impl<H: RequestHead> Context<'_, H> {
         if path::normalize(target).is_none() && !self.route.policy.allows_dot_segments() {
             return Err(Reply::new(400, "the rewritten path has . or .. segments, or NUL\n"));
         }
+        if self.sent_target.is_none() && self.route.is_redirect() {
+            self.sent_target = Some(self.head.request(self.client).target.to_vec());
+        }
         self.head.set_target(target)
     }
 }

@@ -5,7 +5,7 @@ use route::{AuthServer, Cors, ForwardAuth, Header, HeaderName, Pattern, Redirect
 
 use super::*;
 use crate::router::tests::routes;
-use crate::{AuthError, Target};
+use crate::{AuthError, Router, Target};
 
 /// Admits all requests as `ann`, and never answers those for `/hang`.
 struct Server;
@@ -22,8 +22,8 @@ impl AuthTransport for Server {
         }
         Ok(Response::builder()
             .header("x-auth-user", "ann")
-            .header("content-length", "0")
-            .body(Vec::new())
+            .header("content-length", "2")
+            .body(b"ok".to_vec())
             .unwrap())
     }
 }
@@ -34,7 +34,7 @@ async fn run(middlewares: &[Middleware], line: &str, fields: &str) -> String {
     route.policy.middlewares = middlewares.to_vec();
     let mut bytes = format!("{line} HTTP/1.1|Host: a|{fields}|").replace('|', "\r\n").into_bytes();
     let client = Client { scheme: Scheme::Http, address: "::ffff:192.0.2.1".parse().unwrap() };
-    let target = Arc::new(Target::new(route, Arc::new(())));
+    let target = Arc::new(Target::new(route, Arc::new(()), None));
     let (start, mut fields) = match target.admit(&mut http1::Head::new(&mut bytes, 0), client, &Server).await
     {
         Ok(admitted) => {
@@ -137,7 +137,7 @@ async fn pattern_of_headers_covers_other_spellings_but_not_the_length_of_the_bod
 #[tokio::test]
 async fn silent_authentication_server_closes_the_route() {
     let route = routes("a forward_auth=http://auth").remove(0);
-    let (mut chain, mut head) = (Chain::new(&route.policy), b"GET /hang HTTP/1.1\r\n\r\n".to_vec());
+    let (mut chain, mut head) = (Chain::new(&route.policy, None), b"GET /hang HTTP/1.1\r\n\r\n".to_vec());
     let State::ForwardAuth(authenticator) = &mut chain.0[0] else { panic!() };
     authenticator.timeout = Duration::from_millis(1);
     let client = Client { scheme: Scheme::Https, address: [192, 0, 2, 1].into() };
@@ -188,4 +188,46 @@ fn hsts_of_a_route_overrides_that_of_its_set() {
     effects.filter_response(&[options("hsts=0"), options("hsts=true")].concat(), &mut fields);
 
     assert_eq!(Vec::from_iter(fields.values("strict-transport-security")), [b"max-age=0"]);
+}
+
+#[tokio::test]
+async fn redirect_after_rewrites_appends_the_path_that_was_sent() {
+    let rewrites = vec![Middleware::Rewrite(Rewrite::add_prefix("/v1").unwrap()); 2];
+    let chain = [rewrites, options("redirect=https://b")].concat();
+
+    assert_eq!(run(&chain, "GET /old/c?x", "").await, "308|Location: https://b/c?x|");
+}
+
+#[tokio::test]
+async fn authentication_response_above_its_limit_admits_nobody() {
+    for (limit, expected) in [(2, "GET /||"), (1, "500|")] {
+        let mut auth = ForwardAuth::new(AuthServer::parse("http://auth", None).unwrap());
+        auth.body_limit_bytes = Some(limit);
+
+        assert_eq!(run(&[Middleware::ForwardAuth(auth.into())], "GET /", "").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn rate_limit_keeps_its_count_when_other_options_change() {
+    let (mut router, upstream) = (Router::default(), Arc::new(()));
+    let client = Client { scheme: Scheme::Https, address: [192, 0, 2, 1].into() };
+
+    for (sets, expected) in [
+        ("rate_limit=2/h", None),
+        ("hsts=true rate_limit=2/h rate_limit=2/h", None),
+        ("rate_limit=2/h compress=true", Some(429)),
+        ("rate_limit=1/h", None),
+    ] {
+        let mut route = routes("a").remove(0);
+        route.policy.middlewares = sets.split(' ').flat_map(options).collect();
+        router = router.with_routes([(route, upstream.clone())]);
+        let mut bytes = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n".to_vec();
+        let mut head = http1::Head::new(&mut bytes, 0);
+
+        let target = router.select(&head.request(client)).unwrap().choose(|()| true);
+        let refusal = target.admit(&mut head, client, &Server).await.err();
+
+        assert_eq!(refusal.map(|reply| reply.status), expected, "{sets}");
+    }
 }
