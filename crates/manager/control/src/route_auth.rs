@@ -1,6 +1,7 @@
 //! The services that authenticate the requests of routes.
 
-use route::{AuthServer, Policy, Scheme};
+use model::ServiceSpec;
+use route::{AuthServer, Policy, Route, Scheme};
 use store::View;
 
 use crate::route_status::has_running_task;
@@ -25,5 +26,24 @@ pub(crate) fn problem(view: &View, policy: &Policy) -> Option<String> {
             Some(_) => return None,
         };
         Some(format!("closed: the authentication service '{name}' {cause}"))
+    })
+}
+
+/// Returns a warning about the forward authentication of a resolved route, whose spec is about to be stored.
+pub(crate) fn warning(view: &View, spec: &ServiceSpec, route: &Route) -> Option<String> {
+    // The same deployment may yet create these.
+    let is_own = |name: &str| name == spec.name || spec.stack().is_some_and(|stack| name.starts_with(&format!("{stack}_")));
+    let missing = route.policy.auth_servers().find_map(|server| {
+        let AuthServer::Service { name, .. } = server else { return None };
+        (!is_own(name) && view.service_by_name(name).is_none()).then_some(name)
+    });
+    if let Some(name) = missing {
+        return Some(format!(
+            "the route {route} is closed while the authentication service '{name}' does not exist: create it, or write \
+             its full name in the URL"
+        ));
+    }
+    route.policy.ignores_dot_segments_option().then(|| {
+        format!("dot_segments has no effect on the route {route}, which also has forward_auth: check its option sets")
     })
 }

@@ -35,7 +35,7 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     spec.endpoint.route_format = label_format(view, &spec, None);
     let (resolution, routes) = (Resolution::of(view, &spec), route_resolution::routes(view, &spec));
     let warning = |route| Some(format!("the route {route} is closed while {}", resolution.failure(route)?));
-    routes.iter().filter_map(warning).take(NAMES_MAX).collect()
+    routes.iter().filter_map(|route| warning(route).or_else(|| crate::route_auth::warning(view, &spec, route))).take(NAMES_MAX).collect()
 }
 
 /// Refuses the next spec of a service, or with `None` its removal, if routes would stay open without its restrictions.

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use client::{Context, Route};
 use engine_json::{Labels, Swarm};
 use format::Listing;
+use route::AuthServer;
 use serde_json::json;
 
 /// Commands on option sets.
@@ -71,8 +72,25 @@ impl Command {
         };
         let update = Route::new("/swarm/update").with("version", version.index.to_string());
         context.engine.post_raw(update, &spec).await?;
-        Ok(names.iter().try_for_each(|name| context.console.write_line(name))?)
+        for name in &names {
+            if let Some(service) = missing_auth_service(context, &spec.labels, name).await {
+                context.console.write_error_line(&format!(
+                    "WARNING: routes that use {name} are closed while the authentication service '{service}' does not \
+                     exist: create it, or write its full name in the URL"
+                ));
+            }
+            context.console.write_line(name)?;
+        }
+        Ok(())
     }
+}
+
+/// Returns the service in the `forward_auth` of a set, if it does not exist.
+async fn missing_auth_service(context: &Context, labels: &Labels, set: &str) -> Option<String> {
+    let url = labels.get(&label::of_option_set(set, label::ROUTE_FORWARD_AUTH.option()))?;
+    let AuthServer::Service { name, .. } = AuthServer::parse(url.trim(), None).ok()? else { return None };
+    let error = context.engine.get_raw(Route::new(format!("/services/{name}"))).await.err()?;
+    error.is_not_found().then_some(name)
 }
 
 fn to_labels(name: &str, assignments: &[String]) -> Result<Labels> {
@@ -120,6 +138,7 @@ fn list(labels: &Labels, ListArguments { format, quiet }: &ListArguments) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fake::{responses, run};
 
     #[test]
     fn repeated_options_are_joined_or_refused() {
@@ -128,5 +147,16 @@ mod tests {
 
         assert_eq!(Vec::from_iter(to_labels("a", &lists).unwrap().into_values()), ["::1,::2", "A:\nB:"]);
         assert!(to_labels("a", &single).unwrap_err().to_string().contains("only once"));
+    }
+
+    #[tokio::test]
+    async fn missing_authentication_service_is_a_warning() {
+        for (host, is_missing) in [("auth", true), ("sso_auth", false), ("auth.test", false)] {
+            let known = ["GET /swarm", "POST /swarm/update", "GET /services/sso_auth"].map(|it| (it, json!({})));
+
+            let output = run(&format!("route options set a forward_auth=http://{host}"), responses(known)).await;
+
+            assert_eq!((output.code, output.err.contains("does not exist")), (0, is_missing), "{}", output.err);
+        }
     }
 }

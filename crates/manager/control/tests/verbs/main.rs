@@ -16,6 +16,7 @@ mod networks;
 mod nodes;
 mod planned_cluster;
 mod revisions;
+mod route_auth;
 mod route_references;
 mod routes;
 mod scaling;
