@@ -8,7 +8,7 @@ use model::{NetworkId, Service, Task, TaskAddress};
 use crate::View;
 use crate::table::Table;
 
-const BLOCK_SIZE: u32 = 256;
+const BLOCK_SIZE: u32 = u64::BITS;
 
 /// The addresses in blocks, since an entry for each would cost about as much as its task.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -17,13 +17,15 @@ pub(crate) struct AddressIndex(Table<(NetworkId, u32), Block>);
 #[derive(Debug, Clone, PartialEq)]
 struct Block {
     first: u32,
-    /// Counts instead of bits: a log entry may write the next holder of an address before the previous one.
+    /// A bit for each address with a holder.
+    bitmap: u64,
+    /// Bits do not suffice: a log entry may write the next holder of an address before the previous one.
     holders: [u8; BLOCK_SIZE as usize],
 }
 
 impl Default for Block {
     fn default() -> Self {
-        Self { first: 0, holders: [0; BLOCK_SIZE as usize] }
+        Self { first: 0, bitmap: 0, holders: [0; BLOCK_SIZE as usize] }
     }
 }
 
@@ -56,7 +58,8 @@ impl AddressIndex {
         block.first = first;
         let holders = &mut block.holders[offset as usize];
         *holders = holders.wrapping_add_signed(delta);
-        if block.holders == [0; BLOCK_SIZE as usize] {
+        block.bitmap = (block.bitmap & !(1 << offset)) | (u64::from(*holders > 0) << offset);
+        if block.bitmap == 0 {
             self.0.remove(&(network, first));
         }
     }
@@ -64,11 +67,11 @@ impl AddressIndex {
 
 impl View {
     /// Returns the virtual IPs on a network, and the addresses of the tasks that run or may still run.
-    pub fn held_addresses(&self, network: NetworkId) -> impl Iterator<Item = Ipv4Addr> {
-        self.indexes.addresses.0.range((network, 0)..=(network, u32::MAX)).flat_map(|block| {
-            let held = (0..BLOCK_SIZE).filter(|offset| block.holders[*offset as usize] > 0);
-            held.map(|offset| Ipv4Addr::from_bits(block.first + offset))
-        })
+    ///
+    /// Each item is an aligned block of 64 addresses: the first address, and a bitmap that starts with its lowest bit.
+    pub fn held_addresses(&self, network: NetworkId) -> impl Iterator<Item = (Ipv4Addr, u64)> {
+        let blocks = self.indexes.addresses.0.range((network, 0)..=(network, u32::MAX));
+        blocks.map(|block| (Ipv4Addr::from_bits(block.first), block.bitmap))
     }
 }
 
@@ -80,6 +83,7 @@ mod tests {
     #[test]
     fn address_is_held_until_its_last_holder_has_ended() {
         let (network, address) = (NetworkId::from_bits(1), Ipv4Addr::new(10, 0, 3, 255));
+        let block = (Ipv4Addr::new(10, 0, 3, 192), 1 << 63);
         let mut draft = Draft::new(View::default());
         let mut put = |id, state| {
             let mut task =
@@ -89,9 +93,9 @@ mod tests {
             draft.view().held_addresses(network).collect::<Vec<_>>()
         };
 
-        assert_eq!(put(1, model::TaskState::Running), [address]);
-        assert_eq!(put(2, model::TaskState::Pending), [address]);
-        assert_eq!(put(1, model::TaskState::Failed), [address]);
+        assert_eq!(put(1, model::TaskState::Running), [block]);
+        assert_eq!(put(2, model::TaskState::Pending), [block]);
+        assert_eq!(put(1, model::TaskState::Failed), [block]);
         assert!(put(2, model::TaskState::Failed).is_empty());
         assert_eq!(draft.view().indexes.addresses, AddressIndex::default());
     }

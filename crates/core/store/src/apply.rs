@@ -249,7 +249,8 @@ impl View {
                 self.indexes.update_service(before.as_deref(), Some(&service));
             }
             Object::TaskTemplate(spec) => {
-                self.specs.insert(spec.id, spec);
+                let before = self.specs.insert(spec.id, Arc::clone(&spec));
+self.indexes.update_template(before.as_deref(), Some(&spec));
             }
             Object::Task(task) => {
                 let after = IndexedTask::of(&task);
@@ -293,7 +294,8 @@ impl View {
                 self.indexes.update_service(before.as_deref(), None);
             }
             Key::TaskTemplate(id) => {
-                self.specs.remove(&id);
+                let before = self.specs.remove(&id);
+self.indexes.update_template(before.as_deref(), None);
             }
             Key::Task(id) => {
                 let before = self.tasks.remove(id);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use image_reference::RepositoryName;
 use model::{
     ManifestReference, ManifestReferenceId, Network, NetworkId, NodeId, Secret, SecretId, SecretKind,
-    Service, ServiceId, Task, TaskId, TaskState, TaskTemplateId, Timestamp,
+    Service, ServiceId, Task, TaskId, TaskState, SpecVersion, TaskTemplate, TaskTemplateId, Timestamp,
 };
 
 use crate::address_index::AddressIndex;
@@ -23,6 +23,7 @@ pub(crate) struct Indexes {
     services_by_name: Set<(Arc<str>, ServiceId)>,
     services_awaiting_dependencies: Set<ServiceId>,
     services_by_stack: Set<(Arc<str>, ServiceId)>,
+    templates_by_service_name: Set<(Arc<str>, TaskTemplateId)>,
     networks_by_name: Set<(Arc<str>, NetworkId)>,
     ingress: Set<NetworkId>,
     secrets_by_name: Set<(SecretKind, Arc<str>, SecretId)>,
@@ -107,6 +108,12 @@ impl Indexes {
         );
     }
 
+    /// Updates the indexes for a task template that was written or removed.
+    pub(crate) fn update_template(&mut self, before: Option<&TaskTemplate>, after: Option<&TaskTemplate>) {
+        let name = |template: &TaskTemplate| (Arc::from(template.service_name.as_str()), template.id);
+        replace_entry(&mut self.templates_by_service_name, before.map(name), after.map(name));
+    }
+
     /// Updates the indexes for a network that was written or removed.
     pub(crate) fn update_network(&mut self, before: Option<&Network>, after: Option<&Network>) {
         let name = |network: &Network| (fold_case(&network.spec.name), network.id);
@@ -152,6 +159,12 @@ impl Indexes {
     pub(crate) fn services_of_stack(&self, stack: Arc<str>) -> impl Iterator<Item = ServiceId> {
         let entry = |bits| (Arc::clone(&stack), ServiceId::from_bits(bits));
         self.services_by_stack.range(entry(0)..=entry(u128::MAX)).map(|(_, id)| *id)
+    }
+
+    pub(crate) fn templates_by_service_name(&self, name: Arc<str>) -> impl Iterator<Item = TaskTemplateId> {
+        let id = |bits, version| TaskTemplateId { service: ServiceId::from_bits(bits), version: SpecVersion(version) };
+        let range = (Arc::clone(&name), id(0, 0))..=(name, id(u128::MAX, u32::MAX));
+        self.templates_by_service_name.range(range).map(|(_, id)| *id)
     }
 
     pub(crate) fn network_by_name(&self, name: &str) -> Option<NetworkId> {

@@ -1,13 +1,16 @@
-//! The index of services by their routes and endpoints, with which the write of one service does not visit all.
+//! The index of services by their attributes, with which the write of one service does not visit all.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use image_reference::Reference;
 use model::{EndpointMode, PredefinedNetwork, Service, ServiceId};
 use route::Host;
 
 use crate::View;
 use crate::table::Set;
+
+const LAST_ID: ServiceId = ServiceId::from_bits(u128::MAX);
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ServiceIndex(Set<(Attribute, ServiceId)>);
@@ -19,7 +22,11 @@ enum Attribute {
     /// A wildcard that includes the host of a route.
     Below(Arc<str>),
     PublishedPort(u16),
+    AllocatedPort(u16),
     UnallocatedEndpoint,
+    Autoscaled,
+    /// The registry of an image in a stored spec.
+    Registry(Arc<str>),
 }
 
 impl ServiceIndex {
@@ -29,6 +36,11 @@ impl ServiceIndex {
             self.0.remove(entry);
         }
         after.difference(&before).for_each(|entry| self.0.insert(entry.clone()));
+    }
+
+    fn ids(&self, first: Attribute, last: Attribute) -> impl Iterator<Item = ServiceId> {
+        let range = (first, ServiceId::from_bits(0))..=(last, LAST_ID);
+        self.0.range(range).map(|(_, id)| *id)
     }
 }
 
@@ -41,6 +53,10 @@ fn entries(service: &Service) -> BTreeSet<(Attribute, ServiceId)> {
         }
         attributes.extend(spec.endpoint.ports.iter().map(|port| Attribute::PublishedPort(port.published)));
     }
+    attributes.extend(service.endpoint.ports.iter().map(|port| Attribute::AllocatedPort(port.published)));
+    attributes.extend(service.spec.autoscale_bounds().map(|_| Attribute::Autoscaled));
+    let images = service.images().filter_map(|image| Reference::parse_normalized(image).ok());
+    attributes.extend(images.map(|image| Attribute::Registry(image.registry().into())));
     attributes.extend((!is_allocated(service)).then_some(Attribute::UnallocatedEndpoint));
     attributes.into_iter().map(|attribute| (attribute, service.id)).collect()
 }
@@ -90,11 +106,41 @@ impl View {
         self.services_with_any([Attribute::UnallocatedEndpoint].into())
     }
 
+    /// Returns the services that have this published port or ask for it, with any protocol.
+    pub fn services_using_port(&self, port: u16) -> Vec<&Arc<Service>> {
+        self.services_with_any([Attribute::PublishedPort(port), Attribute::AllocatedPort(port)].into())
+    }
+
+    /// Returns the services whose endpoints have ports.
+    pub fn services_with_ports(&self) -> Vec<&Arc<Service>> {
+        let ids = self.indexes.services.ids(Attribute::AllocatedPort(0), Attribute::AllocatedPort(u16::MAX));
+        ids.collect::<BTreeSet<_>>().into_iter().filter_map(|id| self.service(id)).collect()
+    }
+
+    /// Returns the services whose spec has bounds for autoscaling.
+    pub fn autoscaled_services(&self) -> Vec<&Arc<Service>> {
+        self.services_with_any([Attribute::Autoscaled].into())
+    }
+
+    /// Returns the registries of the images in the stored specs of all services, ordered.
+    pub fn image_registries(&self) -> impl Iterator<Item = &str> {
+        let next = |name: &&str| {
+            let (attribute, _) = self.indexes.services.0.after(&(Attribute::Registry((*name).into()), LAST_ID))?;
+            if let Attribute::Registry(next) = attribute { Some(&**next) } else { None }
+        };
+        std::iter::successors(Some(""), next).skip(1)
+    }
+
+    /// Returns the services with an image of this registry in a stored spec.
+    pub fn services_pulling_from(&self, registry: &str) -> impl Iterator<Item = &Arc<Service>> {
+        let attribute = Attribute::Registry(registry.into());
+        self.indexes.services.ids(attribute.clone(), attribute).filter_map(|id| self.service(id))
+    }
+
     fn services_with_any(&self, attributes: BTreeSet<Attribute>) -> Vec<&Arc<Service>> {
         let mut ids = BTreeSet::new();
         for attribute in attributes {
-            let entry = |bits| (attribute.clone(), ServiceId::from_bits(bits));
-            ids.extend(self.indexes.services.0.range(entry(0)..=entry(u128::MAX)).map(|(_, id)| *id));
+            ids.extend(self.indexes.services.ids(attribute.clone(), attribute));
         }
         ids.into_iter().filter_map(|id| self.service(id)).collect()
     }
@@ -124,5 +170,23 @@ mod tests {
             let scanned = draft.view().services().filter(|other| other.spec.routes()[0].host.overlaps(host));
             assert_eq!(draft.view().services_with_routes_on([host]), scanned.collect::<Vec<_>>(), "{host}");
         }
+    }
+
+    #[test]
+    fn registry_is_listed_once_until_its_last_service_has_left() {
+        let mut draft = Draft::new(View::default());
+        let mut put = |id, image: &str| {
+            let mut service = samples::service(id, &format!("s{id}"));
+            service.spec.task.container.image = image.to_owned();
+            draft.put(service);
+            let view = draft.view();
+            let describe = |name| format!("{name} {}", view.services_pulling_from(name).count());
+            view.image_registries().map(describe).collect::<Vec<_>>()
+        };
+
+        assert_eq!(put(1, "a.test:5000/web"), ["a.test:5000 1"]);
+        assert_eq!(put(2, "a.test:5000/db"), ["a.test:5000 2"]);
+        assert_eq!(put(1, "nginx"), ["a.test:5000 1", "docker.io 1"]);
+        assert_eq!(put(2, "redis"), ["docker.io 2"]);
     }
 }

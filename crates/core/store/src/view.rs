@@ -300,6 +300,11 @@ impl View {
         self.specs.range(at(0)..=at(u32::MAX))
     }
 
+    /// Returns the task templates of the services with exactly this name, including removed services.
+    pub fn templates_by_service_name(&self, name: &str) -> impl Iterator<Item = &Arc<TaskTemplate>> {
+        self.indexes.templates_by_service_name(name.into()).filter_map(|id| self.template(id))
+    }
+
     /// Returns the tasks that wait for the scheduler, ordered by spec and slot. They include the tasks of global
     /// services, whose nodes are preassigned but not confirmed.
     pub fn pending_tasks(&self) -> impl Iterator<Item = &Arc<Task>> {

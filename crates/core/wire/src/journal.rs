@@ -2,8 +2,7 @@
 //! entry is a complete snapshot, each further one a difference. Secrets, configs, credentials and routes, which
 //! have keys, are never written to disk: managers send them again.
 
-use std::collections::BTreeMap;
-
+use imbl::ordmap::{DiffItem, OrdMap};
 use model::{FormatVersion, TaskId, TaskStatus};
 use prost::Message;
 
@@ -15,7 +14,7 @@ use crate::{Error, pb};
 const FORMAT_VERSION: FormatVersion = FormatVersion::V1;
 
 /// The observed statuses of an agent's tasks.
-pub type Statuses = BTreeMap<TaskId, TaskStatus>;
+pub type Statuses = OrdMap<TaskId, TaskStatus>;
 
 /// Returns `true` if the node opens a port of the item on single addresses.
 fn has_host_ips(item: &AssignmentItem) -> bool {
@@ -45,14 +44,14 @@ pub fn encode_entry(
             (_, new_item) => entry.items.extend(new_item.map(redact_credentials)),
         }
     }
-    let changed_statuses = latest.1.iter().filter(|(task, status)| written.1.get(*task) != Some(*status));
-    let report = |(task, status): (&TaskId, &TaskStatus)| pb::StatusReport {
-        task: Some((*task).into()),
-        status: Some(status.into()),
-    };
-    entry.statuses = changed_statuses.map(report).collect();
-    let removed_statuses = written.1.keys().filter(|task| !latest.1.contains_key(*task));
-    entry.removed_statuses = removed_statuses.map(|task| (*task).into()).collect();
+    for difference in written.1.diff(latest.1) {
+        match difference {
+            DiffItem::Add(task, status) | DiffItem::Update { old: _, new: (task, status) } => {
+                entry.statuses.push(pb::StatusReport { task: Some((*task).into()), status: Some(status.into()) });
+            }
+            DiffItem::Remove(task, _) => entry.removed_statuses.push((*task).into()),
+        }
+    }
     entry.encode_length_delimited_to_vec()
 }
 
@@ -98,7 +97,7 @@ fn apply(entry: pb::JournalEntry, items: &mut AssignmentItems, statuses: &mut St
         let pb::StatusReport { task, status } = report;
         Ok((convert_required(task, "statuses.task")?, convert_required(status, "statuses.status")?))
     });
-    let reports: Statuses = reports.collect::<Result<_, Error>>()?;
+    let reports: Vec<(TaskId, TaskStatus)> = reports.collect::<Result<_, Error>>()?;
     for key in removed {
         items.remove(&key);
     }
@@ -132,7 +131,7 @@ mod tests {
         let items = items.prop_map(|items| {
             items.into_iter().map(without_credentials).map(|item| (item.key(), item)).collect()
         });
-        (items, btree_map(samples::task_id(), samples::task_status(), 0..4))
+        (items, btree_map(samples::task_id(), samples::task_status(), 0..4).prop_map(|it| it.into_iter().collect::<Statuses>()))
     }
 
     fn has_secrets(key: ItemKey) -> bool {

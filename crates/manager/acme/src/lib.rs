@@ -128,6 +128,7 @@ impl CertificateController {
         match &job {
             Job::Order(request) => self.order(request).await,
             Job::Revoke { host, revocation } => self.revoke(host, revocation).await,
+            Job::ClearFailure { host } => self.store_result(host, |it| it.failure = None).await,
         }
         job.host().clone()
     }

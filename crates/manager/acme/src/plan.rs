@@ -24,11 +24,13 @@ pub(crate) struct Plan {
 pub(crate) enum Job {
     Order(OrderRequest),
     Revoke { host: String, revocation: Box<Revocation> },
+    /// Removes the failure of an order that is no longer needed.
+    ClearFailure { host: String },
 }
 
 impl Job {
     pub fn host(&self) -> &String {
-        let (Self::Order(OrderRequest { host, .. }) | Self::Revoke { host, .. }) = self;
+        let (Self::Order(OrderRequest { host, .. }) | Self::Revoke { host, .. } | Self::ClearFailure { host }) = self;
         host
     }
 }
@@ -73,6 +75,10 @@ pub(crate) fn plan(
         let directory = certificate.map_or(configured, |it| it.next_directory(configured, now));
         let changed = cluster.meta.version.max(service_version);
         let time = certificate.map(|it| due_at(it, directory, changed, suggestions)).unwrap_or_default();
+        let obsolete_at = certificate.and_then(|it| failure_ends_at(it, directory, changed));
+        if let Some(obsolete_at) = obsolete_at.filter(|at| now.max(*at) < time) {
+            jobs.push((obsolete_at, Job::ClearFailure { host: host.to_owned() }));
+        }
         let failure_count = certificate.and_then(|it| it.failure.as_ref()).map_or(0, |failure| failure.count);
         let (host, directory) = (host.to_owned(), directory.to_owned());
         jobs.push((
@@ -106,8 +112,20 @@ fn due_at(
     changed: Version,
     suggestions: &Suggestions,
 ) -> Timestamp {
+    let retry_at = retry_at(certificate, directory, changed);
+    let is_wanted = certificate.is_renewal_requested
+        || certificate.finalized.as_ref().is_some_and(|it| it.directory == directory);
+    let kept = certificate
+        .issued
+        .as_ref()
+        .filter(|it| !is_wanted && (it.directory == directory || !it.is_staging()));
+    kept.map_or(retry_at, |issued| suggestions.renew_at(certificate.id, issued).max(retry_at))
+}
+
+/// Returns the earliest time for an order, if one is needed.
+fn retry_at(certificate: &Certificate, directory: &str, changed: Version) -> Timestamp {
     let earliest = certificate.meta.updated_at.plus(BACKOFF[0]);
-    let retry_at = match &certificate.failure {
+    match &certificate.failure {
         Some(failure) => match failure.rate_limited_by.as_deref() {
             Some(server) if server == directory => failure.retry_at,
             None if changed < certificate.meta.version => failure.retry_at,
@@ -116,14 +134,14 @@ fn due_at(
         },
         None if certificate.is_renewal_requested => Timestamp::default(),
         None => earliest,
-    };
-    let is_wanted = certificate.is_renewal_requested
-        || certificate.finalized.as_ref().is_some_and(|it| it.directory == directory);
-    let kept = certificate
-        .issued
-        .as_ref()
-        .filter(|it| !is_wanted && (it.directory == directory || !it.is_staging()));
-    kept.map_or(retry_at, |issued| suggestions.renew_at(certificate.id, issued).max(retry_at))
+    }
+}
+
+/// Returns the time after which the failure of a certificate delays no order, not even one from another server.
+fn failure_ends_at(certificate: &Certificate, directory: &str, changed: Version) -> Option<Timestamp> {
+    let failure = certificate.failure.as_ref()?;
+    let limit_ends_at = failure.rate_limited_by.as_ref().map(|_| failure.retry_at);
+    limit_ends_at.max(Some(retry_at(certificate, directory, changed)))
 }
 
 /// Returns the time at which a certificate that is not renewed is removed.

@@ -196,7 +196,21 @@ impl AddressPool {
 
     /// Marks the addresses that services and tasks have.
     fn read(&mut self, view: &View, network: NetworkId) {
-        view.held_addresses(network).for_each(|address| self.reserve(address));
+        view.held_addresses(network).for_each(|(first, bitmap)| self.reserve_block(first, bitmap));
+    }
+
+    /// Reserves those of 64 addresses whose bits are set.
+    fn reserve_block(&mut self, first: Ipv4Addr, bitmap: u64) {
+        let start = i64::from(first.to_bits()) - i64::from(self.subnet.base.to_bits());
+        let is_word = |offset: &u64| offset.is_multiple_of(64) && offset + 63 <= self.last;
+        if let Some(offset) = self.offset(first).filter(is_word) {
+            let word_index = self.word(offset);
+            self.taken_count += u64::from((bitmap & !self.used[word_index]).count_ones());
+            self.used[word_index] |= bitmap;
+        } else if (-63..=self.last as i64).contains(&start) {
+            let held = (0..64).filter(|bit| bitmap & (1 << bit) != 0);
+            held.for_each(|bit: u32| self.reserve(Ipv4Addr::from_bits(first.to_bits() + bit)));
+        }
     }
 
     /// Returns the number of addresses that can be allocated.
@@ -265,5 +279,36 @@ impl AddressPool {
     fn offset(&self, address: Ipv4Addr) -> Option<u64> {
         let offset = u64::from(address.to_bits()).checked_sub(self.subnet.base.to_bits().into())?;
         (self.first..=self.last).contains(&offset).then_some(offset)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocks_reserve_the_same_as_their_single_addresses() {
+        let view = testkit::notation::parse("ingress");
+        let network = view.ingress_network().unwrap();
+        let cases = [
+            ["10.0.1.0/24", "10.0.1.0/24"],
+            ["10.0.1.16/28", "10.0.1.16/28"],
+            ["10.0.1.0/24", "10.0.1.80/28"],
+            ["10.0.0.0/22", "10.0.1.64/26"],
+        ];
+        for [subnet, range] in cases {
+            let pool = || AddressPool::with_range(network, subnet.parse().unwrap(), range.parse().unwrap());
+            let (mut by_block, mut by_address) = (pool().unwrap(), pool().unwrap());
+            let address = |offset: u32| Ipv4Addr::from_bits(Ipv4Addr::new(10, 0, 0, 0).to_bits() + offset);
+
+            for bitmap in [0x8123_4567_89ab_cdef, u64::MAX] {
+                (0..1024).step_by(64).for_each(|offset| by_block.reserve_block(address(offset), bitmap));
+                let held = (0..1024).filter(|offset| bitmap & (1 << (offset % 64)) != 0);
+                held.for_each(|offset| by_address.reserve(address(offset)));
+
+                assert_eq!(by_block.used, by_address.used, "{range}");
+                assert_eq!(by_block.taken_count, by_address.taken_count, "{range}");
+            }
+        }
     }
 }

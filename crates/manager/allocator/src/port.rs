@@ -37,7 +37,7 @@ impl PortTable {
             view.nodes().filter_map(|node| Some((Protocol::Tcp, DaemonPorts::of_node(node).registry?)));
         let of_daemons = view.reserved_ports().into_keys().chain(registries).collect();
         let mut ports = Self { owners: BTreeMap::new(), of_daemons, of_registries: registry_ports(view) };
-        for service in view.services() {
+        for service in view.services_with_ports() {
             ports.hold(service, &service.endpoint.ports);
         }
         ports
@@ -106,9 +106,8 @@ impl PortTable {
 /// Returns the ports in the image names of services, and in the mirrors and proxies of nodes.
 fn registry_ports(view: &View) -> BTreeSet<u16> {
     let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
-    let images = view.services().flat_map(|service| service.images());
     let mirrors = view.nodes().flat_map(|node| DaemonPorts::of_node(node).mirrors);
-    let of_images = images.filter_map(|image| port(image.split_once('/')?.0));
+    let of_images = view.image_registries().filter_map(port);
     of_images.chain(mirrors.filter_map(|mirror| port(&mirror))).collect()
 }
 
@@ -120,7 +119,8 @@ pub fn check_ports(
     own_service: Option<ServiceId>,
 ) -> Result<(), PortConflict> {
     for port in ports.iter().filter(|port| port.published != 0) {
-        for other in view.services().filter(|service| Some(service.id) != own_service) {
+        let users = view.services_using_port(port.published).into_iter();
+        for other in users.filter(|service| Some(service.id) != own_service) {
             let mut published =
                 other.endpoint.ports.iter().chain(other.active_specs().flat_map(|spec| &spec.endpoint.ports));
             if let Some(conflicting) = published.find(|existing| conflicts(existing, port)) {

@@ -30,7 +30,7 @@ pub(crate) fn plan(
     if left.is_empty() {
         return waiting;
     }
-    // Reading the table visits all services.
+    // Reading the table visits all services with ports.
     let has_ports = left.iter().any(|service| !service.spec.endpoint.ports.is_empty());
     let mut ports = if has_ports { PortTable::from_view(view) } else { PortTable::default() };
     loop {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use image_reference::Reference;
 use model::DaemonPorts;
 
 use crate::scope::Scope;
@@ -30,9 +29,10 @@ pub(crate) fn of_other_stacks(scope: Scope<'_>) -> Vec<Registry> {
         let registry = |port| Registry { host: host.clone(), port, is_on_nodes, images: images.clone() };
         registries.extend(ports.into_iter().map(registry));
     };
-    for service in scope.view.services().filter(|other| !scope.includes(&other.spec.labels)) {
-        for image in service.images().filter_map(|image| Reference::parse_normalized(image).ok()) {
-            add(image.registry(), format!("an image of the service {}", service.spec.name));
+    for registry in scope.view.image_registries() {
+        let mut services = scope.view.services_pulling_from(registry);
+        if let Some(service) = services.find(|other| !scope.includes(&other.spec.labels)) {
+            add(registry, format!("an image of the service {}", service.spec.name));
         }
     }
     if scope.is_restricted() {

@@ -96,7 +96,7 @@ struct AutoscaledService {
 impl Services {
     fn reconcile(&mut self, view: &View, now: Duration) {
         let mut known = std::mem::take(&mut self.0);
-        let autoscaled = view.services().filter(|service| service.spec.autoscale_bounds().is_some());
+        let autoscaled = view.autoscaled_services().into_iter();
         self.0.extend(autoscaled.cloned().filter_map(|service| {
             let key = (service.id, service.spec_based_on);
             let tracked = match known.remove(&key) {

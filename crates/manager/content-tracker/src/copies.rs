@@ -1,11 +1,11 @@
 //! Which nodes keep the images that no external registry has: those that were built or loaded on a node, and those in
 //! the registry of the cluster. Two nodes have each of them as long as a service uses it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use image_reference::{Digest, Reference};
-use model::{Availability, MountKind, Node, NodeId, NodeState, Service, ServiceSpec};
-use store::View;
+use model::{Availability, MountKind, Node, NodeId, NodeState, Service, ServiceId, ServiceSpec};
+use store::{Key, View};
 
 use crate::tracker::Tracker;
 
@@ -22,10 +22,51 @@ pub(crate) struct ImageCopy {
     pub image: String,
 }
 
-/// Returns the copies that nodes have to keep. Nodes that have an image already are preferred.
-pub(crate) fn plan(view: &View, tracker: &Tracker) -> BTreeSet<ImageCopy> {
-    let images = view.services().flat_map(|service| images_by_owner(service));
-    images.flat_map(|(owner, image)| copies_of(view, tracker, &owner, image)).collect()
+/// The copies that nodes were told to keep.
+#[derive(Debug, Default)]
+pub(crate) struct AnnouncedCopies {
+    /// The view of the last update.
+    view: View,
+    by_service: BTreeMap<ServiceId, BTreeSet<ImageCopy>>,
+}
+
+/// The services whose copies are planned.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Scope {
+    All,
+    /// Those that were written since the last update.
+    Written,
+}
+
+impl AnnouncedCopies {
+    /// Plans copies, and returns those to announce.
+    pub(crate) fn update(&mut self, view: &View, tracker: &Tracker, scope: Scope) -> Vec<ImageCopy> {
+        let previous = std::mem::replace(&mut self.view, view.clone());
+        let written = store::named_object_differences(&previous, view).into_iter();
+        let mut ids: BTreeSet<ServiceId> =
+            written.filter_map(|it| if let Key::Service(id) = it.key() { Some(id) } else { None }).collect();
+        if let Scope::All = scope {
+            ids.extend(view.services().map(|service| service.id));
+        }
+        let mut added = Vec::new();
+        for id in ids {
+            let announced = self.by_service.remove(&id).unwrap_or_default();
+            let copies = view.service(id).map(|service| plan(view, tracker, service)).unwrap_or_default();
+            added.extend(copies.difference(&announced).cloned());
+            self.by_service.extend((!copies.is_empty()).then_some((id, copies)));
+        }
+        added
+    }
+
+    /// Lets the copies of a node be announced again.
+    pub(crate) fn remove_node(&mut self, node: NodeId) {
+        self.by_service.values_mut().for_each(|copies| copies.retain(|copy| copy.node != node));
+    }
+}
+
+/// Returns the copies that nodes have to keep for a service. Nodes that have an image already are preferred.
+fn plan(view: &View, tracker: &Tracker, service: &Service) -> BTreeSet<ImageCopy> {
+    images_by_owner(service).flat_map(|(owner, image)| copies_of(view, tracker, &owner, image)).collect()
 }
 
 fn images_by_owner(service: &Service) -> impl Iterator<Item = (String, &str)> {
@@ -90,9 +131,8 @@ mod tests {
     use super::*;
     use crate::tracker::{InventoryChange, TaggedImage};
 
-    /// Checks the copies of a cluster whose nodes have the images `shop:1` and `localhost:5000/shop:1`.
-    fn check(cluster: &str, holders: &[&str], expected: &[&str]) {
-        let view = notation::parse(cluster);
+    /// Returns a tracker in which some nodes have the images `shop:1` and `localhost:5000/shop:1`.
+    fn tracker(view: &View, holders: &[&str]) -> Tracker {
         let mut tracker = Tracker::default();
         let image = Digest::of(b"shop");
         for node in view.nodes() {
@@ -104,8 +144,13 @@ mod tests {
             let change = InventoryChange { added: vec![image], tagged, ..InventoryChange::default() };
             tracker.update(NodeId::from_bits(notation::id_bits(holder)), change);
         }
+        tracker
+    }
 
-        let copies = plan(&view, &tracker);
+    fn check(cluster: &str, holders: &[&str], expected: &[&str]) {
+        let view = notation::parse(cluster);
+
+        let copies = AnnouncedCopies::default().update(&view, &tracker(&view, holders), Scope::All);
 
         let nodes: Vec<_> = copies.iter().map(|copy| notation::name_from_id_bits(copy.node.bits())).collect();
         assert_eq!(nodes, expected, "{cluster} with {holders:?}");
@@ -155,5 +200,23 @@ mod tests {
     fn copies_are_on_nodes_that_can_use_them() {
         check("node a | node b plugin=Condition:disk-pressure | web image=shop:1", &["a"], &["a"]);
         check("node a | node b drain | node c arch=aarch64 | node d down | web image=shop:1", &["a"], &["a"]);
+    }
+
+    #[test]
+    fn write_plans_only_the_copies_of_its_service() {
+        let before = notation::parse("node a | web image=shop:1");
+        let after = notation::parse("node a | web image=shop:1 | api image=shop:1");
+        let (tracker, mut announced) = (tracker(&before, &["a"]), AnnouncedCopies::default());
+        let id = |name| after.service_by_name(name).unwrap().id.to_string();
+        announced.update(&before, &tracker, Scope::All);
+        announced.remove_node(NodeId::from_bits(notation::id_bits("a")));
+        let mut owners = |view, scope| -> Vec<String> {
+            announced.update(view, &tracker, scope).into_iter().map(|copy| copy.owner).collect()
+        };
+
+        assert_eq!(owners(&after, Scope::Written), [id("api")]);
+        assert_eq!(owners(&after, Scope::All), [id("web")]);
+        assert!(owners(&before, Scope::Written).is_empty());
+        assert_eq!(announced.by_service.len(), 1);
     }
 }

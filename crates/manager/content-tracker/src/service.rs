@@ -1,6 +1,6 @@
 //! The gRPC service, and the state of the leader.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use wire::pb::content_notice::Kind as Notice;
 use wire::pb::content_report::Kind as Report;
 use wire::pb::content_tracker_server::{self, ContentTrackerServer};
 
-use crate::copies::{self, ImageCopy};
+use crate::copies::{AnnouncedCopies, ImageCopy, Scope};
 use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Tracker};
 
 /// The maximum number of queued messages to a node. A node that does not read them loses its session.
@@ -47,8 +47,7 @@ struct Leadership {
     tracker: Tracker,
     sessions: BTreeMap<NodeId, Session>,
     last_session: u64,
-    /// The copies that nodes were told to keep.
-    announced: BTreeSet<ImageCopy>,
+    announced: AnnouncedCopies,
     announced_at: Instant,
 }
 
@@ -74,13 +73,14 @@ impl ContentTracker {
         let mut statuses = self.proposer.statuses();
         let mut tick = tokio::time::interval(CHECK_INTERVAL);
         loop {
-            tokio::select! {
-                changed = statuses.changed() => if changed.is_err() { return },
-                _ = tick.tick() => {}
-            }
+            let scope = tokio::select! {
+                // The status changes with each write.
+                changed = statuses.changed() => if changed.is_ok() { Scope::Written } else { return },
+                _ = tick.tick() => Scope::All,
+            };
             let view = self.proposer.view();
             if let Some(leadership) = &mut *self.lock_current() {
-                leadership.check(&view);
+                leadership.check(&view, scope);
             }
         }
     }
@@ -107,7 +107,7 @@ impl ContentTracker {
         let session = Session { number, address: String::new(), outbox: outbox.clone() };
         leadership.sessions.insert(node, session);
         // The node may have restarted before it had the images.
-        leadership.announced.retain(|copy| copy.node != node);
+        leadership.announced.remove_node(node);
         leadership.send(answers);
         Some(number)
     }
@@ -142,7 +142,7 @@ impl Leadership {
             tracker: Tracker::default(),
             sessions: BTreeMap::new(),
             last_session: 0,
-            announced: BTreeSet::new(),
+            announced: AnnouncedCopies::default(),
             announced_at: now,
         }
     }
@@ -203,22 +203,19 @@ impl Leadership {
     }
 
     /// Ends the wait for reports of nodes, and announces images to keep.
-    fn check(&mut self, view: &store::View) {
+    fn check(&mut self, view: &store::View, scope: Scope) {
         let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready).map(|node| node.id);
         if self.tracker.has_all(ready) || self.since.elapsed() >= REPORT_TIMEOUT {
             let answers = self.tracker.set_complete();
             self.send(answers);
         }
-        let copies = copies::plan(view, &self.tracker);
         if self.announced_at.elapsed() >= COPIES_INTERVAL {
-            self.announced.clear();
+            self.announced = AnnouncedCopies::default();
             self.announced_at = Instant::now();
         }
-        for copy in copies.difference(&self.announced).cloned().collect::<Vec<_>>() {
-            let ImageCopy { node, owner, image } = copy;
+        for ImageCopy { node, owner, image } in self.announced.update(view, &self.tracker, scope) {
             self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
         }
-        self.announced = copies;
     }
 }
 

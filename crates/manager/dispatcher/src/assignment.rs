@@ -147,16 +147,17 @@ impl ChangedItems {
         for object in [before_object, after_object].into_iter().flatten() {
             match object {
                 Object::Task(task) => {
-                    self.may_change_networks |= task.node == Some(self.node);
                     keys.insert(ItemKey::Task(task.id));
                     keys.extend(endpoint_keys(task));
                     if task.node == Some(self.node) {
+                        let ingress = after.ingress_network().map(|network| network.id);
+                        self.may_change_networks |= task.addresses.iter().any(|it| Some(it.network) != ingress);
                         keys.insert(ItemKey::TaskTemplate(task.template_id()));
                         keys.extend([before, after].into_iter().flat_map(|view| secret_keys(view, task)));
                     }
                 }
                 Object::TaskTemplate(spec) => {
-                    // A new one comes with its first task on the node. Looking it up would visit all tasks there.
+                    // A new one comes with its first task on the node.
                     keys.extend(before_object.map(|_| ItemKey::TaskTemplate(spec.id)));
                 }
                 Object::Node(node) => {
@@ -254,7 +255,6 @@ struct NodeView<'a> {
     input: AssignmentInput<'a>,
     node: NodeId,
     joined_networks: OnceCell<BTreeSet<NetworkId>>,
-    specs: OnceCell<BTreeSet<TaskTemplateId>>,
     secrets: OnceCell<BTreeSet<SecretId>>,
     ports: OnceCell<BTreeMap<(u16, Protocol), AssignedPort>>,
 }
@@ -265,7 +265,6 @@ impl<'a> NodeView<'a> {
             input,
             node,
             joined_networks: OnceCell::new(),
-            specs: OnceCell::new(),
             secrets: OnceCell::new(),
             ports: OnceCell::new(),
         }
@@ -278,10 +277,7 @@ impl<'a> NodeView<'a> {
             ItemKey::Task(id) => {
                 view.task(id).filter(|task| is_assigned(task, self.node)).cloned().map(AssignmentItem::Task)
             }
-            ItemKey::TaskTemplate(id) => self
-                .specs()
-                .contains(&id)
-                .then(|| view.template(id).cloned().map(AssignmentItem::TaskTemplate))?,
+            ItemKey::TaskTemplate(id) => view.template(id).filter(|_| self.uses_template(id)).cloned().map(AssignmentItem::TaskTemplate),
             ItemKey::Network(id) => self.network(id),
             ItemKey::Endpoint(network, task) => self.endpoint(network, task),
             ItemKey::Node(id) => view.node(id).map(|node| {
@@ -435,12 +431,12 @@ impl<'a> NodeView<'a> {
         self.joined_networks.get_or_init(|| networks_of(self.input.view, self.node))
     }
 
-    fn specs(&self) -> &BTreeSet<TaskTemplateId> {
-        self.specs.get_or_init(|| {
-            let own_tasks =
-                self.input.view.tasks_on_node(self.node).filter(|task| is_assigned(task, self.node));
-            own_tasks.map(|task| task.template_id()).collect()
-        })
+    fn uses_template(&self, id: TaskTemplateId) -> bool {
+        let view = self.input.view;
+        let is_user = |task: &Task| task.template_id() == id && is_assigned(task, self.node);
+        // Such a task is in both lists, so the search can end with the shorter one.
+        let mut pairs = view.tasks_of_service(id.service).zip(view.tasks_on_node(self.node));
+        pairs.any(|(of_service, on_node)| is_user(of_service) || is_user(on_node))
     }
 
     /// Returns the secrets and configs of the node's tasks, except ended ones.
@@ -459,7 +455,7 @@ impl<'a> NodeView<'a> {
             let mut ports = BTreeMap::new();
             // Other nodes would open a restricted port on all addresses.
             let has_host_ips = supports_host_ips(self.input.view, self.node);
-            for service in self.input.view.services() {
+            for service in self.input.view.services_with_ports() {
                 for port in ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted()) {
                     let (published, protocol, target) = (port.published, port.protocol, port.target);
                     let options = service.spec.labels.extensions().port(target);

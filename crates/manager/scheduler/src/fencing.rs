@@ -1,6 +1,6 @@
 //! Fencing: a task is not placed while a previous one of its service may still run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{ServiceId, Task, TaskState, TaskTemplate, Timestamp, fencing_delay};
@@ -17,15 +17,8 @@ pub(crate) struct Predecessor {
     pub(crate) deadline: Option<Timestamp>,
 }
 
-/// The services that have a task template with fencing, by their names. Removed ones are included.
-pub(crate) type FencedServices<'a> = BTreeMap<&'a str, BTreeSet<ServiceId>>;
-
-pub(crate) fn fenced_services(view: &View) -> FencedServices<'_> {
-    let mut services = FencedServices::new();
-    for spec in view.templates().filter(|spec| spec.service_labels.extensions().fencing_timeout.is_some()) {
-        services.entry(&spec.service_name).or_default().insert(spec.id.service);
-    }
-    services
+fn has_fencing(spec: &TaskTemplate) -> bool {
+    spec.service_labels.extensions().fencing_timeout.is_some()
 }
 
 /// Returns the predecessor for which a slot waits longest.
@@ -37,20 +30,14 @@ pub(crate) fn last_of_slot(predecessors: &[Predecessor], slot: u32) -> Option<&P
 /// Returns the tasks for which new ones wait, if either has fencing. They may belong to a removed service of the same name.
 pub(crate) fn predecessors(
     draft: &Draft,
-    fenced: &FencedServices<'_>,
     spec: &TaskTemplate,
     now: Timestamp,
 ) -> Vec<Predecessor> {
     let view = draft.view();
-    let Some(mut services) = fenced.get(spec.service_name.as_str()).cloned() else { return Vec::new() };
-    let is_fenced = spec.service_labels.extensions().fencing_timeout.is_some();
-    if is_fenced {
-        services.extend(
-            view.templates()
-                .filter(|other| other.service_name == spec.service_name)
-                .map(|other| other.id.service),
-        );
-    }
+    let is_fenced = has_fencing(spec);
+    let templates = view.templates_by_service_name(&spec.service_name);
+    let services: BTreeSet<ServiceId> =
+        templates.filter(|other| is_fenced || has_fencing(other)).map(|other| other.id.service).collect();
     let tasks = services.into_iter().flat_map(|service| view.tasks_of_service(service));
     let stopping = tasks.filter(|task| task.desired_state.is_stop() && task.may_be_running());
     let deadlines = stopping.filter_map(|task| {

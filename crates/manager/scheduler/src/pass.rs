@@ -35,10 +35,8 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     let pending = view.pending_tasks().filter(|task| task.status.state == TaskState::Pending);
     let pending: Vec<&Arc<Task>> = pending.collect();
     let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
-    let mut fenced = None;
     for (spec, tasks) in group_by_spec(view, &pending) {
-        let fenced = fenced.get_or_insert_with(|| fencing::fenced_services(view));
-        let predecessors = fencing::predecessors(draft, fenced, spec, now);
+        let predecessors = fencing::predecessors(draft, spec, now);
         let mut free = Vec::with_capacity(tasks.len());
         for task in tasks {
             match fencing::last_of_slot(&predecessors, task.slot) {

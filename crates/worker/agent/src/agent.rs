@@ -26,7 +26,7 @@ use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
 use crate::session_sender::SessionSender;
-use crate::task_assignment::{desired_tasks, task_assignment, update_assignment};
+use crate::task_assignment::{affected_tasks, assigned_task, assigned_tasks, task_assignment, update_assignment};
 use crate::volume_gate::VolumeGate;
 
 /// The minimum interval between writes of the journal. The first change is written immediately, since a restarted
@@ -242,7 +242,7 @@ impl Agent {
 
     /// Continues with the assignments in the journal, before a session is opened.
     fn restore(&mut self) {
-        self.reconcile();
+        self.reconcile(self.known_tasks());
         self.update_managers();
         self.update_bound_volumes();
         if !self.state.items.is_empty() {
@@ -254,7 +254,7 @@ impl Agent {
     fn on_event(&mut self, event: SessionEvent) {
         match event {
             SessionEvent::Opened { outbox, clients, session_guard } => {
-                let statuses = self.state.statuses.clone();
+                let statuses = self.state.statuses.clone().into_iter().collect();
                 self.session = Some(SessionSender::new(outbox, *clients, session_guard, statuses));
                 self.sequence = 0;
                 self.leases.renew_now();
@@ -336,11 +336,12 @@ impl Agent {
         if affects_nodes {
             self.cluster_nodes.send_modify(|nodes| update_node_ids(nodes, &assignment));
         }
+        let tasks = affected_tasks(&assignment, &self.state.items);
         assignment.apply(&mut Arc::make_mut(&mut self.state).items);
         #[cfg(feature = "simulation")]
         self.observer.iter_mut().for_each(|observe| observe(self.log_index, &self.state.items));
         self.is_dirty = true;
-        self.reconcile();
+        self.reconcile(tasks.unwrap_or_else(|| self.known_tasks()));
         if is_complete {
             self.remove_orphaned_containers();
         }
@@ -355,19 +356,25 @@ impl Agent {
         }
     }
 
+    /// Returns the tasks that are assigned, or were so at the last reconciliation.
+    fn known_tasks(&self) -> BTreeSet<TaskId> {
+        let former = self.assignments.keys().chain(self.state.statuses.keys()).copied();
+        assigned_tasks(&self.state.items).chain(former).chain(self.volume_gate.desired()).collect()
+    }
+
     /// Starts a runner for each new task, sends the latest assignment to existing runners, and drops the assignments
     /// of removed tasks.
-    fn reconcile(&mut self) {
-        let state = Arc::make_mut(&mut self.state);
-        self.assignments.retain(|task, _| state.items.contains_key(&ItemKey::Task(*task)));
-        state.statuses.retain(|task, _| state.items.contains_key(&ItemKey::Task(*task)));
-        let state = self.state.clone();
-        let desired = desired_tasks(&state.items);
-        self.volume_gate.set_desired(desired.clone());
-        for item in state.items.values() {
-            // Task keys sort before all others.
-            let AssignmentItem::Task(task) = item else { break };
-            match (self.assignments.get(&task.id), task_assignment(task, self.log_index, &state.items)) {
+    fn reconcile(&mut self, tasks: BTreeSet<TaskId>) {
+        let items = self.state.items.clone();
+        let is_desired = |id: &TaskId| assigned_task(&items, *id).is_some_and(|it| !it.desired_state.is_stop());
+        self.volume_gate.update_desired(&tasks, is_desired);
+        for id in &tasks {
+            let Some(task) = assigned_task(&items, *id) else {
+                self.assignments.remove(id);
+                Arc::make_mut(&mut self.state).statuses.remove(id);
+                continue;
+            };
+            match (self.assignments.get(&task.id), task_assignment(task, self.log_index, &items)) {
                 (Some(sender), Some(assignment)) => update_assignment(sender, assignment),
                 // The spec and networks are not needed to stop a task.
                 (Some(sender), None) => {
@@ -385,7 +392,7 @@ impl Agent {
                 (None, Some(_) | None) => {}
             }
         }
-        self.leases.retain(&desired);
+        self.leases.retain(is_desired);
     }
 
     /// Returns `true` if the task has to wait for the status that the managers have. After a power loss, the journal may
@@ -490,7 +497,7 @@ impl Agent {
             self.report_panic(task);
         }
         if !self.assignments.contains_key(&task) && self.state.items.contains_key(&ItemKey::Task(task)) {
-            self.reconcile();
+            self.reconcile([task].into());
         }
     }
 

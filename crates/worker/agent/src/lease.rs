@@ -137,8 +137,8 @@ impl Leases {
     }
 
     /// Ends the renewal of all other leases, which then expire.
-    pub fn retain(&mut self, desired: &BTreeSet<TaskId>) {
-        self.desired.retain(|task| desired.contains(task));
+    pub fn retain(&mut self, is_desired: impl Fn(&TaskId) -> bool) {
+        self.desired.retain(is_desired);
     }
 
     /// Records that a write of the journal begins, with all tasks so far.

@@ -23,6 +23,7 @@ mod network_change;
 mod network_reconciler;
 mod network_state;
 mod recovery;
+mod routing_index;
 mod runner;
 mod runtime;
 mod session;

@@ -1,6 +1,6 @@
 //! The difference between two network states, for changes of tasks, routes and certificates. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use model::{NetworkId, NodeId, Protocol, ServiceId, TaskId};
@@ -9,6 +9,7 @@ use wire::assignment::{
 };
 
 use crate::network_state::{Backend, Peer, Routing, ServiceEndpoint};
+use crate::routing_index::RoutingIndex;
 
 /// The difference between two network states with the same networks, services and ports. Its size depends on the
 /// changes, not on the number of tasks.
@@ -70,18 +71,24 @@ impl<T: PartialEq> EndpointDelta<T> {
 
 impl NetworkChange {
     /// Returns the difference between two sets of items for node `own_node`, or `None` if the networks, services or
-    /// ports differ.
-    pub fn between(
+    /// ports differ. `index` is a cache, which the caller keeps for the next call.
+    pub(crate) fn between(
         own_node: NodeId,
         log_index: u64,
         before: &AssignmentItems,
         after: &AssignmentItems,
+        index: &mut RoutingIndex,
     ) -> Option<Self> {
+        index.update(before);
+        let listen_ports = index.listen_ports();
+        index.update(after);
+        // The first route of a port opens it, and the last one closes it.
+        if index.listen_ports() != listen_ports {
+            return None;
+        }
         let mut change = Self { log_index, ..Self::default() };
         let context = NetworkContext { own_node, items: after };
-        let mut route_ports = BTreeSet::new();
         for (old, new) in differences(before, after) {
-            route_ports.extend(old.into_iter().chain(new).flat_map(listen_ports));
             match (old, new) {
                 (
                     Some(
@@ -117,32 +124,21 @@ impl NetworkChange {
                 (_, _) => return None,
             }
         }
-        // The first route of a port opens it, and the last one closes it.
-        if route_ports.into_iter().any(|port| has_route_on(before, port) != has_route_on(after, port)) {
-            return None;
-        }
         if change.routing != RoutingChange::default() {
-            change.add_all_backends(after, context.ingress()?);
+            change.add_all_backends(after, index, context.ingress()?);
         }
         change.overlays.retain(|_, overlay| *overlay != OverlayChange::default());
         Some(change)
     }
 
     /// Gives the services with changed routes all their backends, in place of a delta.
-    fn add_all_backends(&mut self, items: &AssignmentItems, ingress: NetworkId) {
-        let services = self.routing.put.services.iter_mut();
-        let mut changed: BTreeMap<_, _> =
-            services.map(|(routes, backends)| (routes.service, backends)).collect();
-        if changed.is_empty() {
-            return;
-        }
-        self.routes.retain(|service, _| !changed.contains_key(service));
-        let key = |bits| ItemKey::Endpoint(ingress, TaskId::from_bits(bits));
-        for (_, item) in items.range(key(0)..=key(u128::MAX)) {
-            if let AssignmentItem::Endpoint(endpoint) = item
-                && let Some(backends) = changed.get_mut(&endpoint.service).filter(|_| endpoint.serving)
-            {
-                backends.push(Backend::of_routes(endpoint));
+    fn add_all_backends(&mut self, items: &AssignmentItems, index: &RoutingIndex, ingress: NetworkId) {
+        for (routes, backends) in &mut self.routing.put.services {
+            self.routes.remove(&routes.service);
+            for task in index.tasks(ingress, routes.service) {
+                if let Some(AssignmentItem::Endpoint(endpoint)) = items.get(&ItemKey::Endpoint(ingress, task)) {
+                    backends.extend(endpoint.serving.then(|| Backend::of_routes(endpoint)));
+                }
             }
         }
     }
@@ -212,18 +208,6 @@ impl NetworkChange {
     }
 }
 
-/// Returns the ports that the routes in an item need.
-fn listen_ports(item: &AssignmentItem) -> BTreeSet<u16> {
-    let AssignmentItem::Routes(assigned) = item else { return BTreeSet::new() };
-    let routes = assigned.labels.routes().unwrap_or_default();
-    routes.iter().flat_map(|route| route.scheme.listen_ports()).copied().collect()
-}
-
-fn has_route_on(items: &AssignmentItems, port: u16) -> bool {
-    let key = |bits| ItemKey::Routes(ServiceId::from_bits(bits));
-    items.range(key(0)..=key(u128::MAX)).any(|(_, item)| listen_ports(item).contains(&port))
-}
-
 /// Returns `true` if containers on the node are reachable in the same way as before, and it trusts the same proxies.
 fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
     let AssignedNode { id: _, address, number, manager_address: _, bound_volumes: _, trusted_proxies } = new;
@@ -285,6 +269,8 @@ impl<'a> NetworkContext<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use model::{ForwardingMode, PortTimeouts};
     use proptest::prelude::*;
     use wire::assignment::{AssignedPort, AssignedRoutes, AssignedService};
@@ -421,7 +407,7 @@ mod tests {
             let (before, after) = (items(&before), items(&after));
             let (former, latter) = (NetworkState::from_items(own, 1, &before), NetworkState::from_items(own, 2, &after));
 
-            let change = NetworkChange::between(own, 2, &before, &after).expect("only tasks differ");
+            let change = between(&before, &after).expect("only tasks differ");
 
             let mut changed_virtual_ips = virtual_ips(&former);
             let mut changed = former;
@@ -444,6 +430,24 @@ mod tests {
             prop_assert_eq!(changed_virtual_ips, virtual_ips(&latter));
             prop_assert_eq!(sorted(changed), sorted(latter));
         }
+
+        #[test]
+        fn updated_index_equals_a_new_one(before in any_tasks(), after in any_tasks()) {
+            let before = with_route(&items(&before), ServiceId::from_bits(1), "https://a.test");
+            let after = with_route(&items(&after), ServiceId::from_bits(1), "http://a.test");
+            let (mut updated, mut new) = (RoutingIndex::default(), RoutingIndex::default());
+
+            updated.update(&before);
+            updated.update(&after);
+            new.update(&after);
+
+            prop_assert_eq!(updated.listen_ports(), [80]);
+            prop_assert_eq!(updated, new);
+        }
+    }
+
+    fn between(before: &AssignmentItems, after: &AssignmentItems) -> Option<NetworkChange> {
+        NetworkChange::between(NodeId::from_bits(1), 2, before, after, &mut RoutingIndex::default())
     }
 
     fn with_route(items: &AssignmentItems, service: ServiceId, url: &str) -> AssignmentItems {
@@ -469,7 +473,6 @@ mod tests {
             let tasks = (0..count).map(|task| ((true, task), (task, 2, 8, task != 2, false)));
             with_route(&items(&tasks.collect()), first, "http://a.test")
         };
-        let between = |before, after| NetworkChange::between(NodeId::from_bits(1), 2, before, after);
         let (before, after) = (with_tasks(1), with_route(&with_tasks(3), added, "http://b.test"));
         let with_tls = with_route(&before, added, "https://b.test");
         let with_port = with_route(&before, published, "http://b.test");
@@ -493,7 +496,7 @@ mod tests {
             AssignmentItem::Endpoint(AssignedEndpoint { serving: false, is_node_down: true, ..live.clone() });
 
         let change =
-            NetworkChange::between(NodeId::from_bits(1), 2, &before, &before.update(down.key(), down))
+            between(&before, &before.update(down.key(), down))
                 .unwrap();
 
         assert_eq!(
@@ -508,8 +511,7 @@ mod tests {
         let before = items(&BTreeMap::new());
         let with = |item: AssignmentItem| before.update(item.key(), item);
         let without = |key: ItemKey| before.without(&key);
-        let between =
-            |after: &AssignmentItems| NetworkChange::between(NodeId::from_bits(1), 2, &before, after);
+let between = |after: &AssignmentItems| between(&before, after);
 
         let secret = model::Secret {
             id: model::SecretId::from_bits(3),

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use wire::assignment::AssignmentItems;
 
 use crate::network_state::JOURNAL_INDEX;
+use crate::routing_index::RoutingIndex;
 use crate::runtime::{Error, Runtime};
 use crate::{NetworkChange, NetworkState};
 
@@ -29,6 +30,7 @@ pub(crate) async fn reconcile(
     applied: watch::Sender<u64>,
 ) {
     let mut applied_items = None;
+    let mut index = RoutingIndex::default();
     let mut failed = false;
     loop {
         if failed {
@@ -40,7 +42,9 @@ pub(crate) async fn reconcile(
             return;
         }
         let NetworkSnapshot { log_index, items } = snapshots.borrow_and_update().clone();
-        let result = apply(own_node, &*runtime, applied_items.take(), log_index, &items).await;
+        let between = |previous| NetworkChange::between(own_node, log_index, &previous, &items, &mut index);
+        let change = applied_items.take().and_then(between);
+        let result = apply(own_node, &*runtime, change, log_index, &items).await;
         failed = result.is_err();
         match result {
             Ok(()) => {
@@ -57,12 +61,10 @@ pub(crate) async fn reconcile(
 async fn apply(
     own_node: NodeId,
     runtime: &dyn Runtime,
-    applied_items: Option<AssignmentItems>,
+    change: Option<NetworkChange>,
     log_index: u64,
     items: &AssignmentItems,
 ) -> Result<(), Error> {
-    let change =
-        applied_items.and_then(|previous| NetworkChange::between(own_node, log_index, &previous, items));
     if let Some(change) = change {
         match runtime.change_networks(change).await {
             Ok(()) => return Ok(()),

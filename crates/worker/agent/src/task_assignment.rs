@@ -5,17 +5,42 @@ use std::sync::Arc;
 
 use model::{Task, TaskId};
 use tokio::sync::watch;
-use wire::assignment::{AssignmentItem, AssignmentItems, ItemKey};
+use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::runtime::TaskAssignment;
 
-/// Returns the tasks that should not stop.
-pub(crate) fn desired_tasks(items: &AssignmentItems) -> BTreeSet<TaskId> {
+pub(crate) fn assigned_tasks(items: &AssignmentItems) -> impl Iterator<Item = TaskId> {
     // Task keys sort before all others.
-    let tasks = items
-        .values()
-        .map_while(|item| if let AssignmentItem::Task(task) = item { Some(task) } else { None });
-    tasks.filter(|task| !task.desired_state.is_stop()).map(|task| task.id).collect()
+    items.keys().map_while(|key| if let ItemKey::Task(id) = key { Some(*id) } else { None })
+}
+
+pub(crate) fn assigned_task(items: &AssignmentItems, id: TaskId) -> Option<&Arc<Task>> {
+    if let AssignmentItem::Task(task) = items.get(&ItemKey::Task(id))? { Some(task) } else { None }
+}
+
+/// Returns the tasks whose assignments a message changes when it is applied to `items`, or `None` if it may change any.
+pub(crate) fn affected_tasks(message: &Assignment, items: &AssignmentItems) -> Option<BTreeSet<TaskId>> {
+    let template_of = |item: &AssignmentItem| {
+        if let AssignmentItem::Task(task) = item { Some(task.template_id()) } else { None }
+    };
+    let templates: BTreeSet<_> = message.put.iter().filter_map(template_of).collect();
+    let mut tasks = BTreeSet::new();
+    for key in message.put.iter().map(AssignmentItem::key).chain(message.removed.iter().copied()) {
+        match key {
+            ItemKey::Task(id) => _ = tasks.insert(id),
+            // A template comes with its first tasks on the node.
+            ItemKey::TaskTemplate(id) if templates.contains(&id) && !items.contains_key(&key) => {}
+            ItemKey::TaskTemplate(_) | ItemKey::Network(_) | ItemKey::Secret(_) => return None,
+            ItemKey::Endpoint(..)
+            | ItemKey::Node(_)
+            | ItemKey::Port(..)
+            | ItemKey::Service(..)
+            | ItemKey::Routes(_)
+            | ItemKey::Certificate(_)
+            | ItemKey::Policy(_) => {}
+        }
+    }
+    (message.sequence != 0).then_some(tasks)
 }
 
 /// Sends an assignment to a runner if it differs from the previous one.

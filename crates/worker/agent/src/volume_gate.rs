@@ -35,9 +35,22 @@ impl Default for VolumeGate {
 }
 
 impl VolumeGate {
-    /// Sets the tasks that should run. This must precede the start of their runners.
-    pub fn set_desired(&self, tasks: BTreeSet<TaskId>) {
-        self.desired.send_replace(tasks);
+    /// Records which of these tasks should run, for all at once. This must precede the start of their runners.
+    pub fn update_desired(&self, tasks: &BTreeSet<TaskId>, is_desired: impl Fn(&TaskId) -> bool) {
+        self.desired.send_modify(|desired| {
+            for task in tasks {
+                if is_desired(task) {
+                    desired.insert(*task);
+                } else {
+                    desired.remove(task);
+                }
+            }
+        });
+    }
+
+    /// Returns the tasks that should run.
+    pub fn desired(&self) -> BTreeSet<TaskId> {
+        self.desired.borrow().clone()
     }
 
     /// Decides whether the container of a task may start.

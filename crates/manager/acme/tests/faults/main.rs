@@ -205,3 +205,18 @@ async fn failed_revocation_is_repeated_for_the_same_certificate() {
     let certificates = cluster.fields("revoke", "certificate");
     assert_eq!(certificates[0], certificates[2]);
 }
+
+#[tokio::test]
+async fn failure_is_removed_once_its_order_is_no_longer_needed() {
+    let cluster = Cluster::new().await;
+    cluster.set("directory", STAGING).await;
+    cluster.lead();
+    let first = cluster.result("a").await.issued;
+    cluster.set("profile", "unknown").await;
+    cluster.set("directory", PRODUCTION).await;
+    cluster.wait("a", |it| it.failure.is_some()).await;
+
+    cluster.set("directory", STAGING).await;
+
+    assert_eq!(cluster.wait("a", |it| it.failure.is_none()).await.issued, first);
+}

@@ -88,6 +88,22 @@ async fn nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
     assert_eq!(known(&restarted), [false; 3]);
 }
 
+#[test]
+fn message_affects_only_its_tasks_unless_it_changes_what_tasks_share() {
+    let assigned = fake::assignment("1→a assigned");
+    let (id, mut items) = (assigned.task.id, wire::assignment::AssignmentItems::new());
+    let put = |sequence| assignment(sequence, items_of(&assigned), vec![]);
+    let remove = |key| assignment(1, vec![], vec![key]);
+
+    assert_eq!(affected_tasks(&put(0), &items), None);
+    assert_eq!(affected_tasks(&put(1), &items), Some([id].into()));
+    put(1).apply(&mut items);
+    assert_eq!(affected_tasks(&put(2), &items), None, "other tasks may have this template");
+    assert_eq!(affected_tasks(&remove(ItemKey::Task(id)), &items), Some([id].into()));
+    assert_eq!(affected_tasks(&remove(ItemKey::Routes(assigned.task.service)), &items), Some([].into()));
+    assert_eq!(affected_tasks(&remove(ItemKey::Secret(model::SecretId::from_bits(1))), &items), None);
+}
+
 #[tokio::test]
 async fn job_is_not_run_again_from_an_outdated_journal() {
     for outdated in ["0→a assigned to-ready", "0→a assigned to-complete"] {

@@ -56,7 +56,7 @@ async fn lease_of_a_task_that_has_to_stop_is_not_renewed() {
     leases.renew_now();
     let sequence = leases.next_request().await;
 
-    leases.retain(&BTreeSet::new());
+    leases.retain(|_| false);
     leases.grant(sequence);
 
     assert!(!lease.is_valid());
@@ -109,7 +109,7 @@ async fn restart_does_not_give_a_stopping_task_its_grace_period_again() {
     let mut other = assignment();
     Arc::make_mut(&mut other.task).id = TaskId::from_bits(2);
     let _running = leases.add(&other);
-    leases.retain(&[other.task.id].into());
+    leases.retain(|task| *task == other.task.id);
     advance(TIMEOUT + MINUTE);
 
     renew(&mut leases).await;
