@@ -1,11 +1,12 @@
 #!/bin/sh
 # Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh clients|deny COMMAND…
-# Unless all are on the PATH, they are installed from conda-forge into the target directory.
+# Unless all are on the PATH and recent enough, they are installed from conda-forge into the target directory.
 set -eu
 
+docker=29.5 traefik=3.7 deny=0.19
 case $1 in
-clients) programs='docker docker-buildx docker-compose traefik' packages='docker-cli>=29.5 docker-buildx>=0.34 docker-compose>=5.5 traefik=3.7' ;;
-deny) programs=cargo-deny packages='cargo-deny=0.19' ;;
+clients) programs='docker docker-buildx docker-compose traefik' packages="docker-cli>=$docker docker-buildx>=0.34 docker-compose>=5.5 traefik=$traefik" ;;
+deny) programs=cargo-deny packages="cargo-deny=$deny" ;;
 *) echo "error: $1 is neither clients nor deny" >&2 && exit 2 ;;
 esac
 prefix="$(realpath -m "${CARGO_TARGET_DIR:-target}/$1")"
@@ -13,14 +14,35 @@ shift
 
 has() { for program; do command -v "$program" >/dev/null || return; done; }
 
-has $programs || PATH="$prefix/bin:$PATH"
-if ! has $programs; then
+# is_at_least MINIMUM COMMAND…: compares the first version that the command prints.
+is_at_least() {
+    minimum=$1 && shift
+    version=$("$@" | grep -Eo '[0-9]+(\.[0-9]+)+' | head -n 1)
+    printf '%s\n' "$minimum" "$version" | sort --version-sort --check=quiet
+}
+
+# The buildx and compose of conda-forge do not report their versions.
+has_recent() {
+    has "$@" || return
+    for program; do
+        case $program in
+        docker) is_at_least $docker docker --version ;;
+        traefik) is_at_least $traefik traefik version ;;
+        cargo-deny) is_at_least $deny cargo-deny --version ;;
+        esac || return
+    done
+}
+
+has_recent $programs || PATH="$prefix/bin:$PATH"
+if ! has_recent $programs; then
     if ! has micromamba; then
-        echo "error: the PATH needs $programs, or micromamba for the installation" >&2
+        echo "error: the PATH needs $packages, or micromamba for the installation" >&2
         exit 1
     fi
     echo "installing $programs into $prefix"
     rm -rf "$prefix"
     micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge $packages
+    # The shell remembers the paths of the older programs.
+    hash -r
 fi
 exec "$@"

@@ -2,6 +2,7 @@
 
 use super::project::Project;
 
+/// Needs docker 29. Earlier clients resolve the tag themselves, and drop the digest if that fails.
 #[test]
 fn update_pins_its_image_or_names_the_one_that_it_keeps() {
     let project = Project::start("service-image");
