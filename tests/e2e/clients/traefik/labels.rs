@@ -25,7 +25,7 @@ custom.headers.customRequestHeaders.X-Version=
 custom.headers.customResponseHeaders.X-Frame-Options=SAMEORIGIN
 custom.headers.frameDeny=true
 https.redirectscheme.scheme=https
-moved.redirectregex.regex=^https?://([^/]+)/api/(.*)
+moved.redirectregex.regex=^https?://([\\w-.]+)/api/(.*)
 moved.redirectregex.replacement=https://www.$1/${2}
 moved.redirectregex.permanent=True
 path.replacepath.path=/index
@@ -41,6 +41,7 @@ secure.headers.referrerPolicy=no-referrer
 secure.headers.sslRedirect=true
 sso.forwardauth.address=http://a:8080/verify
 sso.forwardauth.authResponseHeaders=Content-Type,X-User
+sso.forwardauth.maxResponseBodySize=8192
 strip.stripprefix.prefixes=/api,/docs/
 stripregex.stripprefixregex.regex=^/docs";
 
@@ -103,6 +104,10 @@ pub fn routers(random: &mut StdRng, site: &str, services: &[&'static str]) -> Ve
         let mut middlewares: Vec<&str> = names.choose_multiple(random, count).copied().collect();
         // Traefik's later middlewares would take this header for the scheme.
         middlewares.sort_by_key(|name| *name == "proto");
+        // Between `stripprefix` and these, Traefik's `redirectscheme` turns an empty path into `/`.
+        if matches!(middlewares[..], ["both" | "strip" | "stripregex", "https", "add" | "path"]) {
+            middlewares.swap(0, 1);
+        }
         let mut options = vec![
             format!("rule={rule}"),
             format!("priority={priority}"),
