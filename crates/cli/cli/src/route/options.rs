@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use client::{Context, Route};
-use engine_json::{Labels, Swarm};
+use engine_json::{ClusterLabels, Labels, Swarm};
 use format::Listing;
-use route::AuthServer;
+use route::{AuthServer, Policy, Reference};
 use serde_json::json;
 
 /// Commands on option sets.
@@ -72,8 +72,9 @@ impl Command {
         };
         let update = Route::new("/swarm/update").with("version", version.index.to_string());
         context.engine.post_raw(update, &spec).await?;
+        let labels = ClusterLabels::from(spec.labels);
         for name in &names {
-            if let Some(service) = missing_auth_service(context, &spec.labels, name).await {
+            if let Some(service) = missing_auth_service(context, &labels, name).await {
                 context.console.write_error_line(&format!(
                     "WARNING: routes that use {name} are closed while the authentication service '{service}' does not \
                      exist: create it, or write its full name in the URL"
@@ -86,11 +87,12 @@ impl Command {
 }
 
 /// Returns the service in the `forward_auth` of a set, if it does not exist.
-async fn missing_auth_service(context: &Context, labels: &Labels, set: &str) -> Option<String> {
-    let url = labels.get(&label::of_option_set(set, label::ROUTE_FORWARD_AUTH.option()))?;
-    let AuthServer::Service { name, .. } = AuthServer::parse(url.trim(), None).ok()? else { return None };
+async fn missing_auth_service(context: &Context, labels: &ClusterLabels, set: &str) -> Option<String> {
+    let middlewares = labels.extensions().option_sets.get(&Reference::Set(set.to_owned()))?.clone();
+    let policy = Policy { middlewares, ..Policy::default() };
+    let AuthServer::Service { name, .. } = policy.auth_servers().next()? else { return None };
     let error = context.engine.get_raw(Route::new(format!("/services/{name}"))).await.err()?;
-    error.is_not_found().then_some(name)
+    error.is_not_found().then(|| name.clone())
 }
 
 fn to_labels(name: &str, assignments: &[String]) -> Result<Labels> {
