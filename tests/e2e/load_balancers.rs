@@ -100,4 +100,10 @@ fn change_of_a_set_reaches_routes_through_the_chain_of_another_service(lab: &Lab
     wait_for(lab, &request, " 403");
     lab.drover("m1", "service rm shared").success();
     wait_for(lab, &request, " 503");
+
+    create("--name namesake --replicas 0", &["middlewares.guard.compress=true"]);
+    let routes = lab.drover("m1", "route ls").success();
+    assert!(routes.contains("guard is bound to service shared"), "{routes}");
+    lab.drover("m1", "service update --detach --force app").success();
+    wait_for(lab, &request, "service: app");
 }

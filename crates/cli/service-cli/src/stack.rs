@@ -7,6 +7,7 @@ mod files;
 mod history;
 mod images;
 mod ls;
+mod middleware_order;
 mod migrations;
 mod plan;
 mod port_transfer;

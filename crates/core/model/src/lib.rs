@@ -22,6 +22,7 @@ mod manifest_reference;
 mod meta;
 mod mount;
 mod name;
+mod middleware_binding;
 mod network;
 mod node;
 pub mod node_attribute;
@@ -89,6 +90,7 @@ pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReference
 pub use meta::{Labels, Meta, Timestamp, Version};
 pub use mount::{BindOptions, Mount, MountKind, TmpfsOptions, VolumeOptions};
 pub use name::check_name;
+pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
 pub use node::{
     Availability, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Platform,

@@ -2,7 +2,7 @@
 
 use crate::extension::{dependency, fencing, host_ip, job_schedule, port};
 use crate::{
-    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, Mount, MountKind, PendingUpdate,
+    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, MiddlewareBindings, Mount, MountKind, PendingUpdate,
     Placement, PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision,
     ScheduleStatus, ServiceId, ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus,
     Version, check_name,
@@ -47,6 +47,9 @@ pub struct Service {
     pub rebalance: Option<Box<Rebalance>>,
     /// The runs of a scheduled job. Written by: `orchestrator`; manual runs are queued by `control`.
     pub schedule_status: Option<Box<ScheduleStatus>>,
+    /// Not part of the spec, so that a rollback keeps them. Written by: `control`; `route-resolution` adds those of
+    /// later definitions.
+    pub middleware_bindings: MiddlewareBindings,
 }
 
 impl Service {

@@ -3,16 +3,20 @@
 //! * [`Resolution`] has the meaning of the references of one service, or why they are [`Unresolved`].
 //! * [`routes`] returns the resulting routes on managers, and [`assigned_routes`] the same ones on nodes.
 //! * [`dependents`] finds the services that a change of definitions concerns.
-//! * [`check_replacement`] refuses a change that would replace a restriction by a middleware of another stack.
+//! * [`bind`] and the stage [`plan`] store the origin of each middleware that a service uses. Its routes then take the
+//!   middleware from that origin or are closed, until a forced update of the service.
 //!
 //! A reference that cannot be resolved stays in its route, which the proxy then closes. The crate does no I/O.
 
+mod binding;
 mod dependents;
 mod lookup;
-mod replacement;
 mod resolution;
+mod scope;
+mod stage;
 
 pub use dependents::{changed_definitions, dependents};
 pub use lookup::Unresolved;
-pub use replacement::{Replacement, check_replacement};
+pub use binding::{Rebinding, bind};
+pub use stage::plan;
 pub use resolution::{Resolution, assigned_routes, routes};

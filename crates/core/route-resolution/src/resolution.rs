@@ -7,7 +7,7 @@ use model::{Definitions, SecretData, ServiceSpec};
 use route::{MIDDLEWARES_MAX, Middleware, Policy, Reference, Route};
 use store::View;
 
-use crate::{Unresolved, lookup};
+use crate::lookup::{Lookup, Unresolved};
 
 /// The limit of the definitions that one service uses, which are sent to each node.
 const DEFINITIONS_BYTES_MAX: usize = 1 << 20;
@@ -31,17 +31,33 @@ pub fn routes(view: &View, spec: &ServiceSpec) -> Arc<[Route]> {
 /// the routes with references are closed.
 pub fn assigned_routes(routes: &[Route], definitions: &SecretData) -> Vec<Route> {
     let decoded: Vec<_> = serde_json::from_slice(&definitions.0).unwrap_or_default();
-    Resolution { definitions: decoded.into_iter().collect(), ..Resolution::default() }.apply(routes)
+    let mut decoded = Definitions::from_iter(decoded);
+    let keys = assignment_keys(routes.iter().flat_map(|route| route.policy.references()).collect());
+    let definitions = keys.filter_map(|(reference, key)| Some((reference.clone(), decoded.remove(&key)?))).collect();
+    Resolution { definitions, ..Resolution::default() }.apply(routes)
+}
+
+/// Returns each reference of a service with its key in assignments. Earlier builds know only names in lower case, so
+/// keys keep their case only if two would otherwise be equal.
+fn assignment_keys(references: BTreeSet<&Reference>) -> impl Iterator<Item = (&Reference, Reference)> {
+    let lower_case = |reference: &Reference| match reference {
+        Reference::Middleware(name) => Reference::Middleware(name.to_ascii_lowercase()),
+        Reference::Set(_) => reference.clone(),
+    };
+    let are_distinct = references.iter().copied().map(lower_case).collect::<BTreeSet<_>>().len() == references.len();
+    references.into_iter().map(move |it| (it, if are_distinct { lower_case(it) } else { it.clone() }))
 }
 
 impl Resolution {
+    /// Resolves a spec with the bindings that the view has for its service.
     pub fn of(view: &View, spec: &ServiceSpec) -> Self {
         let routes = spec.routes();
         let references: BTreeSet<&Reference> =
             routes.iter().flat_map(|route| route.policy.references()).collect();
         let (mut resolution, mut budget_bytes) = (Self::default(), DEFINITIONS_BYTES_MAX);
+let lookup = Lookup::new(view, spec);
         for reference in references {
-            match lookup::resolve(view, spec.stack(), reference)
+            match lookup.resolve(reference)
                 .and_then(|found| copy(found, &mut budget_bytes))
             {
                 Ok(middlewares) => drop(resolution.definitions.insert(reference.to_owned(), middlewares)),
@@ -56,7 +72,9 @@ impl Resolution {
         if self.definitions.is_empty() {
             return SecretData(Vec::new());
         }
-        SecretData(serde_json::to_vec(&Vec::from_iter(&self.definitions)).unwrap_or_default())
+        let keys = assignment_keys(self.definitions.keys().chain(self.failures.keys()).collect());
+let entries: Vec<_> = keys.filter_map(|(reference, key)| Some((key, self.definitions.get(reference)?))).collect();
+SecretData(serde_json::to_vec(&entries).unwrap_or_default())
     }
 
     /// Returns the reason why one of the resulting [`routes`] is closed, if it is.

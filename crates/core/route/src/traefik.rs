@@ -18,6 +18,7 @@ use crate::{
 use chain::Middlewares;
 use reader::{MemoryBudget, Object, Reader};
 use router::{Router, Service};
+pub use chain::MiddlewareLists;
 pub use rule::RuleError;
 
 const PREFIX: &str = "traefik.";
@@ -132,7 +133,7 @@ pub fn traefik_warnings(labels: &Labels) -> Vec<String> {
     warnings.into_iter().flatten().collect()
 }
 
-/// Returns the middlewares that a service of a strict cluster defines, by their names in lower case. References remain only
+/// Returns the middlewares that a service of a strict cluster defines, by their names. References remain only
 /// to those that it does not define. Invalid labels define none.
 pub fn traefik_middlewares(labels: &Labels) -> BTreeMap<String, Vec<Middleware>> {
     Definitions::of(labels, Mode::Strict).map(|definitions| definitions.middlewares).unwrap_or_default()
@@ -215,6 +216,14 @@ fn with_strict_reasons(mut error: Error, labels: &Labels) -> Error {
 }
 
 impl Mode {
+    /// Traefik distinguishes the case of names, and nodes of format version 3 do not.
+    fn middleware_name(self, name: &str) -> String {
+        match self {
+            Self::Strict => name.to_owned(),
+            Self::Lenient => name.to_ascii_lowercase(),
+        }
+    }
+
     /// Nodes of format version 3 read the labels of a cluster that is not strict, and must accept them too.
     fn boolean(self, text: &str) -> Result<bool, Reason> {
         match (self, values::go_boolean(text)) {
@@ -232,7 +241,7 @@ impl Definitions {
         let (reader, stack) = (Reader::new(mode), stack_of(labels));
         let Objects { routers, services, middlewares } = Objects::of(labels, &reader);
         let defined: Middlewares =
-            middlewares.into_iter().map(|(name, it)| (name, middleware::read(it, stack))).collect();
+            middlewares.into_values().map(|it| (mode.middleware_name(it.name()), middleware::read(it, stack))).collect();
         let expand = |(name, steps): (&String, &Vec<Middleware>)| {
             let label = format!("traefik.http.middlewares.{name}.chain.middlewares");
             (name.clone(), reader.check(&label, chain::expand(steps, &defined, &reader)).unwrap_or_default())
@@ -286,9 +295,8 @@ impl<'r> Objects<'r> {
 }
 
 /// Returns the name of an object without the provider of labels.
-fn without_provider(text: &str) -> String {
-    let name = text.strip_suffix("@docker").or_else(|| text.strip_suffix("@swarm"));
-    name.unwrap_or(text).to_ascii_lowercase()
+fn without_provider(text: &str) -> &str {
+    text.strip_suffix("@docker").or_else(|| text.strip_suffix("@swarm")).unwrap_or(text)
 }
 
 #[cfg(test)]

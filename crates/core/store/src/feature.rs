@@ -156,6 +156,7 @@ impl Object {
             Self::Service(service) if service.stored_specs().any(|spec| is_strict(&spec.endpoint)) => {
                 Some(Feature::StrictTraefik)
             }
+            Self::Service(service) if !service.middleware_bindings.is_empty() => Some(Feature::StrictTraefik),
             Self::TaskTemplate(spec) if is_strict(&spec.endpoint) => Some(Feature::StrictTraefik),
             Self::Cluster(cluster) if cluster.spec.labels.extensions().is_traefik_strict() => {
                 Some(Feature::StrictTraefik)

@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Service, ServiceId};
+use model::{MiddlewareOrigin, Service, ServiceId};
 use route::Reference;
 
 use crate::View;
 use crate::table::Set;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Relation {
     Defines,
+    DefinesIn(MiddlewareOrigin),
     RefersTo,
 }
 
@@ -32,13 +33,13 @@ impl ReferenceIndex {
     }
 
     fn services(&self, relation: Relation, reference: Reference) -> impl Iterator<Item = ServiceId> {
-        let entry = |bits| (relation, reference.clone(), ServiceId::from_bits(bits));
+        let entry = |bits| (relation.clone(), reference.clone(), ServiceId::from_bits(bits));
         self.0.range(entry(0)..=entry(u128::MAX)).map(|(.., id)| *id)
     }
 }
 
 fn entries(Service { id, spec, .. }: &Service) -> BTreeSet<Entry> {
-    let defined = spec.middlewares().keys().map(|name| (Relation::Defines, name.clone(), *id));
+    let defined = spec.middlewares().keys().flat_map(|name| [Relation::Defines, Relation::DefinesIn(MiddlewareOrigin::of(spec))].map(|relation| (relation, name.clone(), *id)));
     defined.chain(spec.references().into_iter().map(|name| (Relation::RefersTo, name, *id))).collect()
 }
 
@@ -52,6 +53,15 @@ impl View {
             .references
             .services(Relation::Defines, reference.clone())
             .filter_map(|id| self.service(id))
+    }
+
+    /// Returns the services of one origin that define the middleware of a reference.
+    pub fn services_defining_in<'a>(
+        &'a self,
+        origin: &MiddlewareOrigin,
+        reference: &Reference,
+    ) -> impl Iterator<Item = &'a Arc<Service>> + use<'a> {
+        self.indexes.references.services(Relation::DefinesIn(origin.clone()), reference.clone()).filter_map(|id| self.service(id))
     }
 
     /// Returns the services whose routes or middlewares have a reference.

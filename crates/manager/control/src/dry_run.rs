@@ -40,7 +40,6 @@ impl DryRun {
     /// Removes a service.
     pub fn remove_service(&mut self, name: &str) -> Result<(), Error> {
         let service = find::service(&self.view, name)?;
-        crate::route_references::check_middlewares(&self.view, service, None)?;
         let change = Change::Delete(Key::Service(service.id), service.meta.version);
         self.apply([change])
     }

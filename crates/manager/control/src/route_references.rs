@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use model::{ClusterLabels, Service, ServiceSpec, UserRole};
 use route::Reference;
-use route_resolution::Resolution;
-use store::View;
+use route_resolution::{Rebinding, Resolution};
+use store::{Draft, View};
 
 use crate::routes::label_format;
 use crate::{Error, ErrorKind};
@@ -28,24 +28,28 @@ pub(crate) fn shares_middlewares(view: &View, spec: &ServiceSpec, previous: Opti
         })
 }
 
-/// Returns the warnings about routes that will be closed. They are accepted, since a stack may define the middleware on a
-/// service that it creates later.
+/// Returns the warnings about middlewares that get another origin, and about routes that will be closed. These are
+/// accepted, since a stack may define the middleware on a service that it creates later.
 pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let mut spec = spec.clone();
     spec.endpoint.route_format = label_format(view, &spec, None);
+    let (mut draft, mut warnings) = (Draft::new(view.clone()), Vec::new());
+    if let Some(current) = view.service_by_name(&spec.name).filter(|it| !it.middleware_bindings.is_empty()) {
+        spec.endpoint.shares_middlewares = shares_middlewares(view, &spec, Some(current));
+        let mut next = Service { spec: spec.clone(), ..Service::clone(current) };
+        route_resolution::bind(view, &mut next, Rebinding::of_update(current, &spec));
+        warnings.extend(next.middleware_bindings.iter().filter_map(|(key, origin)| {
+            let former = current.middleware_bindings.get(key).filter(|former| *former != origin)?;
+            Some(format!("the middleware {} now comes from {origin} instead of {former}: check its restrictions", key.name))
+        }));
+        draft.put(next);
+    }
+    let view = draft.view();
     let (resolution, routes) = (Resolution::of(view, &spec), route_resolution::routes(view, &spec));
     let warning = |route| Some(format!("the route {route} is closed while {}", resolution.failure(route)?));
-    routes.iter().filter_map(|route| warning(route).or_else(|| crate::route_auth::warning(view, &spec, route))).take(NAMES_MAX).collect()
-}
-
-/// Refuses the next spec of a service, or with `None` its removal, if routes would stay open without its restrictions.
-pub(crate) fn check_middlewares(
-    view: &View,
-    service: &Service,
-    next: Option<&ServiceSpec>,
-) -> Result<(), Error> {
-    route_resolution::check_replacement(view, service, next)
-        .map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))
+    let warning = |route| warning(route).or_else(|| crate::route_auth::warning(view, &spec, route));
+    warnings.extend(routes.iter().filter_map(warning).take(NAMES_MAX));
+    warnings
 }
 
 /// Refuses settings of the cluster that lack an option set which is in use.

@@ -54,9 +54,6 @@ impl Control {
         previous: Option<&Service>,
     ) -> Result<(), Error> {
         traefik::check_mixture(view, spec, previous.map(|service| &service.spec))?;
-        if let Some(service) = previous {
-            crate::route_references::check_middlewares(view, service, Some(spec))?;
-        }
         if publishes_route_port(spec) {
             other_specs(view.services(), spec)
                 .chain([spec])

@@ -8,6 +8,7 @@ use model::{
     TaskTemplateId, Version,
 };
 use route::LabelFormat;
+use route_resolution::Rebinding;
 use store::{Change, Key, View};
 
 use crate::{
@@ -99,7 +100,6 @@ impl Control {
         self.proposer
             .update(|view| {
                 let service = find::service(view, name)?;
-                crate::route_references::check_middlewares(view, service, None)?;
                 Ok::<_, Error>(vec![Change::Delete(Key::Service(service.id), service.meta.version)])
             })
             .await
@@ -133,7 +133,7 @@ impl Control {
         self.check_routes(view, &spec, None)?;
         volume_options::check(view, &spec, None)?;
         let version = SpecVersion(1);
-        let service = Service {
+        let mut service = Service {
             id,
             meta: Meta::default(),
             spec_based_on: Version(view.index()),
@@ -148,9 +148,11 @@ impl Control {
             scaling_decisions: Vec::new(),
             rebalance: None,
             schedule_status: None,
+middleware_bindings: Default::default(),
             is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
+route_resolution::bind(view, &mut service, Rebinding::Denied);
         let template = self.template(view, &service, &service.spec, version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])
     }
@@ -391,6 +393,7 @@ mod tests {
             scaling_decisions: Vec::new(),
             rebalance: None,
             schedule_status: None,
+middleware_bindings: Default::default(),
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

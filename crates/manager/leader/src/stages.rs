@@ -13,6 +13,7 @@ pub struct Stage {
 
 /// Each stage sees the plans of the previous ones.
 pub const STAGES: &[Stage] = &[
+    Stage { name: "middlewares", plan: route_resolution::plan },
     Stage { name: "bindings", plan: scheduler::reconcile_bindings },
     Stage { name: "orchestrator", plan: orchestrator::plan },
     Stage { name: "allocator", plan: allocator::plan },
@@ -47,7 +48,7 @@ mod tests {
 
         cluster.run_stage(run);
 
-        assert_eq!(names, ["bindings", "orchestrator", "allocator", "scheduler", "revisions"]);
+        assert_eq!(names, ["middlewares", "bindings", "orchestrator", "allocator", "scheduler", "revisions"]);
         let tasks: Vec<_> = cluster.view.tasks().collect();
         assert_eq!(tasks.len(), 2);
         for task in tasks {

@@ -65,10 +65,6 @@ async fn remove_services(
     failures: &mut Vec<String>,
 ) -> Result<()> {
     let mut remaining: Vec<&Service> = services.iter().collect();
-    // Managers may refuse to remove a middleware that is in use.
-    remaining.sort_by_key(|service| {
-        service.spec.labels.keys().any(|name| name.starts_with("traefik.http.middlewares."))
-    });
     while !remaining.is_empty() {
         let (independent, depended_on) = split_by_dependents(remaining);
         for service in &independent {

@@ -1,12 +1,13 @@
 //! The order in which a deployment writes services. Managers let a service wait only for the changes that they know, so
 //! its dependencies are written before it.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use engine_json::ServiceLabels;
 
 use super::prepare::ServiceChange;
-use super::{port_transfer, shared_volumes};
+use super::{middleware_order, port_transfer, shared_volumes};
 
 /// The position of a service in the order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,12 +23,11 @@ pub(super) fn batches(changes: &[ServiceChange]) -> Vec<Vec<&ServiceChange>> {
     let specs: Vec<_> = changes.iter().map(|change| &change.spec).collect();
     let by_volumes: BTreeMap<usize, usize> =
         shared_volumes::write_order(&specs).into_iter().zip(0..).collect();
+    let by_middlewares = middleware_order::priorities(&specs);
     let mut batches: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (index, rank) in ranks(changes).into_iter().enumerate() {
-        batches
-            .entry((rank, by_volumes.get(&index).unwrap_or(&usize::MAX)))
-            .or_default()
-            .push(&changes[index]);
+        let (priority, position) = by_volumes.get(&index).map_or((by_middlewares[index], usize::MAX), |at| (0, *at));
+        batches.entry((rank, Reverse(priority), position)).or_default().push(&changes[index]);
     }
     batches.into_values().collect()
 }

@@ -80,6 +80,11 @@ impl<'r> Object<'r> {
         }
     }
 
+    /// Returns the name as the first label spells it.
+    pub(super) fn name(&self) -> &str {
+        self.prefix.rsplit('.').nth(1).unwrap_or_default()
+    }
+
     pub(super) fn label(&self, option: &str) -> String {
         format!("{}{option}", self.prefix)
     }

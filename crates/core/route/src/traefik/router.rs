@@ -44,7 +44,7 @@ impl Router {
         let service = Service::find(object.take("service", Ok), services, reader.mode);
         let service = reader.check(&object.label("service"), service);
         let middlewares =
-            object.take("middlewares", |text| chain::expand(&chain::references(text)?, defined, reader));
+            object.take("middlewares", |text| chain::expand(&chain::references(text, reader.mode)?, defined, reader));
         object.finish();
         let Service { port, sticky_cookie, status } = service?;
         let middlewares = middlewares.into_iter().flatten().chain(status.map(Middleware::Status)).collect();
@@ -135,7 +135,7 @@ impl Service {
                 Ok(Self { status: Some(NOOP_STATUS), ..Self::default() })
             }
             Some(name) => {
-                let service = services.get(&without_provider(name)).cloned();
+                let service = services.get(&without_provider(name).to_ascii_lowercase()).cloned();
                 service.ok_or_else(|| TraefikError::UndefinedService { name: shorten(name) }.into())
             }
             None if services.len() > 1 => Err(TraefikError::AmbiguousService.into()),

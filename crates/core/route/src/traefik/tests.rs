@@ -119,6 +119,17 @@ fn middleware_with_only_ignored_options_is_defined() {
 }
 
 #[test]
+fn case_distinguishes_middlewares_in_a_strict_cluster() {
+    let text = "m.Gzip.compress=true | r.a.middlewares=Gzip,gzip";
+
+    let [strict, lenient] = [strict(text), parse_as(LabelFormat::Traefik, text)].map(Result::unwrap);
+
+    let other = Middleware::Reference(Reference::Middleware("gzip".into()));
+    assert_eq!(strict[0].policy.middlewares, [Middleware::Compress, other]);
+    assert_eq!(lenient[0].policy.middlewares, [Middleware::Compress]);
+}
+
+#[test]
 fn chains_are_expanded_and_other_names_stay_references() {
     let defined = "m.all.chain.middlewares=SSO@file,gzip@swarm,other@docker | m.gzip.compress=true";
     let expected = [

@@ -1,6 +1,6 @@
 //! Conversion of services and task templates.
 
-use model::{Mode, ScalingDecision, Service, ServiceSpec, SpecVersion, TaskSpec, Timestamp, Version};
+use model::{MiddlewareOrigin, MiddlewareUse, Mode, ScalingDecision, Service, ServiceSpec, SpecVersion, TaskSpec, Timestamp, Version};
 
 use crate::field::{
     convert_list, convert_optional, convert_required, required, to_messages, to_optional_message,
@@ -26,6 +26,7 @@ impl From<&Service> for pb::Service {
             created_by,
             rebalance,
             schedule_status,
+            middleware_bindings,
         } = service;
         Self {
             id: Some((*id).into()),
@@ -44,6 +45,7 @@ impl From<&Service> for pb::Service {
             scaling_decisions: to_messages(scaling_decisions),
             rebalance: rebalance.as_deref().map(Into::into),
             schedule_status: schedule_status.as_deref().map(Into::into),
+middleware_bindings: middleware_bindings.iter().map(Into::into).collect(),
         }
     }
 }
@@ -69,6 +71,7 @@ impl TryFrom<pb::Service> for Service {
             created_by,
             rebalance,
             schedule_status,
+            middleware_bindings,
         } = service;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -84,10 +87,41 @@ impl TryFrom<pb::Service> for Service {
             update_status: convert_optional(update_status, "update_status")?,
             rebalance: convert_optional(rebalance, "rebalance")?.map(Box::new),
             schedule_status: convert_optional(schedule_status, "schedule_status")?.map(Box::new),
+middleware_bindings: convert_list(middleware_bindings, "middleware_bindings")?.into_iter().collect(),
             created_by,
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
         })
+    }
+}
+
+impl From<(&MiddlewareUse, &MiddlewareOrigin)> for pb::MiddlewareBinding {
+    fn from((MiddlewareUse { referrer, name }, origin): (&MiddlewareUse, &MiddlewareOrigin)) -> Self {
+        Self { referrer: Some(referrer.into()), name: name.clone(), origin: Some(origin.into()) }
+    }
+}
+
+impl TryFrom<pb::MiddlewareBinding> for (MiddlewareUse, MiddlewareOrigin) {
+    type Error = Error;
+
+    fn try_from(binding: pb::MiddlewareBinding) -> Result<Self, Error> {
+        let pb::MiddlewareBinding { referrer, name, origin } = binding;
+        Ok((MiddlewareUse { referrer: required(referrer, "referrer")?.into(), name }, required(origin, "origin")?.into()))
+    }
+}
+
+impl From<&MiddlewareOrigin> for pb::MiddlewareOrigin {
+    fn from(origin: &MiddlewareOrigin) -> Self {
+        match origin {
+            MiddlewareOrigin::Stack(name) => Self { name: name.clone(), is_stack: true },
+            MiddlewareOrigin::Service(name) => Self { name: name.clone(), is_stack: false },
+        }
+    }
+}
+
+impl From<pb::MiddlewareOrigin> for MiddlewareOrigin {
+    fn from(pb::MiddlewareOrigin { name, is_stack }: pb::MiddlewareOrigin) -> Self {
+        if is_stack { Self::Stack(name) } else { Self::Service(name) }
     }
 }
 

@@ -66,7 +66,7 @@ async fn set_deployers(cluster: &Cluster, stacks: &[&str]) {
 #[tokio::test]
 async fn middleware_of_the_own_stack_precedes_shared_ones_which_have_to_agree() {
     let cluster = start().await;
-    refer(&cluster, "M@docker").await;
+    refer(&cluster, "m@docker").await;
     check(&cluster, "no service defines the middleware m");
 
     for (service, expected) in [("a_x", "/a_x"), ("b_x", "differently"), ("shop_x", "/shop_x")] {
@@ -98,28 +98,39 @@ async fn middleware_of_a_deploy_user_neither_preempts_nor_shadows_that_of_others
     check(&cluster, "/sso_x");
 }
 
+/// Updates `shop_web`, and returns the warnings.
+async fn update(cluster: &Cluster, change: fn(&mut ServiceSpec)) -> String {
+    let service = cluster.service("shop_web");
+    let mut spec = service.spec.clone();
+    change(&mut spec);
+    let warnings = control::spec_warnings(&cluster.view(), &spec).concat();
+    cluster.control.update_service(service.id, service.meta.version, spec).await.unwrap();
+    warnings
+}
+
 #[tokio::test]
-async fn restriction_is_not_replaced_by_a_middleware_of_another_stack() {
+async fn only_a_forced_update_takes_a_middleware_from_another_stack() {
     let cluster = start().await;
-    define(&cluster, "other_x").await;
-    for name in ["shop_x", "shop_copy"] {
-        create(&cluster, name, "middlewares.m.ipallowlist.sourcerange=::1").await;
-    }
+    define(&cluster, "sso_x").await;
     refer(&cluster, "m").await;
-    cluster.control.remove_service("shop_copy").await.unwrap();
-    let service = cluster.service("shop_x");
+    cluster.control.remove_service("sso_x").await.unwrap();
+    update(&cluster, |spec| spec.task.force_update += 1).await;
+    define(&cluster, "other_x").await;
 
-    let removed = cluster.control.remove_service("shop_x").await;
-    let updated = cluster.control.update_service(service.id, service.meta.version, spec("shop_x")).await;
+    for _ in 0..2 {
+        let service = cluster.service("shop_web");
+        cluster.control.rollback_service(service.id, service.meta.version).await.unwrap();
+    }
+    update(&cluster, |spec| spec.mode = model::Mode::Replicated { replicas: 3 }).await;
+    update(&cluster, |spec| spec.task.container.image = "next".into()).await;
+    update(&cluster, |spec| _ = spec.labels.insert("traefik.http.routers.r.priority".into(), "2".into())).await;
+    update(&cluster, |spec| spec.task.force_update = 0).await;
+    check(&cluster, "bound to stack sso");
+    check(&cluster, "service update --force shop_web");
 
-    for error in [removed.unwrap_err(), updated.unwrap_err()] {
-        assert!(error.message.contains("shop_web uses the middleware m"), "{error}");
-    }
-    check(&cluster, "Allow");
-    for name in ["other_x", "shop_x"] {
-        cluster.control.remove_service(name).await.unwrap();
-    }
-    check(&cluster, "no service defines");
+    let warnings = update(&cluster, |spec| spec.task.force_update += 1).await;
+    assert!(warnings.contains("stack other instead of stack sso") && !warnings.contains("closed"), "{warnings}");
+    check(&cluster, "/other_x");
 }
 
 #[tokio::test]

@@ -1,0 +1,44 @@
+//! The origins from which the routes of a service take Traefik's middlewares.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::ServiceSpec;
+
+/// The origin of the definition for each name that the routes of a service use, also through chains.
+pub type MiddlewareBindings = BTreeMap<MiddlewareUse, MiddlewareOrigin>;
+
+/// A stack, or a service without one. It has no id, so that it can be removed and deployed again.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MiddlewareOrigin {
+    Stack(String),
+    Service(String),
+}
+
+/// The name of a middleware in a router or a chain.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MiddlewareUse {
+    /// The origin of the router or the chain.
+    pub referrer: MiddlewareOrigin,
+    pub name: String,
+}
+
+impl MiddlewareOrigin {
+    pub fn of(spec: &ServiceSpec) -> Self {
+        spec.stack().map_or_else(|| Self::Service(spec.name.clone()), |stack| Self::Stack(stack.to_owned()))
+    }
+
+    pub fn name(&self) -> &str {
+        let (Self::Stack(name) | Self::Service(name)) = self;
+        name
+    }
+}
+
+impl fmt::Display for MiddlewareOrigin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stack(name) => write!(f, "stack {}", name.escape_debug()),
+            Self::Service(name) => write!(f, "service {name}"),
+        }
+    }
+}

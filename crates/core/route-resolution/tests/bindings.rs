@@ -1,0 +1,166 @@
+//! Sequences of changes to the services that define and use middlewares.
+
+#![allow(clippy::unwrap_used)]
+
+use std::collections::BTreeMap;
+
+use model::{LabelFormat, STACK_LABEL, Service};
+use proptest::prelude::*;
+use proptest::sample::{select, subsequence};
+use route::{Middleware, Reference};
+use route_resolution::{Resolution, assigned_routes, plan};
+use store::{Key, Touched};
+use testkit::{TestCluster, notation};
+
+/// Returns the service `STACK_NAME` or `NAME`. The word `m` defines a middleware that adds the prefix `/ORIGIN/m`,
+/// `c=a,b` a chain, and `>a,b` a router.
+fn service(name: &str, words: &str) -> Service {
+    let mut service = notation::service(name);
+    let stack = name.split_once('_').map(|(stack, _)| stack);
+    let mut labels = BTreeMap::from_iter(stack.map(|stack| (STACK_LABEL.to_owned(), stack.to_owned())));
+    let mut add = |label: String, value: &str| labels.insert(format!("traefik.http.{label}"), value.to_owned());
+    for (index, word) in words.split_whitespace().enumerate() {
+        if let Some(names) = word.strip_prefix('>') {
+            add(format!("routers.{index}.rule"), &format!("Host(`h{index}`)"));
+            add(format!("routers.{index}.middlewares"), names);
+        } else if let Some((chain, names)) = word.split_once('=') {
+            add(format!("middlewares.{chain}.chain.middlewares"), names);
+        } else {
+            add(format!("middlewares.{word}.addprefix.prefix"), &format!("/{}/{word:.8}", stack.unwrap_or(name)));
+        }
+    }
+    service.spec.labels = labels.into();
+    service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+    service.spec.endpoint.shares_middlewares = true;
+    service
+}
+
+/// Replaces the spec of a service as an automatic rollback does, or removes a service without words. Then plans.
+fn apply(cluster: &mut TestCluster, step: &str) {
+    let (name, words) = step.split_once(' ').unwrap_or((step, ""));
+    let (before, next) = (cluster.view.clone(), service(name, words));
+    cluster.edit(|draft| match before.service(next.id) {
+        _ if words.is_empty() => draft.delete(Key::Service(next.id)),
+        Some(current) => draft.put(Service { spec: next.spec, ..Service::clone(current) }),
+        None => draft.put(next),
+    });
+    let planned = cluster.plan_incremental(plan, &Touched::between(&before, &cluster.view));
+    assert_eq!(planned, cluster.plan(plan));
+    cluster.apply(&planned);
+    assert!(cluster.plan(plan).is_empty());
+}
+
+/// Returns for each route of `shop_web` the prefixes that nodes add, or the reason why it is closed.
+fn served(cluster: &TestCluster) -> Vec<Result<String, String>> {
+    let spec = &cluster.view.service_by_name("shop_web").unwrap().spec;
+    let resolution = Resolution::of(&cluster.view, spec);
+    let routes = assigned_routes(&spec.routes(), &resolution.encode());
+    assert_eq!(routes, *route_resolution::routes(&cluster.view, spec));
+    let outcome = |route| match resolution.failure(route) {
+        Some(failure) => Err(failure.to_string()),
+        None => Ok(format!("{:?}", route.policy.middlewares).split('"').skip(1).step_by(2).collect()),
+    };
+    routes.iter().map(outcome).collect()
+}
+
+#[track_caller]
+fn check(steps: &str, expected: &str) -> TestCluster {
+    let mut cluster = TestCluster::empty();
+    steps.split(" | ").for_each(|step| apply(&mut cluster, step));
+    let found = format!("{:?}", served(&cluster));
+    assert!(found.contains(expected), "{steps:.200}: {found:.500}");
+    cluster
+}
+
+#[test]
+fn route_closes_instead_of_taking_a_namesake() {
+    check("a_x m | shop_web >m | b_x m | a_x", "bound to stack a");
+    check("shop_web >m | a m | a | a_x m", "bound to service a");
+    check("a_x m | b_x m | shop_web >m | a_x", "bound to stack shop");
+    check("a_x m | shop_web >m | shop_x m", "shop_x defines it differently");
+    check("a_x m | shop_x m | shop_web >m | shop_x other", "bound to stack shop");
+    check("a_x m | shop_web >m m | shop_web >m", "bound to stack shop");
+    check("a_x m | shop_web >m | shop_web >n n | a_x | b_x m | shop_web >m", "bound to stack a");
+}
+
+#[test]
+fn members_of_chains_are_bound() {
+    check("a_x m | e_x c=m | shop_web >c | e_x | a_x | b_x m | e_x c=m", "bound to stack a");
+    check("a_x m | e_x c=d d=m m | shop_web >c | e_x c=m", "bound to stack e");
+    check("a_x m | e_x c | shop_web >c | e_x c=m | a_x | b_x m", "bound to stack a");
+    check("a_x m | a_y c=m | b_x m | b_y c=m | shop_web >c", "differently");
+    check("e_x m | a_y c=m | b_y c=m | shop_web >c", "/e/m");
+    check("shop_x m | e_x m | e_y c=m | shop_web >m,c", "/shop/m/e/m");
+}
+
+#[test]
+fn route_opens_when_its_origin_defines_the_middleware() {
+    check("a_x m | shop_web >m | a_x | a_y m", "/a/m");
+    check("a_x m | shop_web >m | b_x m | b_x", "/a/m");
+    check("a_x m | b_x m | shop_web >m | shop_x m", "/shop/m");
+}
+
+#[test]
+fn case_distinguishes_names_and_earlier_builds_find_theirs() {
+    let cluster = check("a_x Auth | shop_x auth | shop_web >Auth", "/a/Auth");
+    check("a_x auth | shop_web >auth,Auth", "no service defines the middleware Auth");
+
+    let encoded = Resolution::of(&cluster.view, &service("shop_web", ">Auth").spec).encode();
+
+    let decoded: Vec<(Reference, Vec<Middleware>)> = serde_json::from_slice(&encoded.0).unwrap();
+    assert_eq!(decoded[0].0, Reference::Middleware("auth".into()));
+}
+
+#[test]
+fn stored_service_without_bindings_is_served_and_gets_them() {
+    let mut cluster = check("a_x m | shop_web >m", "/a/m");
+    cluster.edit(|draft| draft.put(service("shop_web", ">m")));
+    assert_eq!(served(&cluster), [Ok("/a/m".into())]);
+
+    cluster.run_stage(plan);
+    ["a_x", "b_x m"].iter().for_each(|step| apply(&mut cluster, step));
+
+    assert!(served(&cluster)[0].is_err());
+}
+
+#[test]
+fn bindings_are_limited_and_unused_ones_are_dropped() {
+    let [a, b, c] = ["a", "b", "c"].map(|letter| letter.repeat(50_000));
+
+    check(&format!("e_x {a} {b} {c} | shop_web >{a},{b},{c}"), "too large");
+    check(&format!("e_x {a} {b} {c} | shop_web >{a} | shop_web >{b} | shop_web >{c}"), "/e/c");
+}
+
+/// A change or the removal of a service other than `shop_web`.
+fn step() -> impl Strategy<Value = String> {
+    let names = select(vec!["a_x", "a_y", "b_x", "shop_x", "a"]);
+    let words = subsequence(vec!["m", "c=m", "d=c"], 0..=2);
+    (names, words, prop::bool::weighted(0.2)).prop_map(|(name, words, is_upper_case)| {
+        format!("{name} {}", if is_upper_case { "M".to_owned() } else { words.join(" ") })
+    })
+}
+
+proptest! {
+    #[test]
+    fn unchanged_service_never_gets_a_definition_of_another_origin(
+        before in prop::collection::vec(step(), 0..4),
+        after in prop::collection::vec(step(), 1..40),
+    ) {
+        let mut cluster = TestCluster::empty();
+        before.iter().for_each(|step| apply(&mut cluster, step));
+        let (mut former, mut has_own_member) = (BTreeMap::new(), false);
+
+        for step in ["shop_web >m >M >c >d".to_owned()].iter().chain(&after) {
+            apply(&mut cluster, step);
+
+            // The origin of a chain may redefine it, by defining a member in the same service.
+            has_own_member |= step.ends_with("m c=m") || step.ends_with("c=m d=c");
+            former.retain(|index, _| *index < 2 || !has_own_member);
+            for (index, outcome) in served(&cluster).into_iter().enumerate() {
+                let Ok(prefix) = outcome else { continue };
+                prop_assert_eq!(prefix.ends_with('M'), index == 1);
+                prop_assert_eq!(&*former.entry(index).or_insert(prefix.clone()), &prefix);
+            }
+        }
+    }
+}
