@@ -250,7 +250,7 @@ impl View {
             }
             Object::TaskTemplate(spec) => {
                 let before = self.specs.insert(spec.id, Arc::clone(&spec));
-self.indexes.update_template(before.as_deref(), Some(&spec));
+                self.indexes.update_template(before.as_deref(), Some(&spec));
             }
             Object::Task(task) => {
                 let after = IndexedTask::of(&task);
@@ -295,7 +295,7 @@ self.indexes.update_template(before.as_deref(), Some(&spec));
             }
             Key::TaskTemplate(id) => {
                 let before = self.specs.remove(&id);
-self.indexes.update_template(before.as_deref(), None);
+                self.indexes.update_template(before.as_deref(), None);
             }
             Key::Task(id) => {
                 let before = self.tasks.remove(id);

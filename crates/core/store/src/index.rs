@@ -5,7 +5,7 @@ use std::sync::Arc;
 use image_reference::RepositoryName;
 use model::{
     ManifestReference, ManifestReferenceId, Network, NetworkId, NodeId, Secret, SecretId, SecretKind,
-    Service, ServiceId, Task, TaskId, TaskState, SpecVersion, TaskTemplate, TaskTemplateId, Timestamp,
+    Service, ServiceId, SpecVersion, Task, TaskId, TaskState, TaskTemplate, TaskTemplateId, Timestamp,
 };
 
 use crate::address_index::AddressIndex;
@@ -162,7 +162,10 @@ impl Indexes {
     }
 
     pub(crate) fn templates_by_service_name(&self, name: Arc<str>) -> impl Iterator<Item = TaskTemplateId> {
-        let id = |bits, version| TaskTemplateId { service: ServiceId::from_bits(bits), version: SpecVersion(version) };
+        let id = |bits, version| TaskTemplateId {
+            service: ServiceId::from_bits(bits),
+            version: SpecVersion(version),
+        };
         let range = (Arc::clone(&name), id(0, 0))..=(name, id(u128::MAX, u32::MAX));
         self.templates_by_service_name.range(range).map(|(_, id)| *id)
     }

@@ -125,7 +125,8 @@ impl View {
     /// Returns the registries of the images in the stored specs of all services, ordered.
     pub fn image_registries(&self) -> impl Iterator<Item = &str> {
         let next = |name: &&str| {
-            let (attribute, _) = self.indexes.services.0.after(&(Attribute::Registry((*name).into()), LAST_ID))?;
+            let (attribute, _) =
+                self.indexes.services.0.after(&(Attribute::Registry((*name).into()), LAST_ID))?;
             if let Attribute::Registry(next) = attribute { Some(&**next) } else { None }
         };
         std::iter::successors(Some(""), next).skip(1)

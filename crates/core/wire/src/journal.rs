@@ -47,7 +47,9 @@ pub fn encode_entry(
     for difference in written.1.diff(latest.1) {
         match difference {
             DiffItem::Add(task, status) | DiffItem::Update { old: _, new: (task, status) } => {
-                entry.statuses.push(pb::StatusReport { task: Some((*task).into()), status: Some(status.into()) });
+                entry
+                    .statuses
+                    .push(pb::StatusReport { task: Some((*task).into()), status: Some(status.into()) });
             }
             DiffItem::Remove(task, _) => entry.removed_statuses.push((*task).into()),
         }
@@ -131,7 +133,11 @@ mod tests {
         let items = items.prop_map(|items| {
             items.into_iter().map(without_credentials).map(|item| (item.key(), item)).collect()
         });
-        (items, btree_map(samples::task_id(), samples::task_status(), 0..4).prop_map(|it| it.into_iter().collect::<Statuses>()))
+        (
+            items,
+            btree_map(samples::task_id(), samples::task_status(), 0..4)
+                .prop_map(|it| it.into_iter().collect::<Statuses>()),
+        )
     }
 
     fn has_secrets(key: ItemKey) -> bool {

@@ -151,7 +151,8 @@ impl ChangedItems {
                     keys.extend(endpoint_keys(task));
                     if task.node == Some(self.node) {
                         let ingress = after.ingress_network().map(|network| network.id);
-                        self.may_change_networks |= task.addresses.iter().any(|it| Some(it.network) != ingress);
+                        self.may_change_networks |=
+                            task.addresses.iter().any(|it| Some(it.network) != ingress);
                         keys.insert(ItemKey::TaskTemplate(task.template_id()));
                         keys.extend([before, after].into_iter().flat_map(|view| secret_keys(view, task)));
                     }
@@ -277,7 +278,11 @@ impl<'a> NodeView<'a> {
             ItemKey::Task(id) => {
                 view.task(id).filter(|task| is_assigned(task, self.node)).cloned().map(AssignmentItem::Task)
             }
-            ItemKey::TaskTemplate(id) => view.template(id).filter(|_| self.uses_template(id)).cloned().map(AssignmentItem::TaskTemplate),
+            ItemKey::TaskTemplate(id) => view
+                .template(id)
+                .filter(|_| self.uses_template(id))
+                .cloned()
+                .map(AssignmentItem::TaskTemplate),
             ItemKey::Network(id) => self.network(id),
             ItemKey::Endpoint(network, task) => self.endpoint(network, task),
             ItemKey::Node(id) => view.node(id).map(|node| {

@@ -28,11 +28,7 @@ pub(crate) fn last_of_slot(predecessors: &[Predecessor], slot: u32) -> Option<&P
 }
 
 /// Returns the tasks for which new ones wait, if either has fencing. They may belong to a removed service of the same name.
-pub(crate) fn predecessors(
-    draft: &Draft,
-    spec: &TaskTemplate,
-    now: Timestamp,
-) -> Vec<Predecessor> {
+pub(crate) fn predecessors(draft: &Draft, spec: &TaskTemplate, now: Timestamp) -> Vec<Predecessor> {
     let view = draft.view();
     let is_fenced = has_fencing(spec);
     let templates = view.templates_by_service_name(&spec.service_name);

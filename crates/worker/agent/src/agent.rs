@@ -26,7 +26,9 @@ use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
 use crate::session_sender::SessionSender;
-use crate::task_assignment::{affected_tasks, assigned_task, assigned_tasks, task_assignment, update_assignment};
+use crate::task_assignment::{
+    affected_tasks, assigned_task, assigned_tasks, task_assignment, update_assignment,
+};
 use crate::volume_gate::VolumeGate;
 
 /// The minimum interval between writes of the journal. The first change is written immediately, since a restarted
@@ -366,7 +368,8 @@ impl Agent {
     /// of removed tasks.
     fn reconcile(&mut self, tasks: BTreeSet<TaskId>) {
         let items = self.state.items.clone();
-        let is_desired = |id: &TaskId| assigned_task(&items, *id).is_some_and(|it| !it.desired_state.is_stop());
+        let is_desired =
+            |id: &TaskId| assigned_task(&items, *id).is_some_and(|it| !it.desired_state.is_stop());
         self.volume_gate.update_desired(&tasks, is_desired);
         for id in &tasks {
             let Some(task) = assigned_task(&items, *id) else {

@@ -136,7 +136,8 @@ impl NetworkChange {
         for (routes, backends) in &mut self.routing.put.services {
             self.routes.remove(&routes.service);
             for task in index.tasks(ingress, routes.service) {
-                if let Some(AssignmentItem::Endpoint(endpoint)) = items.get(&ItemKey::Endpoint(ingress, task)) {
+                if let Some(AssignmentItem::Endpoint(endpoint)) = items.get(&ItemKey::Endpoint(ingress, task))
+                {
                     backends.extend(endpoint.serving.then(|| Backend::of_routes(endpoint)));
                 }
             }
@@ -495,9 +496,7 @@ mod tests {
         let down =
             AssignmentItem::Endpoint(AssignedEndpoint { serving: false, is_node_down: true, ..live.clone() });
 
-        let change =
-            between(&before, &before.update(down.key(), down))
-                .unwrap();
+        let change = between(&before, &before.update(down.key(), down)).unwrap();
 
         assert_eq!(
             change.routes[&service],
@@ -511,7 +510,7 @@ mod tests {
         let before = items(&BTreeMap::new());
         let with = |item: AssignmentItem| before.update(item.key(), item);
         let without = |key: ItemKey| before.without(&key);
-let between = |after: &AssignmentItems| between(&before, after);
+        let between = |after: &AssignmentItems| between(&before, after);
 
         let secret = model::Secret {
             id: model::SecretId::from_bits(3),

@@ -46,5 +46,9 @@ fn endpoint_entry(item: &AssignmentItem) -> Option<(NetworkId, ServiceId, TaskId
 fn port_entries(item: &AssignmentItem) -> Vec<(u16, ServiceId)> {
     let AssignmentItem::Routes(assigned) = item else { return Vec::new() };
     let routes = assigned.labels.routes().unwrap_or_default();
-    routes.iter().flat_map(|route| route.scheme.listen_ports()).map(|port| (*port, assigned.service)).collect()
+    routes
+        .iter()
+        .flat_map(|route| route.scheme.listen_ports())
+        .map(|port| (*port, assigned.service))
+        .collect()
 }
