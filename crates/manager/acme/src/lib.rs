@@ -107,7 +107,7 @@ impl CertificateController {
             {
                 tracing::debug!(%error, "cannot remove unused certificates yet");
             }
-            let pause = debounce(view.services().count());
+            let pause = debounce(view.service_count());
             let changed = async {
                 tokio::time::sleep(pause).await;
                 tokio::select! {
