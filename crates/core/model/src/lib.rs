@@ -20,9 +20,9 @@ mod id;
 mod invalid;
 mod manifest_reference;
 mod meta;
+mod middleware_binding;
 mod mount;
 mod name;
-mod middleware_binding;
 mod network;
 mod node;
 pub mod node_attribute;
@@ -88,9 +88,9 @@ pub use id::{
 pub use invalid::Invalid;
 pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReferenceKind};
 pub use meta::{Labels, Meta, Timestamp, Version};
+pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
 pub use mount::{BindOptions, Mount, MountKind, TmpfsOptions, VolumeOptions};
 pub use name::check_name;
-pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
 pub use node::{
     Availability, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Platform,

@@ -2,10 +2,10 @@
 
 use crate::extension::{dependency, fencing, host_ip, job_schedule, port};
 use crate::{
-    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, MiddlewareBindings, Mount, MountKind, PendingUpdate,
-    Placement, PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy, ScalingDecision,
-    ScheduleStatus, ServiceId, ServiceLabels, SpecVersion, TaskTemplateId, UpdateConfig, UpdateStatus,
-    Version, check_name,
+    ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, MiddlewareBindings, Mount,
+    MountKind, PendingUpdate, Placement, PredefinedNetwork, Rebalance, Reservations, Resources,
+    RestartPolicy, ScalingDecision, ScheduleStatus, ServiceId, ServiceLabels, SpecVersion, TaskTemplateId,
+    UpdateConfig, UpdateStatus, Version, check_name,
 };
 
 /// A service of the cluster.

@@ -46,7 +46,15 @@ pub(crate) fn has_strict_labels(service: &Service) -> bool {
 pub(crate) fn bindings(view: &View, service: &Service, rebinding: Rebinding) -> MiddlewareBindings {
     let bindings = service.middleware_bindings.clone();
     let free_bytes = free_bytes(&bindings);
-    let mut binder = Binder { view, rebinding, bindings, free_bytes, used: BTreeSet::new(), local: Vec::new(), pending: Vec::new() };
+    let mut binder = Binder {
+        view,
+        rebinding,
+        bindings,
+        free_bytes,
+        used: BTreeSet::new(),
+        local: Vec::new(),
+        pending: Vec::new(),
+    };
     binder.visit(&Scope::of(&service.spec), &service.spec, None);
     let (mut visited, mut is_complete) = (BTreeSet::new(), true);
     while let Some((scope, name)) = binder.pending.pop() {
@@ -118,14 +126,21 @@ impl<'v> Binder<'v> {
         !definers.is_empty()
     }
 
-    fn choose(&self, scope: &Scope, reference: &Reference, bound: Option<&MiddlewareOrigin>) -> Option<MiddlewareOrigin> {
+    fn choose(
+        &self,
+        scope: &Scope,
+        reference: &Reference,
+        bound: Option<&MiddlewareOrigin>,
+    ) -> Option<MiddlewareOrigin> {
         if bound.is_some() && self.rebinding == Rebinding::Denied {
             return bound.cloned();
         }
         let candidates = scope.candidates(self.view, reference);
         let origins: Vec<_> = candidates.iter().map(|spec| MiddlewareOrigin::of(spec)).collect();
         let Some(first) = origins.first() else { return bound.cloned() };
-        if origins.iter().any(|origin| origin != first) && conflict(self.view, &candidates, reference).is_some() {
+        if origins.iter().any(|origin| origin != first)
+            && conflict(self.view, &candidates, reference).is_some()
+        {
             // Without a binding, the route would open with the last one that remains.
             return Some(bound.unwrap_or(&scope.origin).clone());
         }
@@ -135,7 +150,8 @@ impl<'v> Binder<'v> {
     /// Returns `false` if the binding exceeds the limit.
     fn insert(&mut self, key: MiddlewareUse, origin: &MiddlewareOrigin) -> bool {
         let replaced_bytes = self.bindings.get(&key).map_or(0, |former| size_bytes(&key, former));
-        let Some(free_bytes) = (self.free_bytes + replaced_bytes).checked_sub(size_bytes(&key, origin)) else {
+        let Some(free_bytes) = (self.free_bytes + replaced_bytes).checked_sub(size_bytes(&key, origin))
+        else {
             return false;
         };
         self.free_bytes = free_bytes;

@@ -15,8 +15,8 @@ mod resolution;
 mod scope;
 mod stage;
 
+pub use binding::{Rebinding, bind};
 pub use dependents::{changed_definitions, dependents};
 pub use lookup::Unresolved;
-pub use binding::{Rebinding, bind};
-pub use stage::plan;
 pub use resolution::{Resolution, assigned_routes, routes};
+pub use stage::plan;

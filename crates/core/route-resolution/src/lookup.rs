@@ -12,7 +12,9 @@ use crate::scope::{Scope, conflict};
 pub enum Unresolved {
     #[error("the option set {0} does not exist: create it with `drover route options set`")]
     NoSet(String),
-    #[error("no service defines the middleware {0}: check its case, or define it on one with traefik.enable=true")]
+    #[error(
+        "no service defines the middleware {0}: check its case, or define it on one with traefik.enable=true"
+    )]
     NoMiddleware(String),
     #[error(
         "service {service} does not share the middleware {name}, since a user who is limited to some stacks could write \
@@ -35,7 +37,9 @@ pub enum Unresolved {
     Shadowed { name: String, origin: MiddlewareOrigin, other: String, user: String },
     #[error("its chains contain themselves, or it has more than {MIDDLEWARES_MAX} middlewares: shorten them")]
     TooMany,
-    #[error("the option sets and middlewares of its service are too large: use fewer URLs, names, users or headers")]
+    #[error(
+        "the option sets and middlewares of its service are too large: use fewer URLs, names, users or headers"
+    )]
     TooLarge,
 }
 
@@ -106,7 +110,9 @@ impl<'v> Lookup<'v> {
         };
         let (other, user) = (candidate.name.clone(), self.spec.name.clone());
         let mut definers = scope.definers_in(view, &origin, reference);
-        let Some(&definer) = definers.first() else { return Err(Unresolved::Replaced { name, origin, other, user }) };
+        let Some(&definer) = definers.first() else {
+            return Err(Unresolved::Replaced { name, origin, other, user });
+        };
         definers.push(candidate);
         match conflict(view, &definers, reference) {
             Some(_) => Err(Unresolved::Shadowed { name, origin, other, user }),
@@ -116,7 +122,8 @@ impl<'v> Lookup<'v> {
 
     fn missing(&self, name: String, bound: Option<MiddlewareOrigin>) -> Unresolved {
         let mut unshared = self.view.services_defining(&Reference::Middleware(name.clone()));
-        let unshared = unshared.find(|it| bound.as_ref().is_none_or(|origin| *origin == MiddlewareOrigin::of(&it.spec)));
+        let unshared =
+            unshared.find(|it| bound.as_ref().is_none_or(|origin| *origin == MiddlewareOrigin::of(&it.spec)));
         match (unshared, bound) {
             (Some(service), _) => Unresolved::NotShared { name, service: service.spec.name.clone() },
             (None, Some(origin)) => Unresolved::Removed { name, origin },

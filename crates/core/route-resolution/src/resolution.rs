@@ -33,7 +33,8 @@ pub fn assigned_routes(routes: &[Route], definitions: &SecretData) -> Vec<Route>
     let decoded: Vec<_> = serde_json::from_slice(&definitions.0).unwrap_or_default();
     let mut decoded = Definitions::from_iter(decoded);
     let keys = assignment_keys(routes.iter().flat_map(|route| route.policy.references()).collect());
-    let definitions = keys.filter_map(|(reference, key)| Some((reference.clone(), decoded.remove(&key)?))).collect();
+    let definitions =
+        keys.filter_map(|(reference, key)| Some((reference.clone(), decoded.remove(&key)?))).collect();
     Resolution { definitions, ..Resolution::default() }.apply(routes)
 }
 
@@ -44,7 +45,8 @@ fn assignment_keys(references: BTreeSet<&Reference>) -> impl Iterator<Item = (&R
         Reference::Middleware(name) => Reference::Middleware(name.to_ascii_lowercase()),
         Reference::Set(_) => reference.clone(),
     };
-    let are_distinct = references.iter().copied().map(lower_case).collect::<BTreeSet<_>>().len() == references.len();
+    let are_distinct =
+        references.iter().copied().map(lower_case).collect::<BTreeSet<_>>().len() == references.len();
     references.into_iter().map(move |it| (it, if are_distinct { lower_case(it) } else { it.clone() }))
 }
 
@@ -55,11 +57,9 @@ impl Resolution {
         let references: BTreeSet<&Reference> =
             routes.iter().flat_map(|route| route.policy.references()).collect();
         let (mut resolution, mut budget_bytes) = (Self::default(), DEFINITIONS_BYTES_MAX);
-let lookup = Lookup::new(view, spec);
+        let lookup = Lookup::new(view, spec);
         for reference in references {
-            match lookup.resolve(reference)
-                .and_then(|found| copy(found, &mut budget_bytes))
-            {
+            match lookup.resolve(reference).and_then(|found| copy(found, &mut budget_bytes)) {
                 Ok(middlewares) => drop(resolution.definitions.insert(reference.to_owned(), middlewares)),
                 Err(failure) => drop(resolution.failures.insert(reference.to_owned(), failure)),
             }
@@ -73,8 +73,9 @@ let lookup = Lookup::new(view, spec);
             return SecretData(Vec::new());
         }
         let keys = assignment_keys(self.definitions.keys().chain(self.failures.keys()).collect());
-let entries: Vec<_> = keys.filter_map(|(reference, key)| Some((key, self.definitions.get(reference)?))).collect();
-SecretData(serde_json::to_vec(&entries).unwrap_or_default())
+        let entries: Vec<_> =
+            keys.filter_map(|(reference, key)| Some((key, self.definitions.get(reference)?))).collect();
+        SecretData(serde_json::to_vec(&entries).unwrap_or_default())
     }
 
     /// Returns the reason why one of the resulting [`routes`] is closed, if it is.

@@ -28,7 +28,12 @@ impl Scope {
     }
 
     /// Returns the services of an origin whose definition this scope may use.
-    pub(crate) fn definers_in<'v>(&self, view: &'v View, origin: &MiddlewareOrigin, reference: &Reference) -> Vec<&'v ServiceSpec> {
+    pub(crate) fn definers_in<'v>(
+        &self,
+        view: &'v View,
+        origin: &MiddlewareOrigin,
+        reference: &Reference,
+    ) -> Vec<&'v ServiceSpec> {
         let is_own = !self.is_foreign && *origin == self.origin;
         let specs = view.services_defining_in(origin, reference).map(|service| &service.spec);
         specs.filter(|spec| is_own || spec.endpoint.shares_middlewares).collect()
@@ -57,7 +62,9 @@ fn have_same_definition(view: &View, specs: [&ServiceSpec; 2], reference: &Refer
     let has_same_meaning = |member: &Reference| {
         let origins = specs.map(MiddlewareOrigin::of);
         let [one, other] = origins.each_ref().map(|origin| {
-            view.services_defining_in(origin, member).next().map(|service| &service.spec.middlewares()[member])
+            view.services_defining_in(origin, member)
+                .next()
+                .map(|service| &service.spec.middlewares()[member])
         });
         origins[0] == origins[1] || one == other && one.is_none_or(|steps| members(steps).next().is_none())
     };

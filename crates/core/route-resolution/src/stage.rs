@@ -10,7 +10,9 @@ use crate::binding::{Rebinding, bindings, has_strict_labels};
 /// Binds the names that have got a definition, or that a chain, a pending update or a rollback has added.
 pub fn plan(draft: &mut Draft, touched: &Touched, _: &mut Env<'_>) {
     for id in affected_services(draft.view(), touched) {
-        let Some(service) = draft.view().service(id).filter(|service| has_strict_labels(service)) else { continue };
+        let Some(service) = draft.view().service(id).filter(|service| has_strict_labels(service)) else {
+            continue;
+        };
         let middleware_bindings = bindings(draft.view(), service, Rebinding::Denied);
         if middleware_bindings != service.middleware_bindings {
             draft.put(Service { middleware_bindings, ..Service::clone(service) });
@@ -23,8 +25,12 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
     let Touched::Only { services, .. } = touched else {
         return view.services().map(|service| service.id).collect();
     };
-    let written = services.iter().filter(|(_, extent)| **extent == ServiceExtent::Whole).filter_map(|(id, _)| view.service(*id));
-    let mut affected = crate::dependents(view, written.clone().flat_map(|service| service.spec.middlewares().keys()));
+    let written = services
+        .iter()
+        .filter(|(_, extent)| **extent == ServiceExtent::Whole)
+        .filter_map(|(id, _)| view.service(*id));
+    let mut affected =
+        crate::dependents(view, written.clone().flat_map(|service| service.spec.middlewares().keys()));
     affected.extend(written.map(|service| service.id));
     affected
 }

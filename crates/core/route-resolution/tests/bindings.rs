@@ -18,7 +18,8 @@ fn service(name: &str, words: &str) -> Service {
     let mut service = notation::service(name);
     let stack = name.split_once('_').map(|(stack, _)| stack);
     let mut labels = BTreeMap::from_iter(stack.map(|stack| (STACK_LABEL.to_owned(), stack.to_owned())));
-    let mut add = |label: String, value: &str| labels.insert(format!("traefik.http.{label}"), value.to_owned());
+    let mut add =
+        |label: String, value: &str| labels.insert(format!("traefik.http.{label}"), value.to_owned());
     for (index, word) in words.split_whitespace().enumerate() {
         if let Some(names) = word.strip_prefix('>') {
             add(format!("routers.{index}.rule"), &format!("Host(`h{index}`)"));
@@ -26,7 +27,10 @@ fn service(name: &str, words: &str) -> Service {
         } else if let Some((chain, names)) = word.split_once('=') {
             add(format!("middlewares.{chain}.chain.middlewares"), names);
         } else {
-            add(format!("middlewares.{word}.addprefix.prefix"), &format!("/{}/{word:.8}", stack.unwrap_or(name)));
+            add(
+                format!("middlewares.{word}.addprefix.prefix"),
+                &format!("/{}/{word:.8}", stack.unwrap_or(name)),
+            );
         }
     }
     service.spec.labels = labels.into();

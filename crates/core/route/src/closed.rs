@@ -31,7 +31,8 @@ pub fn closed_traefik_labels(routes: &[Route]) -> Labels {
     closed.insert("traefik.http.middlewares.closed.basicauth.users".to_owned(), NOBODY.to_owned());
     for (number, (scheme, host, path)) in urls.into_iter().enumerate() {
         let rule = format!("Host(`{host}`) && {}", path_matcher(path));
-        for (option, value) in [("rule", &*rule), ("entrypoints", scheme.as_str()), ("middlewares", "closed")] {
+        for (option, value) in [("rule", &*rule), ("entrypoints", scheme.as_str()), ("middlewares", "closed")]
+        {
             closed.insert(format!("traefik.http.routers.{number}.{option}"), value.to_owned());
         }
     }

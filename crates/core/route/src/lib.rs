@@ -32,9 +32,7 @@ pub use closed::{closed_labels, closed_traefik_labels};
 pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};
-pub use labels::{
-    STACK_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls, stack_of,
-};
+pub use labels::{STACK_LABEL, certificate_secret_names, rename_certificate_secrets, split_urls, stack_of};
 pub use middleware::{
     AddressRange, AuthServer, BasicAuth, Cors, ForwardAuth, Header, HeaderName, Middleware, RateLimit,
     Redirect, Reference, Rewrite, is_connection_header,
@@ -44,8 +42,8 @@ pub use pattern::{Budget, BudgetExceeded, Pattern, Substitution};
 pub use policy::{MIDDLEWARES_MAX, Policy};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
 pub use traefik::{
-    MiddlewareLists, RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares, has_traefik_routes,
-    strict_traefik_routes, traefik_middlewares, traefik_warnings,
+    MiddlewareLists, RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares,
+    has_traefik_routes, strict_traefik_routes, traefik_middlewares, traefik_warnings,
 };
 pub use trusted_proxies::{ProxyHeader, TrustedProxies};
 pub use url::UrlError;

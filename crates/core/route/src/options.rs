@@ -99,8 +99,9 @@ fn find_set_option(option: &str) -> Result<&'static Label, OptionError> {
         return Err(OptionError::NotInSet);
     }
     let name = format!("{}.{option}", label::ROUTE.name);
-    label::find(&name)
-        .ok_or_else(|| OptionError::UnknownInSet { suggestion: Suggestion::for_option(&name, &set_options()) })
+    label::find(&name).ok_or_else(|| OptionError::UnknownInSet {
+        suggestion: Suggestion::for_option(&name, &set_options()),
+    })
 }
 
 /// Only the catalogue admits an option, so that each has a format version.
@@ -302,7 +303,9 @@ pub(crate) mod tests {
 
     #[test]
     fn hint_for_a_set_names_only_options_of_sets() {
-        let error = |option: &str| parse_option_set(&[(option.into(), "1".into())].into(), None).unwrap_err().to_string();
+        let error = |option: &str| {
+            parse_option_set(&[(option.into(), "1".into())].into(), None).unwrap_err().to_string()
+        };
 
         assert!(error("alow").ends_with("(did you mean allow?)"), "{}", error("alow"));
         assert!(!error("stiky").contains("sticky"), "{}", error("stiky"));

@@ -237,9 +237,12 @@ mod tests {
 
     #[test]
     fn hyphen_after_a_class_is_no_range() {
-        for (text, matching, other) in
-            [(r"^[\w-.]+$", "a-b.c", "a/b"), (r"[\d-z]", "-", "a"), (r"[\\w-z]", "x", "-"), (r"\d-\d", "1-2", "12")]
-        {
+        for (text, matching, other) in [
+            (r"^[\w-.]+$", "a-b.c", "a/b"),
+            (r"[\d-z]", "-", "a"),
+            (r"[\\w-z]", "x", "-"),
+            (r"\d-\d", "1-2", "12"),
+        ] {
             let pattern = Pattern::new(text).unwrap();
 
             assert!(pattern.is_match(matching) && !pattern.is_match(other), "{text}");

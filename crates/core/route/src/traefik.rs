@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 use crate::{
     Error, Labels, Middleware, ROUTES_MAX, Reason, Route, Routes, Scheme, shorten, stack_of, values,
 };
+pub use chain::MiddlewareLists;
 use chain::Middlewares;
 use reader::{MemoryBudget, Object, Reader};
 use router::{Router, Service};
-pub use chain::MiddlewareLists;
 pub use rule::RuleError;
 
 const PREFIX: &str = "traefik.";
@@ -240,8 +240,10 @@ impl Definitions {
     fn of(labels: &Labels, mode: Mode) -> Result<Self, Error> {
         let (reader, stack) = (Reader::new(mode), stack_of(labels));
         let Objects { routers, services, middlewares } = Objects::of(labels, &reader);
-        let defined: Middlewares =
-            middlewares.into_values().map(|it| (mode.middleware_name(it.name()), middleware::read(it, stack))).collect();
+        let defined: Middlewares = middlewares
+            .into_values()
+            .map(|it| (mode.middleware_name(it.name()), middleware::read(it, stack)))
+            .collect();
         let expand = |(name, steps): (&String, &Vec<Middleware>)| {
             let label = format!("traefik.http.middlewares.{name}.chain.middlewares");
             (name.clone(), reader.check(&label, chain::expand(steps, &defined, &reader)).unwrap_or_default())

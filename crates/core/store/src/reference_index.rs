@@ -39,7 +39,10 @@ impl ReferenceIndex {
 }
 
 fn entries(Service { id, spec, .. }: &Service) -> BTreeSet<Entry> {
-    let defined = spec.middlewares().keys().flat_map(|name| [Relation::Defines, Relation::DefinesIn(MiddlewareOrigin::of(spec))].map(|relation| (relation, name.clone(), *id)));
+    let defined = spec.middlewares().keys().flat_map(|name| {
+        [Relation::Defines, Relation::DefinesIn(MiddlewareOrigin::of(spec))]
+            .map(|relation| (relation, name.clone(), *id))
+    });
     defined.chain(spec.references().into_iter().map(|name| (Relation::RefersTo, name, *id))).collect()
 }
 
@@ -61,7 +64,10 @@ impl View {
         origin: &MiddlewareOrigin,
         reference: &Reference,
     ) -> impl Iterator<Item = &'a Arc<Service>> + use<'a> {
-        self.indexes.references.services(Relation::DefinesIn(origin.clone()), reference.clone()).filter_map(|id| self.service(id))
+        self.indexes
+            .references
+            .services(Relation::DefinesIn(origin.clone()), reference.clone())
+            .filter_map(|id| self.service(id))
     }
 
     /// Returns the services whose routes or middlewares have a reference.

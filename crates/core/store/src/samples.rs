@@ -88,7 +88,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         scaling_decisions: Vec::new(),
         rebalance: None,
         schedule_status: None,
-middleware_bindings: Default::default(),
+        middleware_bindings: Default::default(),
         is_awaiting_dependencies: false,
     }
 }

@@ -328,7 +328,7 @@ pub fn empty_service(name: &str) -> Service {
         scaling_decisions: Vec::new(),
         rebalance: None,
         schedule_status: None,
-middleware_bindings: Default::default(),
+        middleware_bindings: Default::default(),
         is_awaiting_dependencies: false,
     }
 }

@@ -23,14 +23,21 @@ pub(crate) struct Plan {
 #[derive(Debug)]
 pub(crate) enum Job {
     Order(OrderRequest),
-    Revoke { host: String, revocation: Box<Revocation> },
+    Revoke {
+        host: String,
+        revocation: Box<Revocation>,
+    },
     /// Removes the failure of an order that is no longer needed.
-    ClearFailure { host: String },
+    ClearFailure {
+        host: String,
+    },
 }
 
 impl Job {
     pub fn host(&self) -> &String {
-        let (Self::Order(OrderRequest { host, .. }) | Self::Revoke { host, .. } | Self::ClearFailure { host }) = self;
+        let (Self::Order(OrderRequest { host, .. })
+        | Self::Revoke { host, .. }
+        | Self::ClearFailure { host }) = self;
         host
     }
 }

@@ -32,7 +32,9 @@ pub(crate) fn problem(view: &View, policy: &Policy) -> Option<String> {
 /// Returns a warning about the forward authentication of a resolved route, whose spec is about to be stored.
 pub(crate) fn warning(view: &View, spec: &ServiceSpec, route: &Route) -> Option<String> {
     // The same deployment may yet create these.
-    let is_own = |name: &str| name == spec.name || spec.stack().is_some_and(|stack| name.starts_with(&format!("{stack}_")));
+    let is_own = |name: &str| {
+        name == spec.name || spec.stack().is_some_and(|stack| name.starts_with(&format!("{stack}_")))
+    };
     let missing = route.policy.auth_servers().find_map(|server| {
         let AuthServer::Service { name, .. } = server else { return None };
         (!is_own(name) && view.service_by_name(name).is_none()).then_some(name)

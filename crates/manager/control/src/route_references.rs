@@ -40,7 +40,10 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         route_resolution::bind(view, &mut next, Rebinding::of_update(current, &spec));
         warnings.extend(next.middleware_bindings.iter().filter_map(|(key, origin)| {
             let former = current.middleware_bindings.get(key).filter(|former| *former != origin)?;
-            Some(format!("the middleware {} now comes from {origin} instead of {former}: check its restrictions", key.name))
+            Some(format!(
+                "the middleware {} now comes from {origin} instead of {former}: check its restrictions",
+                key.name
+            ))
         }));
         draft.put(next);
     }

@@ -148,11 +148,11 @@ impl Control {
             scaling_decisions: Vec::new(),
             rebalance: None,
             schedule_status: None,
-middleware_bindings: Default::default(),
+            middleware_bindings: Default::default(),
             is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
             spec,
         };
-route_resolution::bind(view, &mut service, Rebinding::Denied);
+        route_resolution::bind(view, &mut service, Rebinding::Denied);
         let template = self.template(view, &service, &service.spec, version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])
     }
@@ -393,7 +393,7 @@ mod tests {
             scaling_decisions: Vec::new(),
             rebalance: None,
             schedule_status: None,
-middleware_bindings: Default::default(),
+            middleware_bindings: Default::default(),
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

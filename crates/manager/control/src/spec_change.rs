@@ -16,7 +16,7 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut next = successor(service, &spec);
-let rebinding = Rebinding::of_update(service, &spec);
+        let rebinding = Rebinding::of_update(service, &spec);
         // Each update of a job runs it again, and each run has its own version.
         let is_job = spec.mode.is_job();
         if !is_job && has_same_tasks(&spec, &service.spec) {
@@ -83,8 +83,14 @@ let rebinding = Rebinding::of_update(service, &spec);
     }
 
     /// Returns the writes of a service and of the template of its requested spec.
-    fn changes(&self, view: &View, service: &Service, mut next: Service, rebinding: Rebinding) -> Vec<Change> {
-route_resolution::bind(view, &mut next, rebinding);
+    fn changes(
+        &self,
+        view: &View,
+        service: &Service,
+        mut next: Service,
+        rebinding: Rebinding,
+    ) -> Vec<Change> {
+        route_resolution::bind(view, &mut next, rebinding);
         let version = next.requested_version();
         let template = match version > service.spec_version_max {
             true => Some(Change::Put(self.template(view, service, next.requested_spec(), version).into())),

@@ -59,13 +59,16 @@ impl Chain {
     /// Rate limits that the `previous` chain of the route has too keep their counts.
     pub(crate) fn new(policy: &Policy, previous: Option<&Chain>) -> Chain {
         let states = previous.into_iter().flat_map(|chain| &chain.0);
-        let mut limiters: Vec<_> =
-            states.filter_map(|it| if let State::RateLimit(limiter) = it { Some(limiter) } else { None }).collect();
+        let mut limiters: Vec<_> = states
+            .filter_map(|it| if let State::RateLimit(limiter) = it { Some(limiter) } else { None })
+            .collect();
         let state = |middleware: &Middleware| match middleware {
-            Middleware::RateLimit(limit) => State::RateLimit(match limiters.iter().position(|it| it.limit == *limit) {
-                Some(index) => limiters.remove(index).clone(),
-                None => RateLimiter::new(*limit).into(),
-            }),
+            Middleware::RateLimit(limit) => {
+                State::RateLimit(match limiters.iter().position(|it| it.limit == *limit) {
+                    Some(index) => limiters.remove(index).clone(),
+                    None => RateLimiter::new(*limit).into(),
+                })
+            }
             Middleware::BasicAuth(auth) => {
                 State::BasicAuth(BasicAuth::new(&auth.users, auth.realm.as_deref()).into())
             }
@@ -127,8 +130,7 @@ impl Chain {
 impl<H: RequestHead> Context<'_, H> {
     /// Applies a middleware without state.
     fn apply(&mut self, middleware: &Middleware) -> Result<(), Reply> {
-        let Context { route, head, client, budget, effects, sent_target, index, .. } =
-            self;
+        let Context { route, head, client, budget, effects, sent_target, index, .. } = self;
         let request = || head.request(*client);
         let has_client = |ranges: &[AddressRange]| ranges.iter().any(|range| range.contains(client.address));
         let forbidden = || Reply::new(403, "this route does not admit your address\n");

@@ -23,7 +23,9 @@ impl PathRefusal {
         let text = match self {
             Self::Invalid => "the path has . or .. segments, or NUL\n",
             Self::Ambiguous => "a backend may take this path for that of a route with other restrictions\n",
-            Self::DotSegmentsWithForwardAuth => "the path has . or .. segments: dot_segments has no effect with forward_auth\n",
+            Self::DotSegmentsWithForwardAuth => {
+                "the path has . or .. segments: dot_segments has no effect with forward_auth\n"
+            }
         };
         Reply::new(400, text)
     }
@@ -122,8 +124,12 @@ impl<U> Router<U> {
             group.path.matches(&path) && evaluation.holds(&group.conditions, &path, Case::Exact)
         });
         if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group, request.scheme)) {
-            let is_ignored = found.into_iter().flat_map(Targets::iter).any(|it| it.route.policy.ignores_dot_segments_option());
-            let refusal = if is_ignored { PathRefusal::DotSegmentsWithForwardAuth } else { PathRefusal::Invalid };
+            let is_ignored = found
+                .into_iter()
+                .flat_map(Targets::iter)
+                .any(|it| it.route.policy.ignores_dot_segments_option());
+            let refusal =
+                if is_ignored { PathRefusal::DotSegmentsWithForwardAuth } else { PathRefusal::Invalid };
             return Err(refusal.reply());
         }
         match found.ok_or_else(|| Reply::new(404, "no service has a route for this host and path\n"))? {
@@ -166,7 +172,10 @@ fn group_by_url<U>(routes: Vec<(Route, Arc<U>)>, previous: &[Targets<U>]) -> Arc
         let mut of_url = of_upstream.filter(|target| target.route.has_same_requests(&route));
         let same = of_url.clone().find(|target| target.route == route).cloned();
         let replaced = of_url.next_back().map(Arc::as_ref);
-        groups.entry(key).or_default().push(same.unwrap_or_else(|| Arc::new(Target::new(route, upstream, replaced))));
+        groups
+            .entry(key)
+            .or_default()
+            .push(same.unwrap_or_else(|| Arc::new(Target::new(route, upstream, replaced))));
     }
     let mut groups: Vec<_> = groups
         .into_iter()

@@ -154,11 +154,18 @@ mod tests {
     #[tokio::test]
     async fn missing_authentication_service_is_a_warning() {
         for (host, is_missing) in [("auth", true), ("sso_auth", false), ("auth.test", false)] {
-            let known = ["GET /swarm", "POST /swarm/update", "GET /services/sso_auth"].map(|it| (it, json!({})));
+            let known =
+                ["GET /swarm", "POST /swarm/update", "GET /services/sso_auth"].map(|it| (it, json!({})));
 
-            let output = run(&format!("route options set a forward_auth=http://{host}"), responses(known)).await;
+            let output =
+                run(&format!("route options set a forward_auth=http://{host}"), responses(known)).await;
 
-            assert_eq!((output.code, output.err.contains("does not exist")), (0, is_missing), "{}", output.err);
+            assert_eq!(
+                (output.code, output.err.contains("does not exist")),
+                (0, is_missing),
+                "{}",
+                output.err
+            );
         }
     }
 }

@@ -16,7 +16,9 @@ pub(super) fn priorities(specs: &[&ServiceSpec]) -> Vec<usize> {
         let mut used = BTreeSet::new();
         for &index in &users {
             let routes = LabelFormat::StrictTraefik.parse(&specs[index].labels, None).unwrap_or_default();
-            for step in routes.iter().map(|route| &route.policy.middlewares).chain(defined[index].values()).flatten() {
+            for step in
+                routes.iter().map(|route| &route.policy.middlewares).chain(defined[index].values()).flatten()
+            {
                 if let Middleware::Reference(Reference::Middleware(name)) = step {
                     used.insert(name.clone());
                 }

@@ -26,7 +26,8 @@ pub(super) fn batches(changes: &[ServiceChange]) -> Vec<Vec<&ServiceChange>> {
     let by_middlewares = middleware_order::priorities(&specs);
     let mut batches: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (index, rank) in ranks(changes).into_iter().enumerate() {
-        let (priority, position) = by_volumes.get(&index).map_or((by_middlewares[index], usize::MAX), |at| (0, *at));
+        let (priority, position) =
+            by_volumes.get(&index).map_or((by_middlewares[index], usize::MAX), |at| (0, *at));
         batches.entry((rank, Reverse(priority), position)).or_default().push(&changes[index]);
     }
     batches.into_values().collect()

@@ -24,7 +24,9 @@ impl<'l> MiddlewareLists<'l> {
         for (key, _, value) in keys(labels) {
             let list = match key.splitn(4, '.').collect::<Vec<_>>()[..] {
                 ["http", "routers", _, "middlewares"] => &mut lists.of_routers,
-                ["http", "middlewares", name, "chain.middlewares"] => lists.of_chains.entry(name.to_owned()).or_default(),
+                ["http", "middlewares", name, "chain.middlewares"] => {
+                    lists.of_chains.entry(name.to_owned()).or_default()
+                }
                 _ => continue,
             };
             list.extend(values::list(value).map(without_provider).filter(|name| !name.contains('@')));

@@ -18,7 +18,9 @@ const TYPES: [(&str, Read); 16] = [
     }),
     ("basicauth", |it, _| Vec::from_iter(basic_auth(it))),
     ("buffering", |it, _| Vec::from_iter(buffering(it))),
-    ("chain", |it, _| it.require("chain.middlewares", |text| chain::references(text, Mode::Strict)).unwrap_or_default()),
+    ("chain", |it, _| {
+        it.require("chain.middlewares", |text| chain::references(text, Mode::Strict)).unwrap_or_default()
+    }),
     ("compress", |it, _| Vec::from_iter(compress(it))),
     ("forwardauth", |it, stack| Vec::from_iter(forward_auth(it, stack))),
     ("headers", |it, _| headers::read(it)),

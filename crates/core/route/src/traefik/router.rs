@@ -43,8 +43,9 @@ impl Router {
         let schemes = schemes(&mut object);
         let service = Service::find(object.take("service", Ok), services, reader.mode);
         let service = reader.check(&object.label("service"), service);
-        let middlewares =
-            object.take("middlewares", |text| chain::expand(&chain::references(text, reader.mode)?, defined, reader));
+        let middlewares = object.take("middlewares", |text| {
+            chain::expand(&chain::references(text, reader.mode)?, defined, reader)
+        });
         object.finish();
         let Service { port, sticky_cookie, status } = service?;
         let middlewares = middlewares.into_iter().flatten().chain(status.map(Middleware::Status)).collect();

@@ -248,7 +248,10 @@ fn negative_limit_of_authentication_responses_is_none() {
 
         let steps = &traefik_middlewares(&labels(&text))["a"];
 
-        assert!(matches!(&steps[0], Middleware::ForwardAuth(auth) if auth.body_limit_bytes == expected), "{text}");
+        assert!(
+            matches!(&steps[0], Middleware::ForwardAuth(auth) if auth.body_limit_bytes == expected),
+            "{text}"
+        );
     }
 }
 

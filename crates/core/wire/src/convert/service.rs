@@ -1,6 +1,9 @@
 //! Conversion of services and task templates.
 
-use model::{MiddlewareOrigin, MiddlewareUse, Mode, ScalingDecision, Service, ServiceSpec, SpecVersion, TaskSpec, Timestamp, Version};
+use model::{
+    MiddlewareOrigin, MiddlewareUse, Mode, ScalingDecision, Service, ServiceSpec, SpecVersion, TaskSpec,
+    Timestamp, Version,
+};
 
 use crate::field::{
     convert_list, convert_optional, convert_required, required, to_messages, to_optional_message,
@@ -45,7 +48,7 @@ impl From<&Service> for pb::Service {
             scaling_decisions: to_messages(scaling_decisions),
             rebalance: rebalance.as_deref().map(Into::into),
             schedule_status: schedule_status.as_deref().map(Into::into),
-middleware_bindings: middleware_bindings.iter().map(Into::into).collect(),
+            middleware_bindings: middleware_bindings.iter().map(Into::into).collect(),
         }
     }
 }
@@ -87,7 +90,9 @@ impl TryFrom<pb::Service> for Service {
             update_status: convert_optional(update_status, "update_status")?,
             rebalance: convert_optional(rebalance, "rebalance")?.map(Box::new),
             schedule_status: convert_optional(schedule_status, "schedule_status")?.map(Box::new),
-middleware_bindings: convert_list(middleware_bindings, "middleware_bindings")?.into_iter().collect(),
+            middleware_bindings: convert_list(middleware_bindings, "middleware_bindings")?
+                .into_iter()
+                .collect(),
             created_by,
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
@@ -106,7 +111,10 @@ impl TryFrom<pb::MiddlewareBinding> for (MiddlewareUse, MiddlewareOrigin) {
 
     fn try_from(binding: pb::MiddlewareBinding) -> Result<Self, Error> {
         let pb::MiddlewareBinding { referrer, name, origin } = binding;
-        Ok((MiddlewareUse { referrer: required(referrer, "referrer")?.into(), name }, required(origin, "origin")?.into()))
+        Ok((
+            MiddlewareUse { referrer: required(referrer, "referrer")?.into(), name },
+            required(origin, "origin")?.into(),
+        ))
     }
 }
 

@@ -189,8 +189,11 @@ pub(super) fn service() -> BoxedStrategy<Service> {
             )| {
                 Service {
                     created_by: spec.name.to_uppercase(),
-middleware_bindings: middleware_bindings(&spec),
-id, meta, spec, spec_based_on,
+                    middleware_bindings: middleware_bindings(&spec),
+                    id,
+                    meta,
+                    spec,
+                    spec_based_on,
                     spec_version,
                     previous,
                     fallback,
@@ -210,7 +213,10 @@ id, meta, spec, spec_based_on,
 
 fn middleware_bindings(spec: &ServiceSpec) -> model::MiddlewareBindings {
     let referrer = model::MiddlewareOrigin::Service(spec.name.clone());
-    let binding = (model::MiddlewareUse { referrer, name: "auth".into() }, model::MiddlewareOrigin::Stack("sso".into()));
+    let binding = (
+        model::MiddlewareUse { referrer, name: "auth".into() },
+        model::MiddlewareOrigin::Stack("sso".into()),
+    );
     spec.endpoint.shares_middlewares.then_some(binding).into_iter().collect()
 }
 

@@ -123,13 +123,17 @@ async fn only_a_forced_update_takes_a_middleware_from_another_stack() {
     }
     update(&cluster, |spec| spec.mode = model::Mode::Replicated { replicas: 3 }).await;
     update(&cluster, |spec| spec.task.container.image = "next".into()).await;
-    update(&cluster, |spec| _ = spec.labels.insert("traefik.http.routers.r.priority".into(), "2".into())).await;
+    update(&cluster, |spec| _ = spec.labels.insert("traefik.http.routers.r.priority".into(), "2".into()))
+        .await;
     update(&cluster, |spec| spec.task.force_update = 0).await;
     check(&cluster, "bound to stack sso");
     check(&cluster, "service update --force shop_web");
 
     let warnings = update(&cluster, |spec| spec.task.force_update += 1).await;
-    assert!(warnings.contains("stack other instead of stack sso") && !warnings.contains("closed"), "{warnings}");
+    assert!(
+        warnings.contains("stack other instead of stack sso") && !warnings.contains("closed"),
+        "{warnings}"
+    );
     check(&cluster, "/other_x");
 }
 

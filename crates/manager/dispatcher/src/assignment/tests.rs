@@ -481,7 +481,8 @@ fn credentials_of_dns_providers_reach_no_node() {
     }
     let (mut after, managers) = (before.clone(), ManagerAddresses::new());
     let certificate = model::Certificate::new("*.a.org");
-    let objects = [cluster.into(), web.into(), certificate.into(), secret("dns").into(), secret("pem").into()];
+    let objects =
+        [cluster.into(), web.into(), certificate.into(), secret("dns").into(), secret("pem").into()];
     after.apply(after.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
     assert!(after.acme_settings().unwrap().dns_secret("*.a.org").is_some());
     let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
@@ -490,7 +491,10 @@ fn credentials_of_dns_providers_reach_no_node() {
 
     for items in [complete(after, node_id("a")), delta.into_iter().map(|item| (item.key(), item)).collect()] {
         let sent = describe(&items).join(", ");
-        assert!(sent.contains(r#"routes web ["pem"], certificate *.a.org"#) && !sent.contains("dns"), "{sent}");
+        assert!(
+            sent.contains(r#"routes web ["pem"], certificate *.a.org"#) && !sent.contains("dns"),
+            "{sent}"
+        );
     }
 }
 
