@@ -95,11 +95,11 @@ packages-test:
 		openssl=openssl htpasswd=apache2-utils nginx=nginx-light pebble=pebble knotd=knot tmux=tmux git=git sshd=openssh-server ssh=openssh-client \
 		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
 		npm=npm zsh=zsh fish=fish python3-docker python3-jsonschema \
-		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack python3-seccomp
+		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack python3-seccomp wireguard-go=wireguard-go
 
 packages-bench:
 	@./deploy/packages.sh cc=build-essential ip=iproute2 unshare=util-linux dockerd=docker.io containerd=containerd runc=runc \
 		mmdebstrap=mmdebstrap busybox-static docker-registry=docker-registry skopeo=skopeo \
 		nft=nftables haproxy=haproxy nginx=nginx-light wrk=wrk iperf3=iperf3 etcd=etcd-server openssl=openssl ps=procps \
-		caddy=caddy h2load=nghttp2-client pebble=pebble curl=curl \
+		caddy=caddy h2load=nghttp2-client pebble=pebble curl=curl wireguard-go=wireguard-go wg=wireguard-tools \
 		prometheus-node-exporter=prometheus-node-exporter chromium=chromium chromedriver=chromium-driver

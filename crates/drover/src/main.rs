@@ -80,6 +80,7 @@ fn main() -> ExitCode {
         Some("shim") => return container::shim_main(args),
         Some(log_driver::SUBCOMMAND) => return log_driver::forwarder_main(args),
         Some(dataplane::SUBCOMMAND) => return dataplane::main(args),
+        Some(userspace_wireguard::SUBCOMMAND) => return userspace_wireguard::main(),
         Some(_) | None => {}
     }
     let matches = match definition().try_get_matches() {

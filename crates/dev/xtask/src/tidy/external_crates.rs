@@ -33,6 +33,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "ingress",
             "auth-client",
             "dataplane",
+            "userspace-wireguard",
             "image",
             "git-checkout",
             "lab",
@@ -58,6 +59,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         ],
     ),
     (&["instant-acme"], &["acme"]),
+    (&["gotatun"], &["userspace-wireguard"]),
     (
         &["rcgen"],
         &[
