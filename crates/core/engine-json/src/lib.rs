@@ -16,6 +16,7 @@ mod container_spec;
 mod decode;
 mod driver;
 mod dry_run;
+mod encryption;
 mod endpoint;
 mod error;
 mod event;
@@ -61,6 +62,7 @@ pub use container_spec::{
 pub use decode::{DecodeError, GoDeserializer, decode};
 pub use driver::Driver;
 pub use dry_run::{DryRunRequest, DryRunResult};
+pub use encryption::{DataPathEncryption, EncryptionPhase, EncryptionState, NodeTunnel};
 pub use endpoint::{Endpoint, EndpointSpec, PortConfig, VirtualIp};
 pub use error::ErrorBody;
 pub use event::{Actor, Event};

@@ -56,6 +56,9 @@ pub struct NodeDescription {
     /// The issuer of its certificate.
     #[serde(rename = "TLSInfo")]
     pub tls_info: TlsInfo,
+    /// An extension; absent without encryption.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<crate::NodeTunnel>,
 }
 
 /// The resources of a node.
@@ -166,10 +169,12 @@ impl From<&model::NodeDescription> for NodeDescription {
             generic,
             engine,
             tls_info,
+            tunnel,
             // The Engine API has no field for them.
             volumes: _,
             port_failures: _,
             host_networks: _,
+            path_mtu: _,
         } = description;
         let model::EngineDescription { version, labels, plugins } = engine;
         let plugins =
@@ -188,6 +193,7 @@ impl From<&model::NodeDescription> for NodeDescription {
                 plugins: plugins.collect(),
             },
             tls_info: tls_info.into(),
+            tunnel: tunnel.as_ref().map(Into::into),
         }
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::read_availability;
 use crate::omitempty::empty;
-use crate::{ObjectVersion, SwarmSpec, Time, TlsInfo};
+use crate::{DataPathEncryption, ObjectVersion, SwarmSpec, Time, TlsInfo};
 
 /// The cluster as `GET /swarm` shows it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -33,6 +33,9 @@ pub struct ClusterInfo {
     pub subnet_size: u32,
     /// The UDP port of VXLAN.
     pub data_path_port: u32,
+    /// An extension; absent while encryption is off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_path_encryption: Option<DataPathEncryption>,
     /// The join tokens; absent in `GET /info`.
     #[serde(skip_serializing_if = "empty")]
     pub join_tokens: Option<JoinTokens>,
@@ -59,7 +62,7 @@ impl fmt::Debug for JoinTokens {
 
 impl ClusterInfo {
     /// Converts the cluster, without its join tokens.
-    pub fn new(cluster: &model::Cluster, tls_info: TlsInfo) -> Self {
+    pub fn new(cluster: &model::Cluster, tls_info: TlsInfo, encryption: Option<DataPathEncryption>) -> Self {
         Self {
             id: cluster.id.to_string(),
             version: cluster.meta.version.into(),
@@ -71,14 +74,19 @@ impl ClusterInfo {
             default_addr_pool: cluster.address_pools.iter().map(Subnet::to_string).collect(),
             subnet_size: cluster.subnet_prefix.into(),
             data_path_port: cluster.data_path_port.into(),
+            data_path_encryption: encryption,
             join_tokens: None,
         }
     }
 
     /// Converts the cluster, with its join tokens.
-    pub fn with_tokens(cluster: &model::Cluster, tls_info: TlsInfo) -> Self {
+    pub fn with_tokens(
+        cluster: &model::Cluster,
+        tls_info: TlsInfo,
+        encryption: Option<DataPathEncryption>,
+    ) -> Self {
         let model::JoinTokens { worker, manager } = cluster.join_tokens.clone();
-        Self { join_tokens: Some(JoinTokens { worker, manager }), ..Self::new(cluster, tls_info) }
+        Self { join_tokens: Some(JoinTokens { worker, manager }), ..Self::new(cluster, tls_info, encryption) }
     }
 }
 

@@ -71,6 +71,8 @@ pub struct NewNode {
     pub availability: String,
     /// `false` for a node of an earlier version, which always sends VXLAN packets to the default port.
     pub supports_data_path_port: bool,
+    /// `false` for a node of an earlier version, which cannot encrypt the data path.
+    pub supports_encryption: bool,
     /// The newest format version that it supports.
     pub format_version: FormatVersion,
 }
@@ -122,8 +124,14 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
     }
 
     async fn issue(&self, request: Request<pb::IssueRequest>) -> Result<Response<pb::IssueResponse>, Status> {
-        let pb::IssueRequest { token, csr_pem, availability, supports_data_path_port, format_version } =
-            request.into_inner();
+        let pb::IssueRequest {
+            token,
+            csr_pem,
+            availability,
+            supports_data_path_port,
+            supports_encryption,
+            format_version,
+        } = request.into_inner();
         let format_version = match format_version {
             0 if supports_data_path_port => FormatVersion::V2,
             number => FormatVersion::new(number),
@@ -134,7 +142,14 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
         // The certificate is signed first, so that an invalid request adds no node.
         let response = sign(&authority, &csr_pem, &node_id, role)?;
         self.source
-            .admit(NewNode { node_id, role, availability, supports_data_path_port, format_version })
+            .admit(NewNode {
+                node_id,
+                role,
+                availability,
+                supports_data_path_port,
+                supports_encryption,
+                format_version,
+            })
             .await?;
         Ok(Response::new(pb::IssueResponse { managers: self.source.managers(), ..response }))
     }

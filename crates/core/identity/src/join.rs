@@ -86,6 +86,7 @@ pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result
         csr_pem: request_pem,
         availability: availability.to_owned(),
         supports_data_path_port: true,
+        supports_encryption: true,
         format_version: format_version::FormatVersion::CURRENT.number(),
     };
     let mut client = CaClient::new(connect_with(remote, joining_node_config(Some(anchors))));

@@ -409,127 +409,39 @@ catalogue! {
         summary: "devices of the node, also [CDI devices](../containers.md#gpus-and-other-devices) such as \
                   `nvidia.com/gpu=all`",
     };
-    ACME_DIRECTORY = Label {
-        name: "drover.acme.directory",
-        object: Object::Cluster,
-        value: Type::Text("an https:// URL, letsencrypt, letsencrypt-staging or none"),
-        since: FormatVersion::V3,
-        change: Change::Immediate,
-        flag: Some("--acme-directory"),
-        compose_key: None,
-        example: "letsencrypt-staging",
-        summary: "the server for [automatic certificates](../certificates.md#automatic-certificates)",
-    };
-    ACME_EMAIL = Label {
-        name: "drover.acme.email",
-        object: Object::Cluster,
-        value: Type::Text("one email address"),
-        since: FormatVersion::V3,
-        change: Change::Immediate,
-        flag: Some("--acme-email"),
-        compose_key: None,
-        example: "admin@example.com",
-        summary: "the contact address of the account",
-    };
-    ACME_CA = Label {
-        name: "drover.acme.ca",
-        object: Object::Cluster,
-        value: Type::Text("certificates in PEM format, without a key"),
-        since: FormatVersion::V3,
-        change: Change::Immediate,
-        flag: Some("--acme-ca"),
-        compose_key: None,
-        example: "-----BEGIN CERTIFICATE-----…",
-        summary: "further certificates that are trusted for the ACME server",
-    };
-    ACME_CHALLENGE = Label {
-        name: "drover.acme.challenge",
-        object: Object::Cluster,
-        value: Type::Choice(&["http-01", "tls-alpn-01"]),
-        since: FormatVersion::V3,
-        change: Change::Immediate,
-        flag: Some("--acme-challenge"),
-        compose_key: None,
-        example: "http-01",
-        summary: "the only challenge for hosts without a DNS provider",
-    };
-    ACME_DNS = Label {
-        name: "drover.acme.dns",
-        object: Object::Cluster,
-        value: Type::Text("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--acme-dns"),
-        compose_key: None,
-        example: "*.example.com=dns",
-        summary: "the [DNS providers](../certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates",
-    };
-    ACME_EAB = Label {
-        name: "drover.acme.eab",
-        object: Object::Cluster,
-        value: Type::Text("the name of a secret"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--acme-eab"),
-        compose_key: None,
-        example: "eab",
-        summary: "the key for [external account binding](../certificates.md#other-authorities)",
-    };
-    ACME_PROFILE = Label {
-        name: "drover.acme.profile",
-        object: Object::Cluster,
-        value: Type::Text("the name of a profile"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--acme-profile"),
-        compose_key: None,
-        example: "shortlived",
-        summary: "the profile of the ACME server for new orders",
-    };
-    TRAEFIK_LABELS = Label {
-        name: "drover.traefik_labels",
-        object: Object::Cluster,
-        value: Type::Boolean,
-        since: FormatVersion::V3,
-        change: Change::Immediate,
-        flag: Some("--traefik-labels"),
-        compose_key: None,
-        example: "true",
-        summary: "serves the [routes](../routes.md) in Traefik's labels",
-    };
-    TRAEFIK_STRICT = Label {
-        name: "drover.traefik_strict",
-        object: Object::Cluster,
-        value: Type::Boolean,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--traefik-strict"),
-        compose_key: None,
-        example: "true",
-        summary: "reads Traefik's labels [strictly](../traefik.md#clusters-that-are-not-strict)",
-    };
-    TRUSTED_PROXIES = Label {
-        name: "drover.trusted_proxies",
-        object: Object::Cluster,
-        value: Type::Text("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--trusted-proxies"),
-        compose_key: None,
-        example: "10.0.0.0/24",
-        summary: "the [load balancers](../load-balancers.md) that may name the client of a request",
-    };
-    TRUSTED_PROXY_HEADER = Label {
-        name: "drover.trusted_proxy_header",
-        object: Object::Cluster,
-        value: Type::Choice(&["x-forwarded-for", "forwarded"]),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--trusted-proxy-header"),
-        compose_key: None,
-        example: "forwarded",
-        summary: "the header in which they do so",
-    };
+    ACME_DIRECTORY = cluster_setting!("drover.acme.directory", "--acme-directory", V3,
+        Type::Text("an https:// URL, letsencrypt, letsencrypt-staging or none"), "letsencrypt-staging",
+        "the server for [automatic certificates](../certificates.md#automatic-certificates)");
+    ACME_EMAIL = cluster_setting!("drover.acme.email", "--acme-email", V3,
+        Type::Text("one email address"), "admin@example.com",
+        "the contact address of the account");
+    ACME_CA = cluster_setting!("drover.acme.ca", "--acme-ca", V3,
+        Type::Text("certificates in PEM format, without a key"), "-----BEGIN CERTIFICATE-----…",
+        "further certificates that are trusted for the ACME server");
+    ACME_CHALLENGE = cluster_setting!("drover.acme.challenge", "--acme-challenge", V3,
+        Type::Choice(&["http-01", "tls-alpn-01"]), "http-01",
+        "the only challenge for hosts without a DNS provider");
+    ACME_DNS = cluster_setting!("drover.acme.dns", "--acme-dns", V4,
+        Type::Text("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"), "*.example.com=dns",
+        "the [DNS providers](../certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates");
+    ACME_EAB = cluster_setting!("drover.acme.eab", "--acme-eab", V4,
+        Type::Text("the name of a secret"), "eab",
+        "the key for [external account binding](../certificates.md#other-authorities)");
+    ACME_PROFILE = cluster_setting!("drover.acme.profile", "--acme-profile", V4,
+        Type::Text("the name of a profile"), "shortlived",
+        "the profile of the ACME server for new orders");
+    TRAEFIK_LABELS = cluster_setting!("drover.traefik_labels", "--traefik-labels", V3,
+        Type::Boolean, "true",
+        "serves the [routes](../routes.md) in Traefik's labels");
+    TRAEFIK_STRICT = cluster_setting!("drover.traefik_strict", "--traefik-strict", V4,
+        Type::Boolean, "true",
+        "reads Traefik's labels [strictly](../traefik.md#clusters-that-are-not-strict)");
+    TRUSTED_PROXIES = cluster_setting!("drover.trusted_proxies", "--trusted-proxies", V4,
+        Type::Text("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"), "10.0.0.0/24",
+        "the [load balancers](../load-balancers.md) that may name the client of a request");
+    TRUSTED_PROXY_HEADER = cluster_setting!("drover.trusted_proxy_header", "--trusted-proxy-header", V4,
+        Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
+        "the header in which they do so");
     OPTION_SET = Label {
         name: "drover.options.NAME.OPTION",
         object: Object::Cluster,
@@ -541,28 +453,18 @@ catalogue! {
         example: "true",
         summary: "an option of an [option set](../option-sets.md)",
     };
-    CRONJOB_LABELS = Label {
-        name: "drover.cronjob_labels",
-        object: Object::Cluster,
-        value: Type::Boolean,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--cronjob-labels"),
-        compose_key: None,
-        example: "true",
-        summary: "schedules the services with the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)",
-    };
-    WEBHOOK_URL = Label {
-        name: "drover.webhook.url",
-        object: Object::Cluster,
-        value: Type::Text("an http:// or https:// URL"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--webhook-url"),
-        compose_key: None,
-        example: "https://chat.example.com/hooks/TOKEN",
-        summary: "receives [notifications](../operate/problems.md#notifications) of problems",
-    };
+    CRONJOB_LABELS = cluster_setting!("drover.cronjob_labels", "--cronjob-labels", V4,
+        Type::Boolean, "true",
+        "schedules the services with the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)");
+    WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
+        Type::Text("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
+        "receives [notifications](../operate/problems.md#notifications) of problems");
+    DATA_PATH_ENCRYPTION = cluster_setting!("drover.data_path.encryption", "--data-path-encryption", V4,
+        Type::Boolean, "true",
+        "[encrypts](../encryption.md) the traffic between nodes; an update without the label keeps it");
+    DATA_PATH_ENCRYPTION_PORT = cluster_setting!("drover.data_path.encryption_port", "--data-path-encryption-port", V4,
+        Type::Text("a port from 1024 to 65535"), "4790",
+        "the UDP port of the tunnel, by default the data path port + 1; an update without the label keeps it");
     VERSION_OF = Label {
         name: "drover.stack.version-of",
         object: Object::Secret,

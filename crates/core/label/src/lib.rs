@@ -32,6 +32,23 @@ macro_rules! route_option {
     };
 }
 
+/// Defines a label of the cluster that a flag of `swarm update` sets.
+macro_rules! cluster_setting {
+    ($name:literal, $flag:literal, $since:ident, $value:expr, $example:literal, $summary:literal) => {
+        Label {
+            name: $name,
+            object: Object::Cluster,
+            value: $value,
+            since: FormatVersion::$since,
+            change: Change::Immediate,
+            flag: Some($flag),
+            compose_key: None,
+            example: $example,
+            summary: $summary,
+        }
+    };
+}
+
 mod catalogue;
 mod name;
 pub mod value;

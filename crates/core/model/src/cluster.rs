@@ -43,6 +43,11 @@ pub struct Cluster {
     pub acme_account: Option<crate::AcmeAccount>,
     /// The lock of the upgrade that is in progress. Written by: `control`.
     pub upgrade_lock: Option<UpgradeLock>,
+    /// Absent while nodes have no tunnels. Written by: `leader`; by `control` in a new or restored cluster, and to request
+    /// new keys.
+    pub encryption: Option<crate::Encryption>,
+    /// The smallest path MTU that nodes have reported, to which all overlays adapt. Written by: `leader`.
+    pub path_mtu: Option<u32>,
 }
 
 /// The lock that keeps upgrades from running at the same time. Managers of earlier releases drop it, and its holder then
@@ -275,6 +280,8 @@ mod tests {
             removed_nodes: BTreeMap::new(),
             acme_account: None,
             upgrade_lock: None,
+            encryption: None,
+            path_mtu: None,
             users: BTreeMap::new(),
         }
     }

@@ -14,6 +14,7 @@ mod cluster;
 mod confidential_label;
 mod container;
 mod daemon_ports;
+mod encryption;
 mod endpoint;
 mod extension;
 mod id;
@@ -61,6 +62,10 @@ pub use cluster::{
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use daemon_ports::DaemonPorts;
+pub use encryption::{
+    Encryption, EncryptionPhase, TunnelImplementation, TunnelKey, TunnelSettings, TunnelStatus,
+    tunnel_address,
+};
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };

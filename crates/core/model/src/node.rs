@@ -191,6 +191,9 @@ pub struct NodeDescription {
     pub port_failures: Vec<PortFailure>,
     /// The subnets of the host's addresses, its gateways and the destinations of its routes, which overlays avoid.
     pub host_networks: Vec<Subnet>,
+    pub tunnel: Option<crate::TunnelStatus>,
+    /// The smallest MTU of the paths to other nodes, if it is below that of the node's link.
+    pub path_mtu: Option<u32>,
 }
 
 /// A published port on which a node cannot listen, usually because another program does. The node keeps trying.
@@ -258,8 +261,8 @@ pub struct EngineDescription {
 /// A plugin (driver) of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
-    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Ports`, `Format`, `Condition`, `DaemonPort`, `RegistryPort` or
-    /// `RegistryMirror`.
+    /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Ports`, `Format`, `Condition`, `DaemonPort`, `RegistryPort`,
+    /// `RegistryMirror` or `DataPath`.
     pub kind: String,
     pub name: String,
 }

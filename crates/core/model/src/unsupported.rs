@@ -22,9 +22,7 @@ impl NetworkSpec {
         if !matches!(self.ipam.driver.as_str(), "" | "default") {
             return Some(format!("the ipam driver {} is not supported: use default", self.ipam.driver));
         }
-        let is_encrypted = self.driver_opts.contains_key("encrypted");
-        is_encrypted
-            .then(|| "--opt encrypted is not supported: traffic between nodes is not encrypted".to_owned())
+        None
     }
 
     /// Refuses an MTU that an overlay cannot have.

@@ -15,7 +15,14 @@ impl View {
     /// Returns the ports that no service may publish, each with a node that uses it, or `None` if all nodes do.
     pub fn reserved_ports(&self) -> BTreeMap<(Protocol, u16), Option<NodeId>> {
         let of_all = DaemonPorts::default().reserved.into_iter().map(|port| (Protocol::Tcp, port));
-        let data_path = self.cluster().map(|cluster| (Protocol::Udp, cluster.data_path_port));
+        let data_path = self.cluster().into_iter().flat_map(|cluster| {
+            [
+                Some(cluster.data_path_port),
+                cluster.requested_tunnel_port(),
+                cluster.tunnel().map(|tunnel| tunnel.port),
+            ]
+        });
+        let data_path = data_path.flatten().map(|port| (Protocol::Udp, port));
         let mut ports: BTreeMap<_, _> = of_all.chain(data_path).map(|port| (port, None)).collect();
         for node in self.nodes() {
             for port in DaemonPorts::of_node(node).reserved {

@@ -36,6 +36,8 @@ pub enum Feature {
     Revisions,
     /// A manager without it drops the requests to renew and to revoke certificates.
     CertificateRequests,
+    /// A manager without it tells its nodes to send clear text.
+    Encryption,
     /// Labels, or spellings of their values, of this version. A manager without it ignores them.
     Labels(FormatVersion),
 }
@@ -51,6 +53,7 @@ impl Feature {
             | Self::Fencing
             | Self::StrictTraefik
             | Self::Swap
+            | Self::Encryption
             | Self::CertificateRequests
             | Self::Revisions
             | Self::HostAddresses
@@ -69,6 +72,7 @@ impl Feature {
             Self::VolumeBindings => "binding volumes",
             Self::Revisions => "recording revisions",
             Self::Fencing => "fencing",
+            Self::Encryption => "encrypting the data path",
             Self::CertificateRequests => "renewing or revoking a certificate on request",
             Self::StrictTraefik => "reading the labels of Traefik strictly",
             Self::Rebalancing => "rebalancing",
@@ -129,6 +133,7 @@ impl Object {
 
     fn named_feature(&self) -> Option<Feature> {
         match self {
+            Self::Cluster(cluster) if cluster.encryption.is_some() => Some(Feature::Encryption),
             Self::Revision(_) => Some(Feature::Revisions),
             Self::VolumeBinding(_) => Some(Feature::VolumeBindings),
             Self::Service(service) if service.rebalance.is_some() => Some(Feature::Rebalancing),

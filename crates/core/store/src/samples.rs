@@ -29,6 +29,8 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         removed_nodes: Default::default(),
         acme_account: None,
         upgrade_lock: None,
+        encryption: None,
+        path_mtu: None,
         users: Default::default(),
     }
 }

@@ -188,6 +188,28 @@ pub struct AssignedNode {
     pub bound_volumes: model::Labels,
     /// Only for the node itself.
     pub trusted_proxies: route::TrustedProxies,
+    pub data_path: AssignedDataPath,
+}
+
+/// The encryption and the MTU of a node's traffic to other nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct AssignedDataPath {
+    /// Only for other nodes: the public key in use.
+    pub tunnel_key: Option<model::TunnelKey>,
+    /// The receiver tests its tunnel to this node.
+    pub is_probed: bool,
+    /// Only for the node itself. Boxed, so that other items do not grow.
+    pub tunnel: Option<Box<AssignedTunnel>>,
+    /// Only for the node itself: the path MTU of the cluster.
+    pub path_mtu: Option<u32>,
+}
+
+/// The tunnel of the receiving node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AssignedTunnel {
+    pub settings: model::TunnelSettings,
+    /// The UDP port of VXLAN.
+    pub data_path_port: u16,
 }
 
 /// A port published on every node.
@@ -432,6 +454,7 @@ mod tests {
                     manager_address: None,
                     bound_volumes: Default::default(),
                     trusted_proxies: Default::default(),
+                    data_path: Default::default(),
                 }),
                 items(&[(8080, 80)])[&ItemKey::Port(8080, Protocol::Udp)].clone(),
                 AssignmentItem::Service(AssignedService {

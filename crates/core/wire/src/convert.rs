@@ -27,6 +27,7 @@ mod certificate;
 mod change;
 mod cluster;
 mod container;
+mod encryption;
 mod endpoint;
 mod enums;
 mod id;

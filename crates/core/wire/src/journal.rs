@@ -10,7 +10,7 @@ use crate::assignment::{AssignmentItem, AssignmentItems, ItemKey, differences};
 use crate::field::{convert_list, convert_required};
 use crate::{Error, pb};
 
-/// The oldest format version that can read a journal without policies and host addresses: all fields that were added since are optional.
+/// The oldest format version that can read a journal without policies, host addresses and a tunnel: all fields that were added since are optional.
 const FORMAT_VERSION: FormatVersion = FormatVersion::V1;
 
 /// The observed statuses of an agent's tasks.
@@ -20,6 +20,11 @@ pub type Statuses = OrdMap<TaskId, TaskStatus>;
 fn has_host_ips(item: &AssignmentItem) -> bool {
     matches!(item, AssignmentItem::Port(port) if !port.host_ips.is_empty())
         || matches!(item, AssignmentItem::TaskTemplate(spec) if spec.endpoint.host_ports().any(model::PortSpec::is_restricted))
+}
+
+/// Returns `true` if a release that ignores a part of the item would send clear text.
+fn has_tunnel(item: &AssignmentItem) -> bool {
+    matches!(item, AssignmentItem::Node(node) if node.data_path.tunnel.is_some())
 }
 
 /// Encodes the entry that leads from the state already written to the latest one; an empty written state results in a
@@ -36,7 +41,10 @@ pub fn encode_entry(
         )
     };
     for (old_item, new_item) in differences(written.0, latest.0).filter(may_be_written) {
-        if matches!(new_item, Some(AssignmentItem::Policy(_))) || new_item.is_some_and(has_host_ips) {
+        if matches!(new_item, Some(AssignmentItem::Policy(_)))
+            || new_item.is_some_and(has_host_ips)
+            || new_item.is_some_and(has_tunnel)
+        {
             entry.format_version = FormatVersion::V4.number();
         }
         match (old_item, new_item) {
@@ -175,8 +183,9 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn only_policies_and_host_addresses_require_version_4(item in samples::item()) {
-            let expected = if matches!(item, AssignmentItem::Policy(_)) || has_host_ips(&item) { 4 } else { 1 };
+        fn only_policies_host_addresses_and_tunnels_require_version_4(item in samples::item()) {
+            let is_new = matches!(item, AssignmentItem::Policy(_)) || has_host_ips(&item) || has_tunnel(&item);
+            let expected = if is_new { 4 } else { 1 };
 
             let (bytes, _) = written(&[(AssignmentItems::unit(item.key(), item), Statuses::new())]);
 

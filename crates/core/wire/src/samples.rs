@@ -14,6 +14,7 @@ use store::{Change, Conflict, Key, Object};
 use crate::entry::LogEntry;
 
 mod cluster;
+mod encryption;
 mod item;
 mod node;
 mod routes;

@@ -39,6 +39,10 @@ pub const CONTROLLERS: &[Controller] = &[
         name: "former-nodes",
         create: |context| context.control.clone().remove_former_nodes().boxed(),
     },
+    Controller {
+        name: "data-path",
+        create: |context| leader::reconcile_data_path(context.proposer()).boxed(),
+    },
     Controller { name: "manager-addresses", create: manager_addresses },
     Controller { name: "autolock", create: autolock },
     Controller { name: "certificates", create: certificates },

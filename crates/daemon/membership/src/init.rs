@@ -234,6 +234,7 @@ impl ValidatedInit {
         let mut spec = request.spec.apply_to(ClusterSpec::default())?;
         spec.autolock |= request.auto_lock_managers;
         spec.validate()?;
+        spec.validate_tunnel_port(data_path_port)?;
         Ok(Self { addresses, spec, availability, address_pools, subnet_prefix, data_path_port })
     }
 }

@@ -74,6 +74,15 @@ components:
         Resources: {$ref: '#/components/schemas/NodeResources'}
         Engine: {$ref: '#/components/schemas/EngineDescription'}
         TLSInfo: {$ref: '#/components/schemas/TlsInfo', description: The issuer of its certificate.}
+        Tunnel: {$ref: '#/components/schemas/NodeTunnel', x-drover-extension: true}
+
+    NodeTunnel:
+      type: object
+      description: The WireGuard tunnel of a node; absent without encryption.
+      properties:
+        Implementation: {type: string, enum: [kernel, userspace]}
+        PublicKey: {type: string, description: The key in use as base64.}
+        Error: {type: string, description: The reason why the tunnel does not work.}
 
     NodeResources:
       type: object

@@ -49,6 +49,11 @@ paths:
           schema: {type: boolean}
           description: Replaces the join token of managers.
         - {name: rotateManagerUnlockKey, in: query, schema: {type: boolean}, description: Replaces the unlock key.}
+        - name: rotateDataPathKeys
+          in: query
+          x-drover-extension: true
+          schema: {type: boolean}
+          description: Lets all nodes replace the keys of their tunnels.
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/SwarmSpec'}}}}
       responses:
         '200': {description: The change is stored.}
@@ -99,6 +104,20 @@ components:
         SubnetSize: {type: integer, description: The prefix length of a subnet.}
         DataPathPort: {type: integer, description: The UDP port of VXLAN.}
         JoinTokens: {$ref: '#/components/schemas/JoinTokens', description: The join tokens; absent in `GET /info`.}
+        DataPathEncryption: {$ref: '#/components/schemas/DataPathEncryption', x-drover-extension: true}
+
+    DataPathEncryption:
+      type: object
+      description: The encryption of traffic between nodes, which a label of the cluster requests; absent while it is off.
+      required: [State, Port, KeyRotationInProgress, PendingNodes, DownNodes, Errors]
+      properties:
+        State: {type: string, enum: [enabling, enabled, disabling]}
+        Phase: {type: string, enum: [prepared, probing, sending, enforced], description: The step of the switch.}
+        Port: {type: integer, description: The UDP port of WireGuard.}
+        KeyRotationInProgress: {type: boolean}
+        PendingNodes: {type: array, items: {type: string}, description: The nodes for which the step waits.}
+        DownNodes: {type: array, items: {type: string}, description: The nodes that are down and may send clear text.}
+        Errors: {type: array, items: {type: string}, description: The first ten failures of nodes and pairs of nodes.}
 
     JoinTokens:
       type: object

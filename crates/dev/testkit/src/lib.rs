@@ -11,6 +11,7 @@
 
 mod cluster;
 mod describe;
+pub mod encryption;
 pub mod invariants;
 pub mod notation;
 mod scenario;

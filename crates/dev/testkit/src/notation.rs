@@ -147,6 +147,8 @@ fn default_cluster() -> Cluster {
         removed_nodes: Default::default(),
         acme_account: None,
         upgrade_lock: None,
+        encryption: None,
+        path_mtu: None,
         users: Default::default(),
     }
 }
@@ -229,6 +231,8 @@ fn default_description(name: &str) -> NodeDescription {
         volumes: model::VolumeInventory::default(),
         port_failures: Vec::new(),
         host_networks: Vec::new(),
+        tunnel: None,
+        path_mtu: None,
     }
 }
 

@@ -35,7 +35,14 @@ impl CaSource for Admission {
     }
 
     async fn admit(&self, node: NewNode) -> Result<(), Status> {
-        let NewNode { node_id, role, availability, supports_data_path_port, format_version } = node;
+        let NewNode {
+            node_id,
+            role,
+            availability,
+            supports_data_path_port,
+            supports_encryption,
+            format_version,
+        } = node;
         let port = self.proposer.view().cluster().map(|cluster| cluster.data_path_port);
         if let Some(port) =
             port.filter(|port| *port != Cluster::DATA_PATH_PORT_DEFAULT && !supports_data_path_port)
@@ -56,6 +63,12 @@ impl CaSource for Admission {
         let admitted = self.proposer.update(|view| {
             if view.node(id).is_some() {
                 return Ok::<_, Error>(Vec::new());
+            }
+            let is_encrypted =
+                |cluster: &Cluster| cluster.spec.requests_encryption() || cluster.encryption.is_some();
+            if !supports_encryption && view.cluster().is_some_and(|cluster| is_encrypted(cluster)) {
+                let text = "this cluster encrypts its data path: upgrade Drover on this node";
+                return Err(Error::new(ErrorKind::FailedPrecondition, text));
             }
             if node.role == Role::Manager {
                 manager_version::check(view, "this node", Some(format_version))?;

@@ -1,12 +1,13 @@
 //! Initialization of a cluster, and changes of its settings.
 
 use model::{
-    Availability, Cluster, ClusterId, ClusterSpec, JoinTokens, Meta, Network, NetworkId, NetworkSpec, Node,
-    NodeId, NodeSpec, NodeState, NodeStatus, Role, RootCa, Subnet, UnlockKey, Version,
+    Availability, Cluster, ClusterId, ClusterSpec, Encryption, EncryptionPhase, JoinTokens, Meta, Network,
+    NetworkId, NetworkSpec, Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, RootCa, Subnet, UnlockKey,
+    Version,
 };
 use store::{Change, Object};
 
-use crate::{Control, Error, ca_rotation, error::ErrorKind, traefik};
+use crate::{Control, Error, ca_rotation, data_path, error::ErrorKind, traefik};
 
 /// The initial state of a cluster.
 #[derive(Debug, Clone)]
@@ -51,6 +52,10 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         ingress,
     } = initial;
     traefik::default_to_strict(&mut spec.labels);
+    // There is no traffic to keep, so that the earlier phases are not needed.
+    let encryption = spec
+        .requests_encryption()
+        .then(|| Encryption::new(EncryptionPhase::Enforced, spec.tunnel_port(data_path_port), 1));
     let meta = Meta::default();
     let cluster = Cluster {
         id,
@@ -68,6 +73,8 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         removed_nodes: Default::default(),
         acme_account: None,
         upgrade_lock: None,
+        encryption,
+        path_mtu: None,
         users: Default::default(),
     };
     let ingress = Network {
@@ -115,6 +122,8 @@ pub struct Rotation {
     pub unlock_key: Option<String>,
     /// The new CA, if provided by the user. Without it, increasing the counter in the spec generates one.
     pub root_ca: Option<RootCa>,
+    /// Lets nodes replace the keys of their tunnels, as a new CA does.
+    pub data_path_keys: bool,
 }
 
 impl Control {
@@ -141,8 +150,13 @@ impl Control {
         if rotate.root_ca.is_some() || spec.ca_force_rotate > cluster.spec.ca_force_rotate {
             next.root_rotation = Some(ca_rotation::start_rotation(cluster, rotate.root_ca)?);
         }
+        if rotate.data_path_keys || (next.encryption.is_some() && next.root_rotation != cluster.root_rotation)
+        {
+            data_path::request_keys(&view, &mut next)?;
+        }
         crate::acme_secret::check_settings(&view, &spec.labels)?;
         next.spec = spec;
+        data_path::update_settings(&view, cluster, &mut next)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
         crate::trusted_proxies::check(&view, &cluster.spec.labels, &next.spec.labels)?;
         traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;

@@ -26,6 +26,7 @@ mod certificate;
 mod certificate_source;
 mod cluster;
 mod control;
+mod data_path;
 mod dry_run;
 mod error;
 pub mod find;

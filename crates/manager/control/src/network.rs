@@ -11,7 +11,7 @@ use model::{
 };
 use store::{Change, Key, View};
 
-use crate::{Control, Error, error::ErrorKind, find, unsupported};
+use crate::{Control, Error, data_path, error::ErrorKind, find, unsupported};
 
 /// The names of predefined networks, and the name that stands for the default one.
 const RESERVED_NAMES: [&str; 4] = ["bridge", "host", "none", "default"];
@@ -61,6 +61,7 @@ impl Control {
 pub(crate) fn create_changes(view: &View, id: NetworkId, spec: NetworkSpec) -> Result<Vec<Change>, Error> {
     spec.validate()?;
     unsupported::check_network(&spec)?;
+    data_path::check_network(view, &spec)?;
     check_conflicts(view, &spec)?;
     let meta = Meta::default();
     let network =

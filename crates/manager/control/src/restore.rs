@@ -18,7 +18,7 @@ pub struct NewManager {
     pub description: Option<NodeDescription>,
 }
 
-/// Returns the state of a backup with a new manager. Only nodes and the list of revoked ones change.
+/// Returns the state of a backup with a new manager. Only nodes, the list of revoked ones and the epoch of tunnels change.
 ///
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
 /// down: their removal would release the copies to which replicas are bound.
@@ -34,6 +34,11 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
         for node in view.nodes().filter(|node| is_manager(node)) {
             cluster.record_removed_node(node.id, now);
         }
+        // Nodes may have changed their phase since the backup.
+        if let Some(encryption) = &mut cluster.encryption {
+            encryption.tunnel.epoch = index;
+            encryption.is_confirmed = false;
+        }
         changes.push(Change::Put(cluster.into()));
     }
     view.apply(index, now, changes)?;
@@ -48,6 +53,10 @@ fn after_restore(node: &Node) -> Option<Node> {
             role: Role::Worker,
             spec: NodeSpec { role: Role::Worker, ..node.spec.clone() },
             spec_based_on: node.meta.version,
+            description: node
+                .description
+                .clone()
+                .map(|description| Box::new(NodeDescription { tunnel: None, ..*description })),
             status: status(NodeState::Down, "was a manager before the cluster was restored from a backup"),
             ..node.clone()
         });
@@ -90,6 +99,22 @@ mod tests {
         let states = ["a", "b", "c"].map(|name| node(name).status.state);
         assert_eq!(states, [NodeState::Down, NodeState::Unknown, NodeState::Down]);
         assert!(node("a").has_volume("data") && node("a").spec.labels.contains_key("rack"));
+    }
+
+    #[test]
+    fn former_managers_lose_their_tunnels_and_other_nodes_confirm_theirs_again() {
+        let backup =
+            testkit::encryption::cluster_in(model::EncryptionPhase::Enforced, "node a manager | node b");
+        let manager = NewManager { id: id("new"), availability: Availability::Active, description: None };
+
+        let restored = restored_view(backup, manager, NOW).unwrap();
+
+        assert_eq!(["a", "b"].map(|name| restored.node(id(name)).unwrap().tunnel().is_some()), [false, true]);
+        let progress = encryption::progress(&restored).unwrap();
+        assert_eq!(
+            (progress.phase, progress.pending.len(), progress.down.len()),
+            (Some(model::EncryptionPhase::Enforced), 2, 0)
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! A changed task status alone is not sent to the node of the task, which has reported it. Other nodes receive it
 //! only if it adds or removes an endpoint.
 
+mod data_path;
 mod policy;
 mod routes;
 mod volumes;
@@ -119,6 +120,9 @@ fn changed_keys(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: N
     }
     if supports_host_ips(before.view, node) != supports_host_ips(after.view, node) {
         keys.extend(after.view.services().flat_map(|service| port_keys(service)));
+    }
+    if data_path::affects_all_peers(before.view, after.view) {
+        keys.extend(after.view.node_ids().map(ItemKey::Node));
     }
     if before.managers != after.managers {
         keys.extend(before.managers.keys().chain(after.managers.keys()).map(|node| ItemKey::Node(*node)));
@@ -296,6 +300,7 @@ impl<'a> NodeView<'a> {
                     number: node.number,
                     manager_address,
                     bound_volumes,
+                    data_path: data_path::item(view, node, self.node),
                     trusted_proxies: if id == self.node {
                         routes::trusted_proxies(view)
                     } else {

@@ -295,7 +295,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::failed_precondition("this manager is not the leader"));
         }
         let view = self.proposer.view();
-        let pb::RelayRequest { live, reports } = request.into_inner();
+        let pb::RelayRequest { live, reports, round_trips: _ } = request.into_inner();
         for pb::ReportDigest { node_id, digest } in reports {
             if let Some(node) = node_id.parse().ok().and_then(|id| view.node(id)) {
                 self.report_digests.insert(node.id, digest);
@@ -303,7 +303,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         }
         let nodes = live.iter().filter_map(|node| node.parse().ok());
         nodes.filter(|node| view.node(*node).is_some()).for_each(|node| self.heartbeats.send(node));
-        Ok(Response::new(pb::RelayResponse {}))
+        Ok(Response::new(pb::RelayResponse::default()))
     }
 
     async fn watch_settled(

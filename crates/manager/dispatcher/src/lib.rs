@@ -13,6 +13,7 @@ mod assignment;
 mod caller;
 mod dispatcher;
 mod heartbeats;
+mod hello;
 pub mod legacy;
 mod liveness;
 mod liveness_monitor;

@@ -148,7 +148,12 @@ async fn forward_heartbeats(
     let live = recent.keys().map(NodeId::to_string).collect();
     let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
     let reports = digests.take().into_iter().map(report).collect();
-    match tokio::time::timeout(TIMEOUT, client.relay(pb::RelayRequest { live, reports })).await {
+    match tokio::time::timeout(
+        TIMEOUT,
+        client.relay(pb::RelayRequest { live, reports, round_trips: Vec::new() }),
+    )
+    .await
+    {
         Ok(Ok(_)) => recent.clear(),
         Ok(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
         Err(_) => tracing::debug!(leader, "the leader did not answer in time"),

@@ -21,7 +21,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A report of a node.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "a full queue takes 300 KB")]
+#[expect(clippy::large_enum_variant, reason = "a full queue takes 400 KB")]
 pub(crate) enum Report {
     /// The statuses of tasks. `stored` is notified when they are committed.
     Statuses { node: NodeId, statuses: Vec<(TaskId, TaskStatus)>, stored: oneshot::Sender<()> },
@@ -129,9 +129,11 @@ impl Batch {
             self.statuses.iter().filter_map(|(id, (node, status))| status_change(view, *id, *node, status));
         let hellos = self.hellos.iter().filter_map(|(id, (description, address))| {
             let mut node = (**view.node(*id)?).clone();
+            let tunnel = crate::hello::tunnel_to_store(view, &node, description.tunnel.as_ref());
+            let description = NodeDescription { tunnel, ..description.clone() };
             let is_unchanged =
-                node.description.as_deref() == Some(description) && node.status.address == *address;
-            node.description = Some(Box::new(description.clone()));
+                node.description.as_deref() == Some(&description) && node.status.address == *address;
+            node.description = Some(Box::new(description));
             node.status.address = *address;
             (!is_unchanged).then(|| Change::Put(Object::from(node)))
         });

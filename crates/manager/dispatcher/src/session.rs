@@ -1,12 +1,11 @@
 //! The session of an agent with this manager.
 
 use std::collections::VecDeque;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use consensus::Proposer;
 use model::{NodeId, TaskId, TaskStatus};
-use store::{Feature, View};
+use store::View;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tonic::{Status, Streaming};
@@ -17,6 +16,7 @@ use wire::pb::agent_message::Kind as AgentKind;
 use crate::applied_index::{AppliedIndexes, SessionTracker};
 use crate::assignment::{self, AssignmentInput, ManagerAddresses};
 use crate::heartbeats::HeartbeatSender;
+use crate::hello::{self, Hello};
 use crate::report_batcher::{self, Report, ReportSender};
 use crate::report_digests::ReportDigests;
 
@@ -59,11 +59,11 @@ impl Session {
     pub async fn run(mut self, mut incoming: Streaming<pb::AgentMessage>) -> Result<(), Status> {
         let mut views = self.proposer.views();
         let mut applied_by_all = self.applied_indexes.applied_by_all();
+        let mut last_hello = self.receive_required_hello(&mut incoming).await?;
         let mut sent_state = self.send_complete(&mut views).await?;
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
         let mut lease_reads = JoinSet::new();
-        let mut last_hello = None;
         let connection_lost = wait_for_isolation(self.proposer.statuses());
         tokio::pin!(connection_lost);
         loop {
@@ -81,9 +81,8 @@ impl Session {
                         if let AgentKind::LeaseRequest(request) = &kind && lease_reads.is_empty() {
                             lease_reads.spawn(read_for_lease(self.proposer.clone(), request.sequence));
                         }
-                        let kind = repeat_hello(kind, &mut last_hello, &sent_state.view, self.node);
                         tokio::select! {
-                            result = self.handle_message(kind, &mut pending_commits) => result?,
+                            result = self.handle_message(kind, &sent_state.view, &mut last_hello, &mut pending_commits) => result?,
                             // Without a leader there may be no room for its report.
                             reason = &mut connection_lost => return Err(Status::unavailable(reason)),
                         }
@@ -114,6 +113,23 @@ impl Session {
                 }
             }
         }
+    }
+
+    /// Waits for the hello in an encrypted cluster, where a node that cannot encrypt must not get assignments.
+    async fn receive_required_hello(
+        &self,
+        incoming: &mut Streaming<pb::AgentMessage>,
+    ) -> Result<Option<Hello>, Status> {
+        if !hello::has_tunnels(&self.proposer.view()) {
+            return Ok(None);
+        }
+        let Some(AgentKind::Hello(hello)) = incoming.message().await?.and_then(|first| first.kind) else {
+            return Err(Status::invalid_argument("the session does not start with hello"));
+        };
+        let hello = Hello::parse(self.node, hello)?;
+        hello.check_encryption(&self.proposer.view())?;
+        self.report(hello.to_report(), hello.size_bytes).await?;
+        Ok(Some(hello))
     }
 
     async fn send_complete(&mut self, views: &mut watch::Receiver<View>) -> Result<SentState, Status> {
@@ -172,16 +188,23 @@ impl Session {
     async fn handle_message(
         &self,
         kind: AgentKind,
+        view: &View,
+        last_hello: &mut Option<Hello>,
         pending_commits: &mut JoinSet<Option<u64>>,
     ) -> Result<(), Status> {
+        last_hello.iter().try_for_each(|hello| hello.check_encryption(view))?;
         // Every message counts as a heartbeat.
         self.heartbeats.send(self.node);
         match kind {
             AgentKind::Hello(hello) => {
-                let size = wire::size_of(&hello);
-                self.report(parse_hello(self.node, hello)?, size).await
+                let hello = last_hello.insert(Hello::parse(self.node, hello)?);
+                self.report(hello.to_report(), hello.size_bytes).await
             }
-            AgentKind::Heartbeat(_) | AgentKind::Applied(_) | AgentKind::LeaseRequest(_) => Ok(()),
+            AgentKind::Heartbeat(_) => match last_hello.as_ref().filter(|hello| hello.needs_repeat(view)) {
+                Some(hello) => self.report(hello.to_report(), hello.size_bytes).await,
+                None => Ok(()),
+            },
+            AgentKind::Applied(_) | AgentKind::LeaseRequest(_) => Ok(()),
             AgentKind::Statuses(batch) => {
                 let (stored, done) = oneshot::channel();
                 let size = wire::size_of(&batch);
@@ -242,25 +265,6 @@ pub(crate) fn welcome(node: NodeId, view: &View) -> pb::Welcome {
     }
 }
 
-/// Replaces a heartbeat by the last hello if the ids of its volumes are not stored. Managers before format version 4 drop
-/// them whenever they write the node, and the agent repeats a description only after a change.
-fn repeat_hello(kind: AgentKind, last_hello: &mut Option<pb::Hello>, view: &View, node: NodeId) -> AgentKind {
-    let are_ids_dropped = || {
-        let description = view.node(node).and_then(|node| node.description.as_ref());
-        description
-            .is_some_and(|description| description.volumes.volumes.iter().all(|volume| volume.id.is_none()))
-            && view.supports(Feature::VolumeBindings)
-    };
-    if let AgentKind::Hello(hello) = &kind {
-        let mut volumes = hello.description.iter().flat_map(|description| &description.volume_details);
-        *last_hello = volumes.any(|volume| volume.id.is_some()).then(|| hello.clone());
-    }
-    match (&kind, last_hello) {
-        (AgentKind::Heartbeat(_), Some(hello)) if are_ids_dropped() => AgentKind::Hello(hello.clone()),
-        _ => kind,
-    }
-}
-
 /// Returns the request with a log index that contains every order to stop from before it; `None` without a quorum.
 async fn read_for_lease(proposer: Proposer, sequence: u64) -> Option<(u64, u64)> {
     Some((sequence, proposer.read_linearizable().await.ok()?.index()))
@@ -292,21 +296,6 @@ async fn wait_for_isolation(mut statuses: watch::Receiver<consensus::Status>) ->
             return "this manager does not hear from a leader";
         }
     }
-}
-
-/// Converts the first message of a session.
-pub(crate) fn parse_hello(node: NodeId, hello: pb::Hello) -> Result<Report, Status> {
-    let description =
-        hello.description.ok_or_else(|| Status::invalid_argument("hello lacks the node's description"))?;
-    let description =
-        description.try_into().map_err(|error: wire::Error| Status::invalid_argument(error.to_string()))?;
-    let address = match hello.address.as_str() {
-        "" => None,
-        text => Some(
-            text.parse::<IpAddr>().map_err(|_| Status::invalid_argument(format!("{text} is no address")))?,
-        ),
-    };
-    Ok(Report::Hello { node, description, address })
 }
 
 fn parse_statuses(reports: Vec<pb::StatusReport>) -> Result<Vec<(TaskId, TaskStatus)>, Status> {

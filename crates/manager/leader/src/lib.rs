@@ -4,6 +4,7 @@
 //! * [`run`] is the planning loop. It runs while this manager is the leader, and waits otherwise.
 //! * [`reconcile_roles`] promotes and demotes nodes.
 //! * [`finish_ca_rotations`] ends rotations of the certificate authority.
+//! * [`reconcile_data_path`] switches encryption, and sets the path MTU.
 //! * [`STAGES`] is the ordered list of planning stages.
 //! * [`plan`] runs all stages on a view, without side effects.
 //! * [`PLANNING_DURATION`] measures the planning loop.
@@ -11,12 +12,15 @@
 //!
 //! It never decides what should run, and never communicates with nodes or users.
 
+mod cluster_loop;
+mod data_path;
 mod forecast;
 mod planner;
 mod roles;
 mod rotation;
 mod stages;
 
+pub use data_path::reconcile_data_path;
 pub use forecast::{forecast, volume_wait_reason};
 pub use planner::{PLANNING_DURATION, run};
 pub use roles::reconcile_roles;

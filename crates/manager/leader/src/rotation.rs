@@ -3,48 +3,18 @@
 //! The rotation also waits for nodes that are down, since they could not reconnect without the old CA. Removing such
 //! a node lets the rotation continue.
 
-use std::time::Duration;
-
-use consensus::{Proposer, UpdateError};
+use consensus::Proposer;
 use model::{Cluster, RootRotation};
-use store::{Change, View};
+use store::View;
 
-/// The minimum interval between two checks. While tasks start, views change much faster than certificates.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+use crate::cluster_loop;
 
 /// Ends rotations while this manager is the leader, until Raft has stopped.
 pub async fn finish_ca_rotations(proposer: Proposer) {
-    let (mut views, mut statuses) = (proposer.views(), proposer.statuses());
-    loop {
-        let status = statuses.borrow_and_update().clone();
-        if status.stopped.is_some() {
-            return;
-        }
-        let view = views.borrow_and_update().clone();
-        let finished = if status.is_leader() { finish_rotation(&view) } else { None };
-        let has_proposed = finished.is_some();
-        if let Some(cluster) = finished {
-            match proposer.propose(vec![Change::Put(cluster.into())]).await {
-                Ok(_) => {
-                    tracing::info!(
-                        "every node has a certificate of the new CA, the old CA is not trusted any more"
-                    )
-                }
-                // The cluster object was written concurrently; the next iteration uses the new view.
-                Err(UpdateError::Conflict(_)) => {}
-                Err(error) => {
-                    tracing::warn!(%error, "could not finish the CA rotation, retrying")
-                }
-            }
-        }
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        if !has_proposed {
-            tokio::select! {
-                changed = views.changed() => if changed.is_err() { return },
-                changed = statuses.changed() => if changed.is_err() { return },
-            }
-        }
-    }
+    let log = |_: &Cluster| {
+        tracing::info!("every node has a certificate of the new CA, the old CA is not trusted any more");
+    };
+    cluster_loop::run(proposer, finish_rotation, log).await;
 }
 
 /// Returns the cluster object without the old CA, if all nodes have reported a certificate of the new one.
@@ -66,6 +36,7 @@ fn finish_rotation(view: &View) -> Option<Cluster> {
 #[cfg(test)]
 mod tests {
     use model::{JoinTokens, RootCa, TlsInfo};
+    use store::Change;
     use testkit::notation::parse;
 
     use super::*;

@@ -327,6 +327,8 @@ impl Runtime for SimulatedHost {
             volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
+            tunnel: None,
+            path_mtu: None,
         }
     }
 

@@ -30,6 +30,7 @@ mod session;
 mod session_sender;
 mod step;
 mod task_assignment;
+mod tunnel;
 mod volume_gate;
 
 pub use agent::{Agent, OpenError};
@@ -45,3 +46,4 @@ pub use runtime::{
     Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
 };
 pub use step::{RunnerStep, next_step};
+pub use tunnel::{Tunnel, TunnelPeer};

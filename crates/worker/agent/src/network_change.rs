@@ -10,6 +10,7 @@ use wire::assignment::{
 
 use crate::network_state::{Backend, Peer, Routing, ServiceEndpoint};
 use crate::routing_index::RoutingIndex;
+use crate::tunnel::{TunnelPeer, vtep};
 
 /// The difference between two network states with the same networks, services and ports. Its size depends on the
 /// changes, not on the number of tasks.
@@ -24,6 +25,8 @@ pub struct NetworkChange {
     pub routes: BTreeMap<ServiceId, EndpointDelta<Backend>>,
     /// The tasks whose nodes have gone down.
     pub lost_tasks: Vec<TaskId>,
+    /// The existing peers of the tunnel whose `key` or `is_probed` has changed.
+    pub tunnel_peers: Vec<TunnelPeer>,
 }
 
 /// The changes of routes and certificates.
@@ -108,7 +111,12 @@ impl NetworkChange {
                 (Some(AssignmentItem::Endpoint(removed)), None) => change.add(&context, Some(removed), None),
                 (None, Some(AssignmentItem::Endpoint(added))) => change.add(&context, None, Some(added)),
                 (Some(AssignmentItem::Node(old)), Some(AssignmentItem::Node(new)))
-                    if has_same_addresses(old, new) => {}
+                    if has_same_addresses(old, new) =>
+                {
+                    change
+                        .tunnel_peers
+                        .extend(TunnelPeer::of(new).filter(|_| old.data_path != new.data_path));
+                }
                 (_, Some(AssignmentItem::Routes(new))) => {
                     change.routing.put.services.push((new.clone(), Vec::new()))
                 }
@@ -211,8 +219,20 @@ impl NetworkChange {
 
 /// Returns `true` if containers on the node are reachable in the same way as before, and it trusts the same proxies.
 fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
-    let AssignedNode { id: _, address, number, manager_address: _, bound_volumes: _, trusted_proxies } = new;
-    old.address == *address && old.number == *number && old.trusted_proxies == *trusted_proxies
+    let AssignedNode {
+        id: _,
+        address,
+        number,
+        manager_address: _,
+        bound_volumes: _,
+        trusted_proxies,
+        data_path,
+    } = new;
+    old.address == *address
+        && old.number == *number
+        && old.trusted_proxies == *trusted_proxies
+        && old.data_path.tunnel == data_path.tunnel
+        && old.data_path.path_mtu == data_path.path_mtu
 }
 
 /// The items of a node beside endpoints.
@@ -229,11 +249,16 @@ impl<'a> NetworkContext<'a> {
         }
     }
 
+    fn node(&self, id: NodeId) -> Option<&'a AssignedNode> {
+        match self.items.get(&ItemKey::Node(id)) {
+            Some(AssignmentItem::Node(node)) => Some(node),
+            _ => None,
+        }
+    }
+
     fn peer(&self, endpoint: &AssignedEndpoint) -> Option<Peer> {
-        let Some(AssignmentItem::Node(node)) = self.items.get(&ItemKey::Node(endpoint.node)) else {
-            return None;
-        };
-        let node = node.address.filter(|_| endpoint.node != self.own_node)?;
+        let other = self.node(endpoint.node).filter(|node| node.id != self.own_node)?;
+        let node = vtep(self.node(self.own_node), other)?;
         Some(Peer { address: endpoint.address, node })
     }
 
@@ -312,6 +337,7 @@ mod tests {
             manager_address,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            data_path: Default::default(),
         })
     }
 

@@ -13,6 +13,8 @@ use wire::assignment::{
     AssignedRoutes, AssignedService, AssignmentItem, AssignmentItems,
 };
 
+use crate::tunnel::{Tunnel, vtep};
+
 /// The desired state of a node's networks and published ports.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkState {
@@ -32,6 +34,10 @@ pub struct NetworkState {
     pub task_stacks: BTreeMap<TaskId, String>,
     /// The load balancing policies that differ from the default one.
     pub policies: BTreeMap<ServiceId, AssignedPolicy>,
+    /// Absent while the cluster is not encrypted.
+    pub tunnel: Option<Tunnel>,
+    /// The smallest MTU between any two nodes, if a path has a smaller one than its links.
+    pub path_mtu: Option<u32>,
 }
 
 /// What is served on the ports of routes.
@@ -106,7 +112,7 @@ pub struct ServiceEndpoint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
     pub address: Ipv4Addr,
-    /// The address of the node, which is the VXLAN tunnel endpoint (VTEP).
+    /// The VXLAN tunnel endpoint (VTEP): the address of the node, with encryption the one in its WireGuard tunnel.
     pub node: IpAddr,
 }
 
@@ -154,12 +160,8 @@ pub(crate) const JOURNAL_INDEX: u64 = 0;
 impl NetworkState {
     /// Derives the state of node `own_node` from its assignments.
     pub fn from_items(own_node: NodeId, log_index: u64, items: &AssignmentItems) -> Self {
-        let nodes: BTreeMap<NodeId, &AssignedNode> = items
-            .values()
-            .filter_map(
-                |item| if let AssignmentItem::Node(node) = item { Some((node.id, node)) } else { None },
-            )
-            .collect();
+        let nodes = nodes(items);
+        let own = nodes.get(&own_node).copied();
         let mut endpoints: BTreeMap<NetworkId, Vec<&AssignedEndpoint>> = BTreeMap::new();
         for item in items.values() {
             if let AssignmentItem::Endpoint(endpoint) = item {
@@ -191,7 +193,7 @@ impl NetworkState {
                 internal: network.internal,
                 mtu: network.mtu,
                 is_ingress: network.ingress,
-                ingress_number: nodes.get(&own_node).and_then(|node| node.number).filter(|_| network.ingress),
+                ingress_number: own.and_then(|node| node.number).filter(|_| network.ingress),
                 peers: peers(own_node, network, endpoints_on(network.id), &nodes),
                 ingress_peers: if network.ingress { ingress_peers(own_node, &nodes) } else { Vec::new() },
                 services: services.remove(&network.id).unwrap_or_default(),
@@ -212,9 +214,10 @@ impl NetworkState {
             ports: ports(items, &serving),
             policies: policies(items),
             networks: networks.iter().map(to_model).collect(),
-            routing: (log_index != JOURNAL_INDEX)
-                .then(|| routing(items, &serving, nodes.get(&own_node).copied())),
+            routing: (log_index != JOURNAL_INDEX).then(|| routing(items, &serving, own)),
             task_stacks: task_stacks(items),
+            tunnel: own.and_then(|own| Tunnel::of(own, nodes.values().copied())),
+            path_mtu: own.and_then(|own| own.data_path.path_mtu),
             lost_tasks: endpoints
                 .values()
                 .flatten()
@@ -223,6 +226,13 @@ impl NetworkState {
                 .collect(),
         }
     }
+}
+
+fn nodes(items: &AssignmentItems) -> BTreeMap<NodeId, &AssignedNode> {
+    items
+        .values()
+        .filter_map(|item| if let AssignmentItem::Node(node) = item { Some((node.id, node)) } else { None })
+        .collect()
 }
 
 /// Returns a network as an object of the Engine API, as far as its fields are known on nodes.
@@ -257,20 +267,22 @@ fn peers(
     endpoints: &[&AssignedEndpoint],
     nodes: &BTreeMap<NodeId, &AssignedNode>,
 ) -> Vec<Peer> {
+    let own = nodes.get(&own_node).copied();
     let tasks = endpoints.iter().map(|endpoint| (endpoint.address, endpoint.node));
     let others = network.attachments.iter().map(|attachment| (attachment.address, attachment.node));
     tasks
         .chain(others)
         .filter(|(_, node)| *node != own_node)
-        .filter_map(|(address, node)| Some(Peer { address, node: nodes.get(&node)?.address? }))
+        .filter_map(|(address, node)| Some(Peer { address, node: vtep(own, nodes.get(&node)?)? }))
         .collect()
 }
 
 fn ingress_peers(own_node: NodeId, nodes: &BTreeMap<NodeId, &AssignedNode>) -> Vec<(u32, IpAddr)> {
+    let own = nodes.get(&own_node).copied();
     nodes
         .values()
         .filter(|node| node.id != own_node)
-        .filter_map(|node| Some((node.number?, node.address?)))
+        .filter_map(|node| Some((node.number?, vtep(own, node)?)))
         .collect()
 }
 
@@ -405,6 +417,7 @@ mod tests {
             manager_address: None,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            data_path: Default::default(),
         })
     }
 

@@ -93,7 +93,7 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns a report on the state of this host's networks, which is forwarded unchanged. Only `legacy` uses this.
     async fn report_networks(&self) -> Result<Bytes, Error>;
 
-    /// Returns the description of this host, without its volumes and port failures.
+    /// Returns the description of this host, without the parts that have a watch of their own.
     fn description(&self) -> NodeDescription;
 
     /// Returns the volumes of this host, now and after each change.
@@ -112,6 +112,16 @@ pub trait Runtime: Send + Sync + 'static {
     /// no ports has none.
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
         watch::channel(Vec::new()).1
+    }
+
+    /// Returns the status of the tunnel, now and after each change; `None` without one, or while it is not known yet.
+    fn tunnel_status(&self) -> watch::Receiver<Option<model::TunnelStatus>> {
+        watch::channel(None).1
+    }
+
+    /// Returns the smallest MTU of the paths to other nodes if it is below that of the link, now and after each change.
+    fn path_mtu(&self) -> watch::Receiver<Option<u32>> {
+        watch::channel(None).1
     }
 }
 

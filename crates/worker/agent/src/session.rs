@@ -183,6 +183,8 @@ struct DescriptionWatch<'a> {
     identities: watch::Receiver<Arc<NodeIdentity>>,
     volumes: watch::Receiver<model::VolumeInventory>,
     port_failures: watch::Receiver<Vec<PortFailure>>,
+    tunnel: watch::Receiver<Option<model::TunnelStatus>>,
+    path_mtu: watch::Receiver<Option<u32>>,
     /// The part that has to be polled.
     host: NodeDescription,
 }
@@ -195,6 +197,8 @@ impl<'a> DescriptionWatch<'a> {
             identities: tls.watch(),
             volumes: runtime.volumes(),
             port_failures: runtime.port_failures(),
+            tunnel: runtime.tunnel_status(),
+            path_mtu: runtime.path_mtu(),
             host: runtime.description(),
         }
     }
@@ -205,6 +209,8 @@ impl<'a> DescriptionWatch<'a> {
             Ok(()) = self.identities.changed() => {}
             Ok(()) = self.volumes.changed() => {}
             Ok(()) = self.port_failures.changed() => {}
+            Ok(()) = self.tunnel.changed() => {}
+            Ok(()) = self.path_mtu.changed() => {}
             else => std::future::pending().await,
         }
     }
@@ -228,6 +234,8 @@ impl<'a> DescriptionWatch<'a> {
             tls_info,
             volumes: self.volumes.borrow_and_update().clone(),
             port_failures: self.port_failures.borrow_and_update().clone(),
+            tunnel: self.tunnel.borrow_and_update().clone(),
+            path_mtu: *self.path_mtu.borrow_and_update(),
             ..self.host.clone()
         };
         message(pb::agent_message::Kind::Hello(pb::Hello {

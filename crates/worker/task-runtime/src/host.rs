@@ -72,6 +72,7 @@ impl HostProperties {
             plugin("Network", "overlay"),
             Plugin::image_registry(),
             Plugin::host_ip(),
+            Plugin::encryption(),
             plugin("Volume", "local"),
             Plugin::format(model::FormatVersion::CURRENT),
         ];
@@ -91,6 +92,8 @@ impl HostProperties {
             volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
+            tunnel: None,
+            path_mtu: None,
         }
     }
 }

@@ -290,7 +290,8 @@ impl Networks {
 
     /// Applies changes of tasks, routes and certificates to the networks and published ports.
     pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
-        let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks } = change;
+        let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks, tunnel_peers: _ } =
+            change;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
         if !deltas.is_empty() {

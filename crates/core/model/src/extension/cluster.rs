@@ -26,6 +26,9 @@ pub struct ClusterExtensions {
     pub webhook_url: Option<String>,
     pub trusted_proxies: TrustedProxies,
     pub option_sets: Definitions,
+    pub encrypts_data_path: bool,
+    /// The UDP port of WireGuard, if the user has chosen one.
+    pub tunnel_port: Option<u16>,
 }
 
 impl Extensions for ClusterExtensions {
@@ -41,6 +44,8 @@ impl Extensions for ClusterExtensions {
                 ..reader.value(&label::TRUSTED_PROXIES, TrustedProxies::parse).unwrap_or_default()
             },
             option_sets: definitions::read_sets(reader),
+            encrypts_data_path: reader.boolean(&label::DATA_PATH_ENCRYPTION),
+            tunnel_port: reader.value(&label::DATA_PATH_ENCRYPTION_PORT, unprivileged_port),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }
@@ -51,6 +56,10 @@ impl ClusterExtensions {
     pub fn is_traefik_strict(&self) -> bool {
         self.traefik_strict == Some(true)
     }
+}
+
+fn unprivileged_port(text: &str) -> Option<u16> {
+    text.trim().parse().ok().filter(|port| *port >= 1024)
 }
 
 fn http_url(text: &str) -> Option<String> {

@@ -284,7 +284,8 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
 
 impl From<&AssignedNode> for pb::AssignedNode {
     fn from(node: &AssignedNode) -> Self {
-        let AssignedNode { id, address, number, manager_address, bound_volumes, trusted_proxies } = node;
+        let AssignedNode { id, address, number, manager_address, bound_volumes, trusted_proxies, data_path } =
+            node;
         Self {
             id: Some((*id).into()),
             address: address.map(|address| address.to_string()).unwrap_or_default(),
@@ -293,6 +294,7 @@ impl From<&AssignedNode> for pb::AssignedNode {
             bound_volumes: bound_volumes.clone(),
             trusted_proxies: trusted_proxies.ranges.iter().map(ToString::to_string).collect(),
             proxies_use_forwarded: trusted_proxies.header == ProxyHeader::Forwarded,
+            data_path: (*data_path != Default::default()).then(|| data_path.into()),
         }
     }
 }
@@ -309,6 +311,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             bound_volumes,
             trusted_proxies,
             proxies_use_forwarded,
+            data_path,
         } = node;
         let address = match address.as_str() {
             "" => None,
@@ -331,6 +334,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             manager_address,
             bound_volumes,
             trusted_proxies,
+            data_path: convert_optional(data_path, "data_path")?.unwrap_or_default(),
         })
     }
 }

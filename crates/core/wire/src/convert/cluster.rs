@@ -29,6 +29,8 @@ impl From<&Cluster> for pb::Cluster {
             users,
             acme_account,
             upgrade_lock,
+            encryption,
+            path_mtu,
         } = cluster;
         Self {
             id: Some((*id).into()),
@@ -47,6 +49,8 @@ impl From<&Cluster> for pb::Cluster {
             users: users.iter().map(pb::User::from).collect(),
             acme_account: to_optional_message(acme_account),
             upgrade_lock: to_optional_message(upgrade_lock),
+            encryption: to_optional_message(encryption),
+            path_mtu: *path_mtu,
         }
     }
 }
@@ -72,6 +76,8 @@ impl TryFrom<pb::Cluster> for Cluster {
             users,
             acme_account,
             upgrade_lock,
+            encryption,
+            path_mtu,
         } = cluster;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -90,6 +96,8 @@ impl TryFrom<pb::Cluster> for Cluster {
             users: users.into_iter().map(user).collect::<Result<_, _>>()?,
             acme_account: acme_account.map(Into::into),
             upgrade_lock: upgrade_lock.map(Into::into),
+            encryption: convert_optional(encryption, "encryption")?,
+            path_mtu,
         })
     }
 }

@@ -29,6 +29,7 @@ enums! {
     AppArmor { Default, Disabled }
     Availability { Active, Pause, Drain }
     BlockReason { NotStarted, NotHealthy, NotCompleted, NotUpdated, Failed, Paused, RolledBack, Missing }
+    EncryptionPhase { Prepared, Probing, Sending, Enforced }
     EndpointMode { Vip, Dnsrr }
     FailureAction { Pause, Continue, Rollback }
     NodeState { Unknown, Down, Ready, Disconnected }
@@ -39,6 +40,7 @@ enums! {
     RevisionOutcome { Pending, Succeeded, Failed, Superseded }
     Role { Worker, Manager }
     SecretKind { Secret, Config }
+    TunnelImplementation { Kernel, UserSpace }
     UserRole { View, Deploy, Admin }
     UpdateOrder { StopFirst, StartFirst }
     UpdateState { Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted }

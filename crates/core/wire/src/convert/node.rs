@@ -115,6 +115,8 @@ impl From<&NodeDescription> for pb::NodeDescription {
             volumes,
             port_failures,
             host_networks,
+            tunnel,
+            path_mtu,
         } = description;
         Self {
             hostname: hostname.clone(),
@@ -130,6 +132,8 @@ impl From<&NodeDescription> for pb::NodeDescription {
             removed_volumes: volumes.removed.iter().map(|id| (*id).into()).collect(),
             port_failures: to_messages(port_failures),
             host_networks: to_messages(host_networks),
+            tunnel: tunnel.as_ref().map(Into::into),
+            path_mtu: *path_mtu,
         }
     }
 }
@@ -149,6 +153,8 @@ impl TryFrom<pb::NodeDescription> for NodeDescription {
             volumes,
             port_failures,
             host_networks,
+            tunnel,
+            path_mtu,
             volume_details,
             removed_volumes,
         } = description;
@@ -169,6 +175,8 @@ impl TryFrom<pb::NodeDescription> for NodeDescription {
             volumes: model::VolumeInventory { volumes, removed },
             port_failures: convert_list(port_failures, "port_failures")?,
             host_networks: convert_list(host_networks, "host_networks")?,
+            tunnel: convert_optional(tunnel, "tunnel")?,
+            path_mtu,
         })
     }
 }

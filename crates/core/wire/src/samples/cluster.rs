@@ -15,9 +15,10 @@ pub(super) fn cluster() -> BoxedStrategy<Cluster> {
         removed_nodes,
         btree_map(text(), user(), 0..3),
         maybe(routes::account()),
-        maybe(upgrade_lock()),
+        (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>()),
     )
-        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account, upgrade_lock)| {
+        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account, state)| {
+            let (upgrade_lock, encryption, path_mtu) = state;
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
             let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
             Cluster {
@@ -37,6 +38,8 @@ pub(super) fn cluster() -> BoxedStrategy<Cluster> {
                 users,
                 acme_account,
                 upgrade_lock,
+                encryption,
+                path_mtu,
             }
         })
         .boxed()

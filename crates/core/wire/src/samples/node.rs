@@ -43,10 +43,11 @@ fn description() -> BoxedStrategy<NodeDescription> {
         error,
         since,
     });
-    let state = (tls_info(), volume::inventory(), vec(failure, 0..3), vec(subnet(), 0..3));
+    let data_path = (maybe(encryption::status()), any::<Option<u32>>());
+    let state = (tls_info(), volume::inventory(), vec(failure, 0..3), vec(subnet(), 0..3), data_path);
     (text(), platform(), any::<u64>(), any::<u64>(), generic(), engine, state)
         .prop_map(|(hostname, platform, nano_cpus, memory_bytes, generic, engine, state)| {
-            let (tls_info, volumes, port_failures, host_networks) = state;
+            let (tls_info, volumes, port_failures, host_networks, (tunnel, path_mtu)) = state;
             NodeDescription {
                 hostname,
                 platform,
@@ -58,6 +59,8 @@ fn description() -> BoxedStrategy<NodeDescription> {
                 volumes,
                 port_failures,
                 host_networks,
+                tunnel,
+                path_mtu,
             }
         })
         .boxed()

@@ -15,7 +15,8 @@ use comparison::compare;
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
 /// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 13] = [
+const FEATURES: [Feature; 14] = [
+    Feature::Encryption,
     Feature::CertificateRequests,
     Feature::Revisions,
     Feature::Users,

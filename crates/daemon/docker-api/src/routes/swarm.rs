@@ -1,6 +1,7 @@
 //! Routes that initialize, join, leave and update the cluster.
 
 use control::Rotation;
+use encryption::{Progress, State};
 use engine_json as json;
 
 use super::route_table::Routes;
@@ -24,12 +25,31 @@ async fn inspect(app: App) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let cluster =
         view.cluster().ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))?;
-    Ok(respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster))))
+    Ok(respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster), encryption(&view))))
 }
 
 /// Returns the trust root, with which clients compare the certificates of nodes.
 pub(super) fn tls_info(cluster: &model::Cluster) -> json::TlsInfo {
     json::TlsInfo::from(&control::tls_info(cluster))
+}
+
+/// Returns the state of the encryption of the data path, unless it is off.
+pub(super) fn encryption(view: &store::View) -> Option<json::DataPathEncryption> {
+    let Progress { state, phase, port, is_replacing_keys, pending, down, errors } =
+        encryption::progress(view)?;
+    Some(json::DataPathEncryption {
+        state: match state {
+            State::Enabling => json::EncryptionState::Enabling,
+            State::Enabled => json::EncryptionState::Enabled,
+            State::Disabling => json::EncryptionState::Disabling,
+        },
+        phase: phase.map(Into::into),
+        port,
+        key_rotation_in_progress: is_replacing_keys,
+        pending_nodes: pending,
+        down_nodes: down,
+        errors,
+    })
 }
 
 async fn init(
@@ -87,6 +107,7 @@ async fn update(app: App, query: Query, Json(mut spec): Json<json::SwarmSpec>) -
         manager: token(manager)?,
         unlock_key: needs_key.then(|| app.backend.new_unlock_key()),
         root_ca,
+        data_path_keys: query.strict_flag("rotateDataPathKeys")?,
     };
     control.update_cluster(version, spec, rotate).await?;
     Ok(respond::empty())

@@ -120,8 +120,9 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         super::node::report_former_nodes(&mut info, &view);
         info.warnings.extend(explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
         info.warnings.extend(explanation::disk_pressure_warning(&view));
-        info.cluster =
-            view.cluster().map(|cluster| json::ClusterInfo::new(cluster, super::swarm::tls_info(cluster)));
+        info.cluster = view.cluster().map(|cluster| {
+            json::ClusterInfo::new(cluster, super::swarm::tls_info(cluster), super::swarm::encryption(&view))
+        });
         if info.managers == 2 {
             info.warnings.push(
                 "WARNING: Running Swarm in a two-manager configuration. This configuration provides no fault tolerance, and poses a high risk to lose control over the cluster."

@@ -123,8 +123,8 @@ async fn invalid_networks_are_refused_with_docker_status_codes() {
         (json!({"Name": "n", "Driver": "macvlan", "Scope": "swarm"}), 501, "cannot be macvlan: use overlay"),
         (
             json!({"Name": "n", "Driver": "overlay", "Options": {"encrypted": ""}}),
-            501,
-            "encrypted is not supported",
+            400,
+            "drover swarm update --data-path-encryption",
         ),
         (
             json!({"Name": "n", "Driver": "overlay", "Ingress": true, "Attachable": true}),

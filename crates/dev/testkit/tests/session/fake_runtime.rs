@@ -161,6 +161,8 @@ impl Runtime for FakeRuntime {
             volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
             host_networks: Vec::new(),
+            tunnel: None,
+            path_mtu: None,
         }
     }
 

@@ -190,6 +190,24 @@ async fn session_of_a_removed_node_is_closed_and_no_new_one_is_accepted() {
     assert_eq!(again.code(), Code::PermissionDenied);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_that_cannot_encrypt_gets_no_assignments_of_an_encrypted_cluster() {
+    let cluster = Cluster::bootstrap().await;
+    let server = cluster.serve().await;
+    let tls = cluster.add_worker_node("w1").await;
+    let encryption = Some(model::Encryption::new(model::EncryptionPhase::Enforced, 4790, 1));
+    let object = model::Cluster { encryption, ..(**cluster.view().cluster().unwrap()).clone() };
+    cluster.put(vec![Change::Put(object.into())]).await;
+    let mut session = RawSession::open(&server, &tls).await.unwrap();
+    session.next_welcome().await;
+
+    let description = notation::node("w1").description.as_deref().map(Into::into);
+    session.send(Up::Hello(pb::Hello { description, address: String::new() })).await;
+
+    let refusal = session.receive().await.unwrap_err();
+    assert!(refusal.message().ends_with("upgrade Drover on this node"), "{refusal}");
+}
+
 fn task(number: u64) -> model::Task {
     let view = notation::parse("web : 1→w1 assigned");
     let mut task = (**view.tasks().next().unwrap()).clone();

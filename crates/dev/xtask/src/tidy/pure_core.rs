@@ -12,8 +12,17 @@ pub const RULE: Rule = Rule {
 };
 
 /// The crates that make decisions, and the data model.
-pub const CRATES: &[&str] =
-    &["model", "store", "orchestrator", "allocator", "scheduler", "explanation", "revision", "authorization"];
+pub const CRATES: &[&str] = &[
+    "model",
+    "store",
+    "orchestrator",
+    "allocator",
+    "scheduler",
+    "explanation",
+    "revision",
+    "encryption",
+    "authorization",
+];
 /// The only other crates that they may use.
 const LIBRARIES: &[&str] = &[
     "thiserror",

@@ -14,6 +14,7 @@ pub fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode
         role,
         availability: availability.into(),
         supports_data_path_port: true,
+        supports_encryption: true,
         format_version: model::FormatVersion::CURRENT,
     }
 }

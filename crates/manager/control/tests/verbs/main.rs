@@ -6,6 +6,7 @@ mod admission;
 mod attachments;
 mod certificates;
 mod cluster;
+mod data_path;
 mod failing_updates;
 mod find;
 mod format_versions;

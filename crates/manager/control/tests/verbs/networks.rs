@@ -81,7 +81,7 @@ async fn invalid_network_specs_are_refused() {
             "network n cannot have VXLAN id 4100: another network has it",
         ),
         ("n com.docker.network.driver.mtu=9", ErrorKind::Invalid, "must be a number from 576 to 65000"),
-        ("n encrypted=", ErrorKind::Unimplemented, "--opt encrypted is not supported"),
+        ("n encrypted=", ErrorKind::FailedPrecondition, "--opt encrypted needs an encrypted cluster"),
         ("n driver=macvlan", ErrorKind::Unimplemented, "the driver of a cluster's network cannot be macvlan"),
         ("n ipam=other", ErrorKind::Unimplemented, "the ipam driver other is not supported"),
     ];

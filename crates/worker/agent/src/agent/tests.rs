@@ -70,6 +70,7 @@ async fn nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
             manager_address: None,
             bound_volumes,
             trusted_proxies: Default::default(),
+            data_path: Default::default(),
         };
         AssignmentItem::Node(node)
     };

@@ -55,6 +55,8 @@ impl Cluster {
                 volumes: model::VolumeInventory::default(),
                 port_failures: Vec::new(),
                 host_networks: Vec::new(),
+                tunnel: None,
+                path_mtu: None,
             }
             .into(),
         );

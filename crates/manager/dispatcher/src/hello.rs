@@ -1,0 +1,130 @@
+//! The description that a node sends: what is stored of it, and when it is stored again.
+
+use std::net::IpAddr;
+
+use model::{Node, NodeDescription, NodeId, TunnelKey, TunnelStatus};
+use store::{Feature, View};
+use tonic::Status;
+use wire::pb;
+
+use crate::report_batcher::Report;
+
+/// More keys than a node needs. Each new one is compared with those of all nodes.
+const KEYS_MAX: usize = 16;
+
+/// The first message of a session, which the agent repeats only after a change.
+pub(crate) struct Hello {
+    node: NodeId,
+    description: NodeDescription,
+    address: Option<IpAddr>,
+    pub size_bytes: usize,
+}
+
+impl Hello {
+    pub fn parse(node: NodeId, hello: pb::Hello) -> Result<Self, Status> {
+        let size_bytes = wire::size_of(&hello);
+        let description = hello
+            .description
+            .ok_or_else(|| Status::invalid_argument("hello lacks the node's description"))?;
+        let description = description
+            .try_into()
+            .map_err(|error: wire::Error| Status::invalid_argument(error.to_string()))?;
+        let address = match hello.address.as_str() {
+            "" => None,
+            text => {
+                Some(text.parse().map_err(|_| Status::invalid_argument(format!("{text} is no address")))?)
+            }
+        };
+        Ok(Self { node, description, address, size_bytes })
+    }
+
+    pub fn to_report(&self) -> Report {
+        Report::Hello { node: self.node, description: self.description.clone(), address: self.address }
+    }
+
+    /// Refuses a node that would send clear text in an encrypted cluster.
+    pub fn check_encryption(&self, view: &View) -> Result<(), Status> {
+        if has_tunnels(view) && !self.description.supports_encryption() {
+            return Err(Status::failed_precondition(
+                "this cluster encrypts its data path: upgrade Drover on this node",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if the stored description lacks a part of this one. Managers before format version 4 drop the ids
+    /// of volumes whenever they write the node, and the manager of an earlier session may have written its report late.
+    pub fn needs_repeat(&self, view: &View) -> bool {
+        let Some(node) = view.node(self.node) else { return false };
+        let Some(stored) = node.description.as_deref() else { return false };
+        let has_ids = |description: &NodeDescription| {
+            description.volumes.volumes.iter().any(|volume| volume.id.is_some())
+        };
+        let are_ids_dropped =
+            has_ids(&self.description) && !has_ids(stored) && view.supports(Feature::VolumeBindings);
+        let reported = self.description.tunnel.as_ref();
+        are_ids_dropped
+            || (reported != node.tunnel() && tunnel_to_store(view, node, reported) != stored.tunnel)
+    }
+}
+
+pub(crate) fn has_tunnels(view: &View) -> bool {
+    view.cluster().is_some_and(|cluster| cluster.encryption.is_some())
+}
+
+/// Returns the status of a node's tunnel after a report.
+pub(crate) fn tunnel_to_store(
+    view: &View,
+    node: &Node,
+    reported: Option<&TunnelStatus>,
+) -> Option<TunnelStatus> {
+    let Some(mut status) = reported.cloned() else {
+        // A daemon that has just started does not know its tunnel yet. Its peers must keep its key.
+        return node.tunnel().filter(|_| has_tunnels(view)).cloned();
+    };
+    status.unreachable.truncate(TunnelStatus::UNREACHABLE_MAX);
+    let has_key = |node: &Node, key: &TunnelKey| {
+        node.tunnel().is_some_and(|tunnel| tunnel.keys.values().any(|own| own == key))
+    };
+    // WireGuard identifies peers by their keys, so that a copy would disconnect its owner.
+    let is_taken = |key| !has_key(node, key) && view.nodes().any(|other| has_key(other, key));
+    if status.keys.len() > KEYS_MAX || status.keys.values().any(is_taken) {
+        status.keys.clear();
+        status.error = "its keys are not its own: run 'drover swarm update --rotate-data-path-keys'".into();
+    }
+    Some(status)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::EncryptionPhase::Enforced;
+    use testkit::encryption::{change_cluster, cluster_in, node};
+
+    use super::*;
+
+    #[test]
+    fn key_is_kept_while_a_daemon_starts_and_dropped_after_encryption_has_ended() {
+        let mut view = cluster_in(Enforced, "node a");
+        let stored = node(&view, "a");
+        let description = NodeDescription { tunnel: None, ..*stored.description.clone().unwrap() };
+        let hello = Hello { node: stored.id, description, address: None, size_bytes: 1 };
+        assert_eq!(tunnel_to_store(&view, &stored, None).as_ref(), stored.tunnel());
+        assert!(!hello.needs_repeat(&view));
+
+        change_cluster(&mut view, |cluster| cluster.encryption = None);
+
+        assert!(hello.needs_repeat(&view));
+        assert_eq!(tunnel_to_store(&view, &stored, None), None);
+    }
+
+    #[test]
+    fn key_of_another_node_is_not_stored() {
+        let view = cluster_in(Enforced, "node a | node b");
+        let (owner, other) = (node(&view, "a"), node(&view, "b"));
+
+        let copied = tunnel_to_store(&view, &other, owner.tunnel()).unwrap();
+
+        assert!(copied.keys.is_empty() && copied.error.contains("not its own"), "{copied:?}");
+        assert_eq!(tunnel_to_store(&view, &owner, owner.tunnel()).as_ref(), owner.tunnel());
+    }
+}

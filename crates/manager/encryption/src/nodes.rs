@@ -1,0 +1,43 @@
+//! The nodes that take part in a switch, and what they have reported.
+
+use model::{Encryption, Node, NodeState};
+use store::View;
+
+/// Returns the nodes without those that cannot return: the former managers of a restored cluster.
+pub(crate) fn members(view: &View) -> impl Iterator<Item = &Node> {
+    let cluster = view.cluster();
+    let nodes = view.nodes().map(|node| &**node);
+    nodes.filter(move |node| cluster.is_some_and(|cluster| !cluster.removed_nodes.contains_key(&node.id)))
+}
+
+/// Returns the nodes for which a step waits. One that is down has lost its tasks, and skips phases when it returns.
+pub(crate) fn live(view: &View) -> impl Iterator<Item = &Node> {
+    members(view).filter(|node| !is_down(node))
+}
+
+pub(crate) fn is_down(node: &Node) -> bool {
+    node.status.state == NodeState::Down
+}
+
+/// Returns `true` if the node has applied the current phase, or failed to.
+pub(crate) fn has_reported(node: &Node, encryption: &Encryption) -> bool {
+    node.tunnel().is_some_and(|status| status.epoch == encryption.tunnel.epoch)
+}
+
+/// Returns `true` if the tunnel of the node works in the current phase.
+pub(crate) fn has_applied(node: &Node, encryption: &Encryption) -> bool {
+    has_reported(node, encryption)
+        && node.number.is_some()
+        && node.tunnel_key(encryption.tunnel.key_generation).is_some()
+        && node.tunnel().is_some_and(|status| {
+            status.error.is_empty() && (status.unreachable.is_empty() || mutant::is_active("probes-ignored"))
+        })
+}
+
+/// Returns the message for users if nodes run a release that cannot encrypt.
+pub fn upgrade_advice(view: &View) -> Option<String> {
+    let names: Vec<String> = members(view).filter(|node| node.lacks_encryption()).map(Node::name).collect();
+    (!names.is_empty()).then(|| {
+        format!("data path encryption is not supported by all nodes: upgrade Drover on {}", names.join(", "))
+    })
+}
