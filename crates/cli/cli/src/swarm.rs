@@ -2,6 +2,7 @@
 
 mod backup;
 mod ca;
+mod encryption;
 mod init;
 mod inspect;
 mod join;

@@ -14,6 +14,19 @@ fn convert(keys: &str) -> (Value, String) {
 }
 
 #[test]
+fn encrypted_option_is_passed_on_also_without_a_value() {
+    for value in ["", "''", "'true'"] {
+        let file = format!(
+            "services: {{a: {{image: x}}}}\nnetworks: {{default: {{driver_opts: {{encrypted: {value}}}}}}}"
+        );
+
+        let stack = fixture::stack(&[("compose.yaml", &file)]).unwrap();
+
+        assert!(stack.networks[0].create.as_ref().unwrap().options.contains_key("encrypted"), "{value}");
+    }
+}
+
+#[test]
 fn container_name_is_an_alias() {
     for (name, aliases) in [("shop-db", json!(["a", "shop-db"])), ("a", json!(["a"]))] {
         let (task, warnings) = convert(&format!("container_name: {name}"));
@@ -84,7 +97,6 @@ fn refusals_use_the_words_of_the_file() {
     for (file, expected) in [
         ("services: {a.b: {image: x}, c: {image: x, depends_on: [a.b]}}", "\"a.b\" cannot name a service"),
         ("services: {a: {image: x, networks: [a.b]}}\nnetworks: {a.b: {}}", "\"a.b\" cannot name a network"),
-        ("services: {a: {image: x}}\nnetworks: {default: {driver_opts: {encrypted: }}}", "`encrypted` is"),
     ] {
         let problems = fixture::stack(&[("compose.yaml", file)]).unwrap_err();
 

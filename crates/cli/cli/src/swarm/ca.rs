@@ -10,6 +10,7 @@ use engine_json::{Node, Swarm};
 use format::duration;
 
 use super::Rotate;
+use super::encryption::{self, Goal, Output};
 
 /// The polling interval.
 const POLL: Duration = Duration::from_millis(200);
@@ -64,6 +65,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         return Ok(());
     }
     let swarm = wait(context, arguments.quiet).await?;
+    if swarm.data_path_encryption.is_some() {
+        let output = if arguments.quiet { Output::Quiet } else { Output::Progress };
+        encryption::wait(context, Goal::KeysReplaced, output).await?;
+    }
     if arguments.quiet { Ok(()) } else { show(context, &swarm) }
 }
 

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{InitRequest, SwarmSpec};
+use engine_json::{InitRequest, Swarm, SwarmSpec};
 
+use super::encryption::{self, Goal, Output};
 use super::node_options::NodeOptions;
 use super::passphrase::PassphraseOptions;
 use super::settings::Settings;
@@ -31,7 +32,7 @@ pub struct Arguments {
     #[arg(long, value_name = "LENGTH", default_value_t = 24)]
     default_addr_pool_mask_length: u32,
     /// Create a new single-node cluster from the state of this node, keeping every object
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port"])]
     force_new_cluster: bool,
     /// Restore the swarm and its settings from a file of `swarm backup`, or from standard input with `-`
     #[arg(long, value_name = "FILE", conflicts_with_all = NOT_WITH_RESTORE)]
@@ -71,5 +72,19 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
+    match arguments.settings.data_path_encryption {
+        Some(true) => encryption::wait(context, Goal::Enabled, Output::Quiet).await,
+        None if !arguments.force_new_cluster => recommend_encryption(context, &arguments.settings).await,
+        Some(false) | None => Ok(()),
+    }
+}
+
+async fn recommend_encryption(context: &mut Context, settings: &Settings) -> Result<()> {
+    let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
+    let port = settings.data_path_encryption_port.map_or(swarm.data_path_port + 1, u32::from);
+    context.console.write_error_line(&format!(
+        "Traffic between nodes is not encrypted. To encrypt it, open {port}/udp between them and run \
+         'drover swarm update --data-path-encryption'."
+    ));
     Ok(())
 }

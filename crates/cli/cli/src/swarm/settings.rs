@@ -34,6 +34,12 @@ pub struct Settings {
     /// Validity period of node certificates [default: 2160h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     cert_expiry: Option<i64>,
+    /// Encrypt overlay and ingress traffic between nodes with WireGuard
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    pub data_path_encryption: Option<bool>,
+    /// UDP port for encrypted traffic [default: the data path port + 1]
+    #[arg(long, value_name = "PORT")]
+    pub data_path_encryption_port: Option<u16>,
     /// Heartbeat period of nodes
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     dispatcher_heartbeat: Option<i64>,
@@ -80,6 +86,8 @@ impl Settings {
             acme_profile,
             autolock,
             cert_expiry,
+            data_path_encryption,
+            data_path_encryption_port,
             dispatcher_heartbeat,
             max_snapshots,
             snapshot_interval,
@@ -99,6 +107,7 @@ impl Settings {
             (label::ACME_EAB.name, acme_eab),
             (label::ACME_EMAIL.name, acme_email),
             (label::ACME_PROFILE.name, acme_profile),
+            (label::DATA_PATH_ENCRYPTION_PORT.name, &data_path_encryption_port.map(|port| port.to_string())),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),
@@ -113,6 +122,7 @@ impl Settings {
             (label::TRAEFIK_LABELS.name, traefik_labels),
             (label::TRAEFIK_STRICT.name, traefik_strict),
             (label::CRONJOB_LABELS.name, cronjob_labels),
+            (label::DATA_PATH_ENCRYPTION.name, data_path_encryption),
         ] {
             spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
         }

@@ -3,27 +3,35 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route};
-use engine_json::Swarm;
+use engine_json::{Swarm, SwarmSpec};
 
+use super::encryption::{self, Goal, Output};
 use super::settings::Settings;
 use super::{Rotate, unlock_key};
+
+/// The maximum number of attempts after the first one.
+const RETRIES_MAX: u32 = 5;
 
 /// Arguments of `swarm update`.
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
+    /// Replace the keys with which nodes encrypt their traffic
+    #[arg(long)]
+    rotate_data_path_keys: bool,
+    /// Do not wait until all nodes have switched encryption or replaced their keys
+    #[arg(short, long)]
+    detach: bool,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    if arguments.settings.is_empty() {
+    if arguments.settings.is_empty() && !arguments.rotate_data_path_keys {
         bail!("nothing to update: give at least one setting; 'drover swarm update --help' lists them");
     }
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-    let mut spec = swarm.spec;
-    let was_locking = spec.encryption_config.auto_lock_managers;
-    arguments.settings.apply(&mut spec);
-    context.engine.post_raw(Rotate::Nothing.route(swarm.version.index), &spec).await?;
+    let was_locking = swarm.spec.encryption_config.auto_lock_managers;
+    let spec = update(context, swarm, &arguments).await?;
     // The response has no body in which the daemon could report them.
     for warning in label::warnings(label::Object::Cluster, &spec.labels) {
         context.console.write_error_line(&format!("WARNING: {warning}"));
@@ -39,5 +47,33 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if spec.encryption_config.auto_lock_managers && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
+    let switch = arguments
+        .settings
+        .data_path_encryption
+        .map(|is_on| if is_on { Goal::Enabled } else { Goal::Disabled });
+    let rotation = arguments.rotate_data_path_keys.then_some(Goal::KeysReplaced);
+    for goal in switch.into_iter().chain(rotation).filter(|_| !arguments.detach) {
+        encryption::wait(context, goal, Output::Progress).await?;
+    }
     Ok(())
+}
+
+/// Stores the settings, and returns the new spec. It tries again if the cluster was written meanwhile, as it is by each
+/// step of a switch that the user may want to cancel.
+async fn update(context: &Context, mut swarm: Swarm, arguments: &Arguments) -> Result<SwarmSpec> {
+    let mut retries = 0;
+    loop {
+        arguments.settings.apply(&mut swarm.spec);
+        let mut route = Rotate::Nothing.route(swarm.version.index);
+        if arguments.rotate_data_path_keys {
+            route = route.with("rotateDataPathKeys", "true");
+        }
+        let Err(error) = context.engine.post_raw(route, &swarm.spec).await else { return Ok(swarm.spec) };
+        let latest: Result<Swarm, _> = context.engine.get(Route::new("/swarm")).await;
+        match latest {
+            Ok(latest) if latest.version != swarm.version && retries < RETRIES_MAX => swarm = latest,
+            Ok(_) | Err(_) => return Err(error.into()),
+        }
+        retries += 1;
+    }
 }

@@ -88,6 +88,10 @@ impl Page {
             self.line(2, "Default Address Pool", cluster.default_addr_pool.join(" "));
             self.line(2, "SubnetSize", cluster.subnet_size);
             self.line(2, "Data Path Port", cluster.data_path_port);
+            if let Some(encryption) = &cluster.data_path_encryption {
+                let state = format!("{} (port {})", encryption.state.as_str(), encryption.port);
+                self.line(2, "Data Path Encryption", state);
+            }
             let spec = &cluster.spec;
             self.line(2, "Orchestration", "");
             let limit = spec.orchestration.task_history_retention_limit.unwrap_or(0);

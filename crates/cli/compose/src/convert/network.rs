@@ -117,11 +117,6 @@ pub(super) fn all(
 }
 
 fn create(name: &str, node: &Node, namespace: &Namespace<'_>) -> Result<NetworkCreate, Problem> {
-    if let Some(option) = node.get("driver_opts").and_then(|options| options.fields()?.get("encrypted")) {
-        return Err(option.at.problem(
-            "`encrypted` is not supported: remove it, and encrypt the traffic between nodes with a VPN",
-        ));
-    }
     let driver = match node.text_of("driver").as_str() {
         // A compose file for a single host uses `bridge` for a network of its own.
         "" | "bridge" => "overlay".to_owned(),
