@@ -5,6 +5,7 @@
 mod acme_server;
 mod autoscaling;
 mod backups;
+mod data_path;
 mod procedures;
 mod routes;
 mod webhook;
@@ -19,7 +20,7 @@ use rand::Rng;
 
 use crate::cluster::Cluster;
 use crate::convergence::require;
-use crate::{Workload, convergence, faults, history, operator, workload};
+use crate::{Workload, convergence, faults, history, operator, tunnel, workload};
 pub use acme_server::{DIRECTORY as ACME_DIRECTORY, observe_assignments};
 pub use autoscaling::report_load;
 pub use backups::check_files as check_backups;
@@ -54,6 +55,9 @@ pub fn run_without_faults(cluster: &mut Cluster) {
 }
 
 pub fn start_step(cluster: &mut Cluster) {
+    if cluster.rng.random_ratio(1, 4) {
+        data_path::start_operation(cluster);
+    }
     match cluster.rng.random_range(0..10) {
         0..2 => drop(routes::add(cluster)),
         2..5 => workload::start_write(cluster),
@@ -73,6 +77,7 @@ fn check_progress(cluster: &mut Cluster, limit: Duration) {
     let name = routes::add(cluster);
     convergence::wait(cluster, limit, |cluster| {
         routes::check_certificate(&name)?;
+        history::with(|history| tunnel::check_convergence(history))?;
         check_managers(cluster, index)
     });
 }

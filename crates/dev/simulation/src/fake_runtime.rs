@@ -18,6 +18,7 @@ use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
 use crate::host::HostId;
+use crate::tunnel::TunnelHandle;
 use crate::{engine_api, history, invariants, schedules, volume};
 
 /// The longest time for which the container of a job runs.
@@ -36,6 +37,7 @@ struct State {
     jobs: BTreeSet<TaskId>,
     /// The identity with which the latest worker was started.
     tls: Option<Tls>,
+    tunnel: Option<TunnelHandle>,
     /// The problems on the latest daemon.
     problems: Arc<ProblemState>,
 }
@@ -187,6 +189,7 @@ impl agent::Runtime for FakeRuntime {
 
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
         delay(30).await;
+        self.state().tunnel.iter().for_each(|tunnel| tunnel.apply(&state));
         let tasks = state.ports.iter().flat_map(|port| &port.backends).map(|backend| backend.task);
         self.change_backends(|backends| *backends = tasks.collect());
         Ok(())
@@ -194,6 +197,7 @@ impl agent::Runtime for FakeRuntime {
 
     async fn change_networks(&self, change: NetworkChange) -> Result<(), RuntimeError> {
         delay(30).await;
+        self.state().tunnel.iter().for_each(|tunnel| tunnel.replace_peers(&change.tunnel_peers));
         self.change_backends(|backends| {
             for delta in change.ports.values() {
                 backends.retain(|task| delta.removed.iter().all(|backend| backend.task != *task));
@@ -210,8 +214,12 @@ impl agent::Runtime for FakeRuntime {
     fn description(&self) -> NodeDescription {
         let node = testkit::notation::node(&self.host.to_string());
         let mut description = *node.description.expect("the notation describes nodes");
-        description.engine.plugins = vec![Plugin::format(FormatVersion::CURRENT)];
+        description.engine.plugins = vec![Plugin::format(FormatVersion::CURRENT), Plugin::encryption()];
         description
+    }
+
+    fn tunnel_status(&self) -> watch::Receiver<Option<model::TunnelStatus>> {
+        self.state().tunnel.as_ref().expect("the worker is connected").status.subscribe()
     }
 
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
@@ -262,6 +270,7 @@ impl WorkerEnvironment for FakeHost {
             volume::with(|volumes| volumes.observe_assignments(host, items));
         }));
         self.0.state().tls = Some(tls.clone());
+        self.0.state().tunnel = Some(TunnelHandle::new(node));
         Box::pin(std::future::pending())
     }
 

@@ -43,6 +43,9 @@ pub struct History {
     pub failed_joins: BTreeSet<HostId>,
     /// The hosts on which a join or a leave is in progress.
     pub busy_hosts: BTreeSet<HostId>,
+    pub tunnels: BTreeMap<NodeId, crate::tunnel::FakeTunnel>,
+    /// The node whose firewall drops the packets of tunnels.
+    pub blocked_tunnel: Option<NodeId>,
 }
 
 impl History {

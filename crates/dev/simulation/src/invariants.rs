@@ -10,7 +10,7 @@ use wire::assignment::{AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::history::{self, History};
 use crate::host::Host;
-use crate::{controllers, volume};
+use crate::{controllers, tunnel, volume};
 
 /// The message of the statuses that a node reports for tasks of other nodes.
 pub const FOREIGN_STATUS: &str = "reported by another node";
@@ -83,6 +83,7 @@ fn check_view(history: &mut History, view: View) {
     }
     if history.views.range(index..).next().is_none() {
         volume::with(|volumes| volumes.observe_view(&view));
+        tunnel::check_reported_state(history, &view);
     }
     history.views.insert(index, view);
 }

@@ -24,6 +24,7 @@ mod operator;
 mod probes;
 mod scenario;
 mod schedules;
+mod tunnel;
 mod volume;
 mod workload;
 

@@ -34,7 +34,10 @@ const VOLUMES: [(&str, &str); 6] = [
 ];
 
 /// The mutants within controllers. Each controller is also a mutant itself, so that none can be added without a check.
-const CONTROLLERS: [(&str, &str); 3] = [
+const CONTROLLERS: [(&str, &str); 6] = [
+    ("probes-ignored", "traffic moves into tunnels although a port is blocked"),
+    ("phase-not-awaited", "encryption is switched off without waiting for nodes"),
+    ("peer-keys-not-resent", "a new phase or generation of keys does not update the peers of tunnels"),
     ("missing-load-is-zero", "a service is scaled down although a node has not reported its load"),
     ("challenge-not-awaited", "a validation is requested before all nodes have the challenge"),
     ("backups-not-pruned", "old backups are not removed"),

@@ -19,7 +19,7 @@ use crate::host::{Crash, HostId};
 use crate::{convergence, history, network, operator, workload};
 
 /// A host that is a worker before the faults.
-const WORKER: HostId = HostId(4);
+pub const WORKER: HostId = HostId(4);
 
 /// An operation with the check of its result, by its place in the run.
 #[derive(Clone, Copy)]
@@ -28,7 +28,8 @@ pub enum Procedure {
     AfterFaults(fn(&mut Cluster)),
 }
 
-const PROCEDURES: [Procedure; 6] = [
+const PROCEDURES: [Procedure; 7] = [
+    Procedure::BeforeFaults(super::data_path::switch_with_obstacles),
     Procedure::BeforeFaults(super::autoscaling::follow_load),
     Procedure::BeforeFaults(promote),
     Procedure::BeforeFaults(rotate_ca),
