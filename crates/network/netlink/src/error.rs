@@ -12,7 +12,8 @@ pub struct Error {
 }
 
 impl Error {
-    pub(crate) fn during(action: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
+    /// Returns the conversion of an error of this action.
+    pub fn during(action: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
         let action = action.into();
         move |source| Error { action, source }
     }

@@ -9,9 +9,10 @@ use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::link::{InfoData, InfoVeth, LinkMessage, MacVlanMode};
 use rtnetlink::{
     LinkBridge, LinkBridgePort, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVxlan,
+    LinkWireguard,
 };
 
-use crate::reader::{Attributes, address, text, u32_at};
+use crate::reader::{Attributes, address, field, text, u32_at};
 use crate::route::{get_request, list_request};
 use crate::socket::Socket;
 use crate::{Error, Mac};
@@ -52,7 +53,7 @@ pub struct BridgePort {
     pub is_learning: bool,
 }
 
-/// The attributes that identify a VXLAN device; changing one requires a new device.
+/// The attributes that identify a VXLAN device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VxlanConfig {
     /// The VXLAN network identifier.
@@ -190,10 +191,6 @@ fn port(description: &[u8]) -> Option<BridgePort> {
     })
 }
 
-fn field(bytes: &[u8], expected_kind: u16) -> Option<&[u8]> {
-    Attributes::after(0, bytes).find(|(kind, _)| *kind == expected_kind).map(|(_, value)| value)
-}
-
 /// Returns the link with this name.
 pub fn find_by_name<'a>(links: &'a [Link], name: &str) -> Option<&'a Link> {
     links.iter().find(|link| link.name == name)
@@ -241,6 +238,20 @@ impl Vxlan<'_> {
             .setns_by_fd(self.namespace.as_raw_fd())
             .build()
     }
+}
+
+/// Returns the message that changes the local address of a VXLAN device to another one of the same family.
+pub fn vxlan_with_local(name: &str, local: IpAddr) -> LinkMessage {
+    let builder = LinkMessageBuilder::<LinkVxlan>::new(name);
+    match local {
+        IpAddr::V4(address) => builder.local(address).build(),
+        IpAddr::V6(address) => builder.local6(address).build(),
+    }
+}
+
+/// Returns the message for a WireGuard link that is down.
+pub fn wireguard(name: &str) -> LinkMessage {
+    LinkWireguard::new(name).build()
 }
 
 /// A veth pair: one end is a bridge port, its peer is in another namespace.
@@ -326,6 +337,13 @@ pub fn up(index: u32) -> LinkMessage {
 /// Returns the message that sets a link's alias.
 pub fn with_alias(index: u32, alias: &str) -> LinkMessage {
     LinkUnspec::new_with_index(index).alias(alias).build()
+}
+
+/// Returns the message that limits the segments of a GSO packet. The kernel splits larger packets before it sends them.
+pub fn with_gso_max_segments(name: &str, count: u32) -> LinkMessage {
+    let mut message = by_name(name);
+    message.attributes.push(rtnetlink::packet_route::link::LinkAttribute::GsoMaxSegs(count));
+    message
 }
 
 /// Returns the message that sets a link's MTU.

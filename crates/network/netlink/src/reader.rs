@@ -77,6 +77,11 @@ impl<'a> Iterator for Attributes<'a> {
     }
 }
 
+/// Returns the value of an attribute in a list.
+pub(crate) fn field(bytes: &[u8], expected_kind: u16) -> Option<&[u8]> {
+    Attributes::after(0, bytes).find(|(kind, _)| *kind == expected_kind).map(|(_, value)| value)
+}
+
 pub(crate) fn u16_at(bytes: &[u8], offset: usize) -> Option<u16> {
     Some(u16::from_ne_bytes(bytes.get(offset..offset + 2)?.try_into().ok()?))
 }

@@ -13,7 +13,9 @@ use rtnetlink::packet_route::RouteNetlinkMessage as Message;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, AddressMessage, AddressScope};
 use rtnetlink::packet_route::link::LinkMessage;
 use rtnetlink::packet_route::neighbour::NeighbourMessage;
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope};
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType,
+};
 use rtnetlink::{AddressMessageBuilder, RouteMessageBuilder};
 
 use crate::reader::{Attributes, address, address_v4, u32_at};
@@ -154,6 +156,18 @@ impl Batch {
             IgnoredError::None,
             Message::NewRoute(message),
         );
+    }
+
+    /// Adds a route that discards the packets to a prefix while it has no other route; idempotent.
+    pub fn add_blackhole_route(&mut self, net: Ipv4Net) {
+        let message = Message::NewRoute(blackhole_route(net));
+        self.push(format!("add a blackhole route to {net}"), NLM_F_CREATE, IgnoredError::Exists, message);
+    }
+
+    /// Removes that route; idempotent.
+    pub fn remove_blackhole_route(&mut self, net: Ipv4Net) {
+        let message = Message::DelRoute(blackhole_route(net));
+        self.push(format!("remove the blackhole route to {net}"), 0, IgnoredError::Missing, message);
     }
 
     /// Restores the route that the kernel adds for an address's subnet, replacing other routes to the subnet.
@@ -302,6 +316,14 @@ fn link_route(link: u32, net: Ipv4Net) -> RouteMessage {
         .destination_prefix(net.address(), net.prefix())
         .output_interface(link)
         .scope(RouteScope::Link)
+        .build()
+}
+
+fn blackhole_route(net: Ipv4Net) -> RouteMessage {
+    RouteMessageBuilder::<Ipv4Addr>::new()
+        .destination_prefix(net.address(), net.prefix())
+        .kind(RouteType::BlackHole)
+        .priority(u32::MAX)
         .build()
 }
 

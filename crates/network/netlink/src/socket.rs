@@ -31,6 +31,8 @@ pub enum Protocol {
     Netfilter,
     /// sock_diag(7): the sockets of a namespace.
     SockDiag,
+    /// Generic netlink: WireGuard.
+    Generic,
 }
 
 /// A netlink socket; it stays in the network namespace it was opened in, whichever thread uses it.
@@ -52,6 +54,7 @@ impl Socket {
             Protocol::Route => SockProtocol::NetlinkRoute,
             Protocol::Netfilter => SockProtocol::NetlinkNetFilter,
             Protocol::SockDiag => SockProtocol::NetlinkSockDiag,
+            Protocol::Generic => SockProtocol::NetlinkGeneric,
         };
         let fd = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
         nix::sys::socket::bind(fd.as_raw_fd(), &NetlinkAddr::new(0, 0))?;

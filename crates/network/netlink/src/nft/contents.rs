@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use super::encoder::{AttributeWriter, Map, NFPROTO_IPV4, Request, Transaction};
+use super::encoder::{Map, NFPROTO_IPV4, Request, Transaction};
 use crate::reader::{self, Messages, text};
+use crate::writer::AttributeWriter;
 use crate::{Difference, Differences, Error, Socket};
 
 const NLM_F_REQUEST: u16 = 0x1;

@@ -6,13 +6,13 @@ use std::io;
 
 use super::expression::Expression;
 use super::ruleset::Family;
+use crate::writer::AttributeWriter;
 use crate::{Error, Socket};
 
 const NLM_F_REQUEST: u16 = 0x1;
 const NLM_F_ACK: u16 = 0x4;
 const NLM_F_CREATE: u16 = 0x400;
 const NLM_F_APPEND: u16 = 0x800;
-const NLA_F_NESTED: u16 = 0x8000;
 const NFNL_MSG_BATCH_BEGIN: u16 = 16;
 const NFNL_MSG_BATCH_END: u16 = 17;
 const NFNL_SUBSYS_NFTABLES: u16 = 10;
@@ -122,37 +122,10 @@ enum Content<'e> {
     Jump(&'e str),
 }
 
-/// A writer of netlink attributes.
-pub(super) struct AttributeWriter<'a> {
-    buffer: &'a mut Vec<u8>,
-}
-
 impl AttributeWriter<'_> {
-    pub(super) fn bytes(&mut self, kind: u16, value: &[u8]) {
-        self.buffer.extend(((value.len() + 4) as u16).to_ne_bytes());
-        self.buffer.extend(kind.to_ne_bytes());
-        self.buffer.extend(value);
-        pad(self.buffer);
-    }
-
     /// Appends a number; nf_tables uses network byte order.
     pub(super) fn number(&mut self, kind: u16, value: u32) {
         self.bytes(kind, &value.to_be_bytes());
-    }
-
-    pub(super) fn text(&mut self, kind: u16, value: &str) {
-        let mut bytes = value.as_bytes().to_vec();
-        bytes.push(0);
-        self.bytes(kind, &bytes);
-    }
-
-    pub(super) fn nest(&mut self, kind: u16, fill: impl FnOnce(&mut AttributeWriter<'_>)) {
-        let start = self.buffer.len();
-        self.buffer.extend([0, 0]);
-        self.buffer.extend((kind | NLA_F_NESTED).to_ne_bytes());
-        fill(&mut AttributeWriter { buffer: self.buffer });
-        let length = (self.buffer.len() - start) as u16;
-        self.buffer[start..start + 2].copy_from_slice(&length.to_ne_bytes());
     }
 
     /// Appends the chain and the expressions of a rule.
@@ -184,10 +157,6 @@ impl AttributeWriter<'_> {
             }
         });
     }
-}
-
-fn pad(buffer: &mut Vec<u8>) {
-    buffer.resize(buffer.len().next_multiple_of(4), 0);
 }
 
 /// A transaction on one table, applied atomically.

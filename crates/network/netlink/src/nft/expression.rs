@@ -1,7 +1,8 @@
 //! The expressions of nftables rules.
 
-use super::encoder::{AttributeWriter, NFPROTO_IPV4, NFPROTO_IPV6, NFT_JUMP};
+use super::encoder::{NFPROTO_IPV4, NFPROTO_IPV6, NFT_JUMP};
 use crate::Ipv4Net;
+use crate::writer::AttributeWriter;
 
 /// The nftables data type of packet marks. User space prints keys by their data types; integers of no fixed
 /// size cannot be part of a concatenated key, marks can.

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::contents::{attribute, big_endian, generation};
-use super::encoder::{AttributeWriter, NFPROTO_IPV4, Request};
+use super::encoder::{NFPROTO_IPV4, Request};
 use super::expression::link_name;
 use super::ruleset::{Chain, ChainName, Family, Rule, TABLE_NAME, Verdict, field, list, ruleset, verdict};
 use crate::reader::{Attributes, text, u16_at};
+use crate::writer::AttributeWriter;
 use crate::{Error, Socket};
 
 /// The hook `NF_INET_LOCAL_IN`.

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::contents::{attribute, big_endian, generation};
 use super::encoder::{
-    AttributeWriter, COMMENT_TYPE, NFPROTO_BRIDGE, NFPROTO_INET, NFPROTO_IPV4, NFPROTO_IPV6, NFPROTO_NETDEV,
-    NFT_GOTO, NFT_JUMP, NFT_RETURN, Request, Transaction,
+    COMMENT_TYPE, NFPROTO_BRIDGE, NFPROTO_INET, NFPROTO_IPV4, NFPROTO_IPV6, NFPROTO_NETDEV, NFT_GOTO,
+    NFT_JUMP, NFT_RETURN, Request, Transaction,
 };
 use crate::reader::{Attributes, text};
+use crate::writer::AttributeWriter;
 use crate::{Error, Socket};
 
 const NLM_F_REQUEST: u16 = 0x1;
