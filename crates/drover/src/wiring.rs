@@ -35,6 +35,7 @@ const CONNECTIONS_CAPACITY: usize = 64;
 /// The control sockets of the processes that outlive the daemon, in the run directory.
 pub const DATAPLANE_SOCKET: &str = "dataplane.sock";
 pub const SOCKET_STORE_SOCKET: &str = "listeners.sock";
+const WIREGUARD_SOCKET: &str = "wireguard.sock";
 
 /// A daemon that serves no requests yet.
 pub struct Assembly {
@@ -247,11 +248,23 @@ fn build_id(program: &Path) -> anyhow::Result<String> {
 pub async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Network, Volumes)> {
     let (run, root) = (config.exec_root.join("net"), config.data_root.join("volumes"));
     let (settings, locals) = (config.networks.settings.clone(), config.data_root.join("networks"));
+    let program = std::env::current_exe().context("find this program")?;
+    let tunnel = tunnel::Config {
+        directory: config.data_root.join("swarm/tunnel"),
+        build: build_id(&program)?,
+        program,
+        socket: config.exec_root.join(WIREGUARD_SOCKET),
+    };
     let result = tokio::task::spawn_blocking(move || {
         let local_subnets = LocalNetworks::stored_subnets(&locals);
-        let network =
-            Network::open(network::Config { run_directory: run, underlay: None, settings, local_subnets })
-                .context("open this host's network")?;
+        let network = Network::open(network::Config {
+            run_directory: run,
+            underlay: None,
+            settings,
+            local_subnets,
+            tunnel,
+        })
+        .context("open this host's network")?;
         let volumes = Volumes::open(&root).context("open the volumes")?;
         anyhow::Ok((network, volumes))
     });

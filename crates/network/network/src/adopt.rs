@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use netlink::link::links;
 use netlink::{Protocol, Socket};
-use packet_filter::{Firewall, ForwardPolicy, HostRules, Table, TableRules, TransparentProxyTable};
+use packet_filter::{
+    Conntrack, Firewall, ForwardPolicy, HostRules, Table, TableRules, TransparentProxyTable,
+};
 
 use crate::container_filter::ContainerFilter;
 use crate::controller::{
@@ -24,7 +26,6 @@ use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::proxy_redirect::ProxyRedirects;
 use crate::record::AttachmentRecord;
-use crate::udp_conntrack::Conntrack;
 use crate::{Bridge, Config, Error, bridge, firewall, ipv6, underlay};
 
 /// Returns a random number, so that interface names hardly collide with those of an earlier process.
@@ -35,7 +36,7 @@ pub(crate) fn any_number() -> u32 {
 impl NetworkController {
     /// Opens the host whose network namespace the calling thread is in.
     pub(crate) fn open(config: Config) -> Result<NetworkController, Error> {
-        let Config { run_directory, underlay, settings, local_subnets: _ } = &config;
+        let Config { run_directory, underlay, settings, local_subnets: _, tunnel } = &config;
         let paths = HostPaths::make(run_directory)?;
         let open = |protocol| {
             Socket::open(protocol).map_err(Error::kernel("open a netlink socket (root is needed)"))
@@ -65,6 +66,7 @@ impl NetworkController {
             transparent_proxy: TransparentProxyTable::new(open(Protocol::Netfilter)?),
             firewall,
             data_path,
+            tunnel: Mutex::new(tunnel::Tunnel::open(tunnel.clone())?),
             conntrack,
             bridges,
             bridge_mtu: mtu,
@@ -81,6 +83,8 @@ impl NetworkController {
             state: Mutex::new(State {
                 pools,
                 underlay,
+                carrier: None,
+                path_limits: BTreeMap::new(),
                 overlays: BTreeMap::new(),
                 containers: BTreeMap::new(),
             }),

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use netlink::{Batch, Socket, link};
-use packet_filter::{Endpoint, PublishedPort, Table, TransparentProxyTable};
+use packet_filter::{Conntrack, Endpoint, PublishedPort, Table, TransparentProxyTable};
 
 use crate::bridge::{self, PerBridge};
 use crate::container::{self, NamespaceBuilder};
@@ -25,11 +25,10 @@ use crate::pool::AddressPool;
 use crate::proxy_redirect::ProxyRedirects;
 use crate::reconcile::Reconciler;
 use crate::record::AttachmentRecord;
-use crate::udp_conntrack::Conntrack;
 use crate::unreadable::Unreadable;
 use crate::{
     Attachment, AttachmentStatus, Bridge, BridgeInterface, EndpointDelta, Error, HostPort, Ipv4Net,
-    Ipv6Subnet, Overlay, Settings, Uplink, mac_of, underlay,
+    Ipv6Subnet, Overlay, Settings, Transport, Uplink, mac_of, underlay,
 };
 
 /// The owner of all networks of one host. Most methods block, and must be called on a thread in the host's network
@@ -43,6 +42,8 @@ pub(crate) struct NetworkController {
     pub(crate) transparent_proxy: TransparentProxyTable,
     pub(crate) firewall: HostFirewall,
     pub(crate) data_path: DataPathFilter,
+    /// No other lock is taken while it is held.
+    pub(crate) tunnel: Mutex<tunnel::Tunnel>,
     pub(crate) conntrack: Conntrack,
     /// The interface indices of the bridges.
     pub(crate) bridges: PerBridge<AtomicU32>,
@@ -84,6 +85,10 @@ pub(crate) struct State {
     pub(crate) pools: PerBridge<AddressPool>,
     /// `None` while the node is not in a cluster.
     pub(crate) underlay: Option<Underlay>,
+    /// What carries the overlays, as last applied: the underlay or the tunnel, with the MTU of the cluster's paths.
+    pub(crate) carrier: Option<Underlay>,
+    /// The limits of the probed paths, by the address of the other node inside the overlay.
+    pub(crate) path_limits: BTreeMap<Ipv4Addr, path_mtu::PathLimit>,
     pub(crate) overlays: BTreeMap<String, Arc<OverlayNamespace>>,
     pub(crate) containers: BTreeMap<String, ContainerEntry>,
 }
@@ -402,7 +407,7 @@ impl NetworkController {
         kernel_side.and(removed)
     }
 
-    pub(crate) fn apply(&self, desired: &[Overlay]) -> Result<(), Error> {
+    pub(crate) fn apply(&self, transport: &Transport, desired: &[Overlay]) -> Result<(), Error> {
         check(desired)?;
         let underlay = self.state().underlay;
         if underlay.is_none() && !desired.is_empty() {
@@ -411,26 +416,38 @@ impl NetworkController {
         for overlay in desired {
             namespace::path(&self.paths.overlays, &overlay.network_id)?;
         }
+        let probe = underlay.and_then(|link| transport.probe_overlay(link));
+        let all: Vec<_> = desired.iter().chain(probe.iter().map(|(overlay, _)| overlay)).collect();
         let applying = self.lock_overlays();
         let existing_overlays: Vec<_> = {
             let state = self.state();
             state.overlays.iter().map(|(id, overlay)| (id.clone(), overlay.clone())).collect()
         };
         for (id, overlay) in existing_overlays {
-            overlay.set_desired(desired.iter().any(|desired| desired.network_id == id));
+            overlay.set_desired(all.iter().any(|desired| desired.network_id == id));
         }
         drop(applying);
         let mut result = self.remove_unused_overlays();
         let _applying = self.lock_overlays();
-        if let Some(underlay) = underlay {
+        if let Some(link) = underlay {
+            match &transport.tunnel {
+                Some(settings) => {
+                    self.lock_tunnel().apply(settings, link.address, link.packet_bytes_max())?
+                }
+                None => result = result.and(self.lock_tunnel().remove().map_err(Error::from)),
+            }
             let existing: Vec<_> = self.state().overlays.keys().cloned().collect();
-            self.data_path.accept_nodes_of(desired, &existing, underlay.address)?;
-        }
-        for (overlay, underlay) in desired.iter().zip(underlay.iter().cycle()) {
-            let applied = self
-                .overlay(&overlay.network_id)
-                .and_then(|namespace| namespace.apply(overlay, underlay, &self.socket));
-            result = result.and(applied);
+            self.data_path.accept_nodes(transport.nodes(desired), &all, &existing, link.address)?;
+            let carrier = transport.carrier(link);
+            let previous = self.state().carrier.replace(carrier);
+            let probe = probe.iter().map(|(overlay, tunnel)| (overlay, tunnel));
+            for (overlay, carrier) in desired.iter().map(|overlay| (overlay, &carrier)).chain(probe) {
+                let namespace = self.overlay(&overlay.network_id);
+                result = result.and(namespace.and_then(|it| it.apply(overlay, carrier, &self.socket)));
+            }
+            if previous.is_some_and(|previous| previous != carrier) {
+                self.update_container_interfaces();
+            }
         }
         result.and(self.update_all_virtual_ips()).and(self.update_return_paths(None))
     }
@@ -438,11 +455,14 @@ impl NetworkController {
     pub(crate) fn apply_deltas(&self, deltas: &[EndpointDelta]) -> Result<(), Error> {
         let underlay = self.state().underlay.ok_or(Error::NotConnected)?;
         let _applying = self.lock_overlays();
-        self.data_path.accept_added_nodes(deltas)?;
+        let carrier = self.state().carrier.unwrap_or(underlay);
+        if carrier.address == underlay.address {
+            self.data_path.accept_added_nodes(deltas)?;
+        }
         for delta in deltas {
             let unknown = || Error::UnknownOverlay { network: delta.network_id.clone() };
             let overlay = self.find_overlay(&delta.network_id).ok_or_else(unknown)?;
-            overlay.apply_delta(delta, underlay.address, &self.socket)?;
+            overlay.apply_delta(delta, carrier.address, &self.socket)?;
         }
         if deltas.iter().all(|delta| delta.backends.is_empty()) {
             Ok(())
@@ -514,7 +534,10 @@ impl NetworkController {
         let detached = ids.iter().map(|id| self.detach(id)).fold(Ok(()), Result::and);
         self.state().overlays.values().for_each(|overlay| overlay.set_desired(false));
         self.state().underlay = None;
-        detached.and(self.set_proxied(BTreeMap::new())).and(self.remove_unused_overlays())
+        self.state().carrier = None;
+        self.state().path_limits.clear();
+        let removed = detached.and(self.set_proxied(BTreeMap::new())).and(self.remove_unused_overlays());
+        removed.and(self.lock_tunnel().remove().map_err(Error::from))
     }
 
     pub(crate) fn destroy(&self) -> Result<(), Error> {
@@ -523,6 +546,7 @@ impl NetworkController {
         let mut result = ids.iter().map(|id| self.detach(id)).fold(Ok(()), Result::and);
         self.state().overlays.values().for_each(|overlay| overlay.set_desired(false));
         result = result.and(self.remove_unused_overlays());
+        result = result.and(self.lock_tunnel().stop().map_err(Error::from));
         result = result.and(self.data_path.remove());
         result = result.and(self.table.remove().map_err(Error::from));
         result = result.and(self.transparent_proxy.remove().map_err(Error::from));

@@ -50,11 +50,12 @@ impl DataPathFilter {
         Ok(())
     }
 
-    /// Accepts exactly the nodes of these overlays; called before their devices are created. Without overlays, the
+    /// Accepts exactly these nodes; called before the devices of the overlays are created. Without overlays, the
     /// filter stays, as other nodes may still accept this one. `existing` are the IDs of the overlays on this host.
-    pub(crate) fn accept_nodes_of(
+    pub(crate) fn accept_nodes(
         &self,
-        desired: &[Overlay],
+        mut nodes: BTreeSet<IpAddr>,
+        desired: &[&Overlay],
         existing: &[String],
         address: IpAddr,
     ) -> Result<(), Error> {
@@ -63,8 +64,7 @@ impl DataPathFilter {
         self.update(|current| {
             let mut ports: BTreeSet<u16> = desired.iter().map(|overlay| overlay.port).collect();
             ports.extend(current.iter().filter(|_| keeps_ports).flat_map(|current| &current.ports));
-            let peers = desired.iter().flat_map(|overlay| &overlay.peers);
-            let nodes = peers.map(|peer| peer.node).filter(|node| *node != address).collect();
+            nodes.remove(&address);
             let (sources, bridges) = (self.sources.clone(), self.locals.container_bridges());
             (!ports.is_empty()).then_some(DataPath { address, ports, nodes, sources, bridges })
         })

@@ -110,6 +110,8 @@ pub enum Error {
         "the port {port} cannot be published: UDP over IPv6 needs a network with --ipv6 and a host address other than ::1"
     )]
     UdpOverIpv6 { port: String },
+    #[error(transparent)]
+    Tunnel(#[from] tunnel::Error),
     /// The worker thread panicked.
     #[error("the thread to {action} panicked")]
     Thread { action: &'static str },

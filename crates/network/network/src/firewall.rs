@@ -53,10 +53,10 @@ impl HostFirewall {
     }
 
     /// Returns the traffic of containers, nodes and clients that the firewall drops.
-    fn diff(&self, tunnel_endpoint: Option<(IpAddr, u16)>) -> Result<Vec<Difference>, Error> {
+    fn diff(&self, udp_sockets: &[(IpAddr, u16)]) -> Result<Vec<Difference>, Error> {
         let links = self.bridge_names();
         let dropped = self.ruleset.diff(&links)?;
-        let others = [legacy_drops(&links.all), self.blocked_ports(&links.all, tunnel_endpoint)?].concat();
+        let others = [legacy_drops(&links.all), self.blocked_ports(&links.all, udp_sockets)?].concat();
         Ok(dropped.into_iter().chain(others.into_iter().map(Difference::from)).collect())
     }
 
@@ -71,11 +71,10 @@ impl HostFirewall {
     fn blocked_ports(
         &self,
         bridges: &[String],
-        tunnel_endpoint: Option<(IpAddr, u16)>,
+        udp_sockets: &[(IpAddr, u16)],
     ) -> Result<Vec<FirewallDrop>, Error> {
-        let (underlay, vxlan_port) = tunnel_endpoint.unzip();
         let service_ports = self.lock_service_ports().clone();
-        if underlay.is_none() && service_ports.is_empty() {
+        if udp_sockets.is_empty() && service_ports.is_empty() {
             return Ok(Vec::new());
         }
         let links = links(&self.socket)?;
@@ -87,13 +86,14 @@ impl HostFirewall {
                 (!bridges.contains(&link.name)).then(|| (found.address, (link.name.clone(), link.index)))
             })
             .collect();
-        let towards_nodes = outside.iter().filter(|(address, _)| Some(*address) == underlay);
-        let towards_nodes: Vec<_> = towards_nodes.map(|(_, link)| link.clone()).collect();
-        let towards_clients: Vec<_> = outside.iter().map(|(_, link)| link.clone()).collect();
-        let vxlan =
-            |port| InputPort { protocol: Protocol::Udp, port, senders: "other nodes", links: &towards_nodes };
-        let mut ports: Vec<_> = vxlan_port.map(vxlan).into_iter().collect();
-        if !towards_nodes.is_empty() {
+        let towards_clients: Vec<_> =
+            outside.iter().map(|(_, link)| link.clone()).filter(|(name, _)| name != tunnel::LINK).collect();
+        let of_nodes = udp_sockets.iter().filter_map(|&(local, port)| {
+            let links = std::slice::from_ref(&outside.iter().find(|(address, _)| *address == local)?.1);
+            Some(InputPort { protocol: Protocol::Udp, port, senders: "other nodes", links })
+        });
+        let mut ports: Vec<_> = of_nodes.collect();
+        if !ports.is_empty() {
             // Nodes may reach the daemon over another link than that of the data path.
             ports.extend(self.lock_daemon_ports().iter().map(|&port| InputPort {
                 protocol: Protocol::Tcp,
@@ -108,7 +108,9 @@ impl HostFirewall {
             senders: "clients",
             links: &towards_clients,
         }));
-        Ok(self.ruleset.diff_input(&ports)?)
+        let mut drops = self.ruleset.diff_input(&ports)?;
+        drops.dedup();
+        Ok(drops)
     }
 
     pub(crate) fn set_daemon_ports(&self, ports: Vec<u16>) {
@@ -171,7 +173,7 @@ impl NetworkController {
         action: Action,
     ) -> Result<(Vec<Difference>, Result<(), Error>), Error> {
         match action {
-            Action::Report => Ok((self.firewall.diff(self.tunnel_endpoint())?, Ok(()))),
+            Action::Report => Ok((self.firewall.diff(&self.udp_sockets())?, Ok(()))),
             Action::Repair => self.firewall.accept_traffic(),
         }
     }
@@ -179,15 +181,17 @@ impl NetworkController {
     /// Returns the dropped traffic that only the administrator can accept.
     pub(crate) fn firewall_drops(&self) -> Result<Vec<FirewallDrop>, Error> {
         let bridges = self.locals.container_bridges();
-        let ports = self.firewall.blocked_ports(&bridges, self.tunnel_endpoint())?;
+        let ports = self.firewall.blocked_ports(&bridges, &self.udp_sockets())?;
         Ok([self.firewall.ruleset.refused_drops(), legacy_drops(&bridges), ports].concat())
     }
 
-    /// Returns the node's underlay address and its VXLAN port if overlays have endpoints on other nodes.
-    fn tunnel_endpoint(&self) -> Option<(IpAddr, u16)> {
+    /// Returns the addresses and UDP ports at which this node expects packets of others: VXLAN, then WireGuard.
+    fn udp_sockets(&self) -> Vec<(IpAddr, u16)> {
         let overlays = self.state().overlays.clone();
-        let device = overlays.values().find_map(|overlay| overlay.tunnel_device())?;
-        Some((device.local, device.port))
+        let devices = overlays.values().filter_map(|overlay| overlay.tunnel_device());
+        let vxlan: BTreeSet<_> = devices.map(|device| (device.local, device.port)).collect();
+        let port = self.lock_tunnel().settings().filter(|it| !it.peers.is_empty()).map(|it| it.port);
+        vxlan.into_iter().chain(self.state().underlay.map(|link| link.address).zip(port)).collect()
     }
 
     /// Accepts container traffic in the host's firewall before the first packet arrives. Failures are retried

@@ -51,6 +51,7 @@ fn collect(links: &[Link], addresses: &[LinkAddress], routes: &[Route]) -> Vec<H
             subnet: net.network(),
             link: name(link).unwrap_or_default(),
         })
+        .filter(|network| network.link != tunnel::LINK && network.subnet != tunnel::SUBNET)
         .collect();
     all.sort();
     all.dedup();

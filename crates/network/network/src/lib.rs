@@ -4,7 +4,8 @@
 //!
 //! [`Network`] owns everything it creates. [`Network::apply`] takes the desired [`Overlay`]s and sends only
 //! the differences to the kernel; [`Network::attach`] creates a container's namespace with its interfaces and
-//! returns its [`AttachmentStatus`]. [`Network::reconcile`] repairs what others changed.
+//! returns its [`AttachmentStatus`]. [`Network::reconcile`] repairs what others changed. A [`Transport`] moves
+//! the overlays into the encrypted tunnel.
 //!
 //! A *host* is the network namespace of the thread that calls [`Network::open`]. Several may share one
 //! kernel, so no name here is global. After a restart, existing state is found again through
@@ -31,10 +32,10 @@ mod ipv6;
 mod ipv6_proxy;
 mod local;
 mod mac;
+mod mtu_report;
 mod namespace;
 mod network;
 mod overlay;
-mod path_mtu;
 mod path_probe;
 mod plan;
 mod pool;
@@ -46,7 +47,7 @@ mod return_path;
 mod settings;
 mod socket_activation;
 mod transparent_proxy;
-mod udp_conntrack;
+mod transport;
 mod underlay;
 mod unreadable;
 mod virtual_ips;
@@ -76,3 +77,4 @@ pub use report::{ReconcileResult, RepairHistory, Report};
 pub use return_path::supports_transparent_proxies;
 pub use settings::{Ipv6SubnetPool, Settings, SubnetPool, default_subnets};
 pub use socket_activation::inherited_sockets;
+pub use transport::Transport;

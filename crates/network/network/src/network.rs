@@ -1,7 +1,7 @@
 //! The handle for all networks of one host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +14,7 @@ use crate::{
     Attachment, AttachmentStatus, Bridge, ContainerListeners, ContainerSockets, EndpointDelta, Error,
     FirewallDrop, Ipv4Net, Ipv6Subnet, LocalAttachment, LocalAttachmentStatus, LocalInterface, LocalNetwork,
     Overlay, PathFault, Peer, Protocol, ProxiedDestinations, ReconcileResult, Report, Resolver,
-    ResolverSockets, Settings, Uplink,
+    ResolverSockets, Settings, Transport, Uplink,
 };
 
 /// The configuration of a host's networks.
@@ -27,13 +27,16 @@ pub struct Config {
     pub settings: Settings,
     /// The subnets of stored local networks, which the host's own bridges avoid.
     pub local_subnets: Vec<Ipv4Net>,
+    pub tunnel: tunnel::Config,
 }
 
 impl Config {
     /// Returns the defaults for a run directory and a node address, if any.
     pub fn new(run: impl Into<PathBuf>, underlay: Option<IpAddr>) -> Config {
+        let run_directory = run.into();
         Config {
-            run_directory: run.into(),
+            tunnel: tunnel::Config::in_directory(&run_directory),
+            run_directory,
             underlay,
             settings: Settings::default(),
             local_subnets: Vec::new(),
@@ -198,12 +201,29 @@ impl Network {
         run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
     }
 
-    /// Applies the desired overlays. One that is no longer listed is removed with its last container.
+    /// Applies the desired overlays, in clear text. One that is no longer listed is removed with its last container.
     ///
     /// All overlays are applied even if some fail; the first error is returned.
     pub async fn apply(&self, desired: &[Overlay]) -> Result<(), Error> {
+        self.apply_over(Transport::default(), desired).await
+    }
+
+    /// Does the same over any transport, and sets up or removes the tunnel before. Overlays and their containers
+    /// change the transport without closing a connection.
+    pub async fn apply_over(&self, transport: Transport, desired: &[Overlay]) -> Result<(), Error> {
         let (controller, desired) = (self.controller.clone(), desired.to_vec());
-        run_on_thread(self.controller.namespace(), "apply overlays", move || controller.apply(&desired)).await
+        let operation = move || controller.apply(&transport, &desired);
+        run_on_thread(self.controller.namespace(), "apply overlays", operation).await
+    }
+
+    /// Runs a blocking operation on the tunnel.
+    pub async fn with_tunnel<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&mut tunnel::Tunnel) -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let controller = self.controller.clone();
+        let operation = move || Ok(operation(&mut controller.lock_tunnel()));
+        run_on_thread(self.controller.namespace(), "use the tunnel", operation).await
     }
 
     /// Adds and removes endpoints of applied overlays, at a cost independent of the number of other
@@ -354,6 +374,7 @@ impl Network {
     }
 
     /// Probes the paths to the `node_addresses` that other hosts have in an overlay. Returns the faults by node.
+    /// The peers name their nodes by data path address, also if the overlay uses the tunnel.
     pub async fn probe_paths(
         &self,
         network_id: &str,
@@ -364,8 +385,22 @@ impl Network {
             .await
     }
 
+    /// Returns the smallest MTU that [`Network::probe_paths`] has found below that of the node's link, if overlays can
+    /// adapt to it.
+    pub fn path_mtu(&self) -> Option<u32> {
+        self.controller.path_mtu()
+    }
+
+    /// Returns for each tunnel address whether it answers VXLAN packets of full size. Both nodes must be in
+    /// [`tunnel::Phase::Prepared`].
+    pub async fn probe_tunnel(&self, addresses: Vec<Ipv4Addr>) -> Result<Vec<bool>, Error> {
+        let controller = self.controller.clone();
+        let operation = move || controller.probe_tunnel(&addresses);
+        run_on_thread(self.controller.namespace(), "probe the tunnel", operation).await
+    }
+
     /// Removes everything that belongs to the node's cluster: overlays, containers on [`Bridge::Isolated`],
-    /// and the underlay address. Containers on [`Bridge::Open`] keep their attachments there.
+    /// the tunnel with its keys, and the underlay address. Containers on [`Bridge::Open`] keep their attachments there.
     pub async fn leave_cluster(&self) -> Result<(), Error> {
         let controller = self.controller.clone();
         run_on_thread(self.controller.namespace(), "remove the overlays", move || controller.disconnect())

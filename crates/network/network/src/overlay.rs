@@ -68,7 +68,7 @@ pub(crate) struct AttachSettings {
 
 impl AttachSettings {
     fn set(&mut self, overlay: &Overlay, underlay: &Underlay) {
-        self.mtu = overlay.mtu.unwrap_or(underlay.mtu);
+        self.mtu = underlay.mtu_of(overlay);
         self.routes.clone_from(&overlay.routes);
         self.is_isolated = overlay.is_isolated;
         self.subnet = overlay.subnet;
@@ -349,6 +349,11 @@ impl OverlayNamespace {
         let links = links(&self.socket)?;
         let bridge = self.found(&links, BRIDGE)?.index;
         let device = self.found(&links, DEVICE)?.index;
+        if let DeviceChange::Update(VxlanDevice { local, mtu, .. }) = changes.device {
+            // The kernel refuses both in one request.
+            batch.set_link("set the VXLAN device's MTU", link::with_mtu(device, mtu));
+            batch.set_link("set the VXLAN device's address", link::vxlan_with_local(DEVICE, local));
+        }
         if let Some(mtu) = changes.configure_links {
             batch.set_link("bring up the loopback", link::up(LOOPBACK_INDEX));
             batch.set_link("bring up the bridge", link::up(bridge));

@@ -2,15 +2,16 @@
 //! VXLAN packets in both directions, and the kernel answers them, also while the daemon restarts.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
+
+use path_mtu::{PATH_MTU_MIN, PathLimit, measure};
 
 use crate::controller::NetworkController;
-use crate::namespace::run_inside;
-use crate::path_mtu::measure;
-use crate::underlay::header_bytes;
+use crate::namespace::{NamespaceHandle, run_inside};
+use crate::transport::PROBE_OVERLAY;
 use crate::{Error, Peer};
 
-/// A fault counts only if this many measurements in a row show it, since packets get lost and reordered.
+/// A node is unreachable only if this many measurements in a row get no answer.
 const ATTEMPTS: usize = 3;
 
 /// What is wrong with the path to another node.
@@ -23,49 +24,78 @@ pub enum PathFault {
 }
 
 impl NetworkController {
-    /// Probes each peer on a thread, and returns the faults by node.
+    /// Probes the peers, records the limits of their paths, and returns the faults by node.
     pub(crate) fn probe_paths(&self, id: &str, peers: &[Peer]) -> Result<Vec<(IpAddr, PathFault)>, Error> {
-        let local = self.state().underlay.ok_or(Error::NotConnected)?.address;
+        let link = self.state().underlay.ok_or(Error::NotConnected)?;
+        let carrier = self.state().carrier.ok_or(Error::NotConnected)?;
+        let (link_mtu, overhead) = (link.packet_bytes_max(), carrier.overhead_bytes);
+        let (namespace, own_mtu) = self.namespace_and_mtu(id)?;
+        let probe = |peer: &Peer| {
+            let mut limit = self.state().path_limits.get(&peer.address).copied().unwrap_or_default();
+            // Only the underlay shows fragmentation, and sizes above the MTU of this overlay. It may filter ICMP.
+            if let Ok(Some(passed)) = measure(Some(link.address), peer.node, link_mtu, limit.outer) {
+                limit.record_outer(passed, link_mtu);
+            }
+            let size = limit.outer.unwrap_or(link_mtu).saturating_sub(overhead).min(own_mtu);
+            let passed =
+                (0..ATTEMPTS).find_map(|_| measure_inside(&namespace, peer.address, size).transpose());
+            let Some(passed) = passed.transpose()? else { return Ok((limit, Some(PathFault::Unreachable))) };
+            limit.record_inner(passed + overhead, size + overhead);
+            Ok((limit, self.mtu_fault(limit.mtu().unwrap_or(link_mtu), overhead)))
+        };
+        let results = in_parallel(peers, probe)?;
+        // Probes that an overlay has refused after a change of its MTU say nothing about the path.
+        if self.namespace_and_mtu(id)?.1 != own_mtu || self.state().carrier != Some(carrier) {
+            return Ok(Vec::new());
+        }
+        self.state().path_limits =
+            peers.iter().zip(&results).map(|(peer, (limit, _))| (peer.address, *limit)).collect();
+        Ok(peers.iter().zip(results).filter_map(|(peer, (_, fault))| Some((peer.node, fault?))).collect())
+    }
+
+    pub(crate) fn path_mtu(&self) -> Option<u32> {
+        self.state()
+            .path_limits
+            .values()
+            .copied()
+            .filter_map(PathLimit::mtu)
+            .filter(|mtu| *mtu >= PATH_MTU_MIN)
+            .min()
+    }
+
+    pub(crate) fn probe_tunnel(&self, addresses: &[Ipv4Addr]) -> Result<Vec<bool>, Error> {
+        let (namespace, mtu) = self.namespace_and_mtu(PROBE_OVERLAY)?;
+        in_parallel(addresses, |address| Ok(measure_inside(&namespace, *address, mtu)? == Some(mtu)))
+    }
+
+    fn mtu_fault(&self, path_mtu: u32, overhead_bytes: u32) -> Option<PathFault> {
+        let overlay_mtu_max = path_mtu.saturating_sub(overhead_bytes);
+        let all = self.state().overlays.clone().into_iter();
+        let mtus = all.filter_map(|(id, overlay)| Some((id, overlay.tunnel_device()?.mtu)));
+        let overlays: BTreeMap<_, _> = mtus.filter(|(_, mtu)| *mtu > overlay_mtu_max).collect();
+        (!overlays.is_empty()).then_some(PathFault::SmallMtu { path_mtu, overlay_mtu_max, overlays })
+    }
+
+    fn namespace_and_mtu(&self, id: &str) -> Result<(NamespaceHandle, u32), Error> {
         let overlay =
             self.find_overlay(id).ok_or_else(|| Error::UnknownOverlay { network: id.to_owned() })?;
-        let (namespace, own_mtu) = (overlay.namespace()?, overlay.attach_settings()?.mtu);
-        let all = self.state().overlays.clone().into_iter();
-        let mtus: BTreeMap<String, u32> =
-            all.filter_map(|(id, overlay)| Some((id, overlay.tunnel_device()?.mtu))).collect();
-        let (overhead, largest) = (header_bytes(local), mtus.values().copied().fold(own_mtu, u32::max));
-        // Returns the largest MTU of an overlay that the path carries, or `None` if it carries nothing.
-        let measure_path = |peer: &Peer| {
-            // Only the underlay shows fragmentation, and sizes above the MTU of this overlay. It may filter ICMP.
-            let outer = measure(Some(local), peer.node, largest + overhead).ok().flatten();
-            let outer = outer.map_or(largest, |size| size.saturating_sub(overhead));
-            let size = outer.min(own_mtu);
-            let inner = run_inside(&namespace, "probe a node", || {
-                measure(None, peer.address.into(), size).map_err(Error::kernel("probe a node"))
-            });
-            Ok::<_, Error>(inner?.map(|inner| if inner < size { inner } else { outer }))
-        };
-        let probe = |peer: &Peer| {
-            let mut best = None;
-            for _ in 0..ATTEMPTS {
-                best = best.max(measure_path(peer)?);
-                if best == Some(largest) {
-                    return Ok(None);
-                }
-            }
-            let fault = best.map_or(PathFault::Unreachable, |max| PathFault::SmallMtu {
-                path_mtu: max + overhead,
-                overlay_mtu_max: max,
-                overlays: mtus.clone().into_iter().filter(|(_, mtu)| *mtu > max).collect(),
-            });
-            Ok(Some((peer.node, fault)))
-        };
-        std::thread::scope(|scope| {
-            let threads: Vec<_> = peers.iter().map(|peer| scope.spawn(|| probe(peer))).collect();
-            let failed = |_| Err(Error::Thread { action: "probe a node" });
-            threads
-                .into_iter()
-                .filter_map(|thread| thread.join().unwrap_or_else(failed).transpose())
-                .collect()
-        })
+        Ok((overlay.namespace()?, overlay.attach_settings()?.mtu))
     }
+}
+
+fn measure_inside(namespace: &NamespaceHandle, address: Ipv4Addr, max: u32) -> Result<Option<u32>, Error> {
+    let probe = || measure(None, address.into(), max, None).map_err(Error::kernel("probe a node"));
+    run_inside(namespace, "probe a node", probe)
+}
+
+/// Probes each target on a thread.
+fn in_parallel<T: Sync, R: Send>(
+    targets: &[T],
+    probe: impl Fn(&T) -> Result<R, Error> + Sync,
+) -> Result<Vec<R>, Error> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = targets.iter().map(|target| scope.spawn(|| probe(target))).collect();
+        let failed = |_| Err(Error::Thread { action: "probe a node" });
+        threads.into_iter().map(|thread| thread.join().unwrap_or_else(failed)).collect()
+    })
 }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
+use crate::underlay::header_bytes;
 use crate::{Error, Ipv4Net, Mac, VirtualIp, mac_of};
 
-/// A VNI has 24 bits; 0 is not used, as devices treat it as unset.
+/// A VNI has 24 bits; 0 is reserved for probes of the tunnel.
 const VNI_MAX: u32 = 0xff_ffff;
 /// The datagram size that every IPv4 host must accept (RFC 791).
 const MTU_MIN: u32 = 576;
@@ -60,7 +61,7 @@ pub struct EndpointDelta {
     pub backends: Vec<(Ipv4Addr, Vec<Ipv4Addr>, Vec<Ipv4Addr>)>,
 }
 
-/// The properties of a VXLAN device; changing one requires a new device.
+/// The properties of a VXLAN device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct VxlanDevice {
     pub(crate) vni: u32,
@@ -69,6 +70,14 @@ pub(crate) struct VxlanDevice {
     pub(crate) mtu: u32,
     /// `true` if peers come from static entries only.
     pub(crate) is_static: bool,
+}
+
+impl VxlanDevice {
+    /// Returns `true` if the kernel can make the change in place.
+    fn can_become(self, desired: VxlanDevice) -> bool {
+        let VxlanDevice { local, mtu, .. } = desired;
+        self.local.is_ipv4() == local.is_ipv4() && VxlanDevice { local, mtu, ..self } == desired
+    }
 }
 
 /// The state of an overlay's links. The default is that of links that do not exist yet.
@@ -108,6 +117,8 @@ pub(crate) enum DeviceChange {
     #[default]
     Keep,
     Make(VxlanDevice),
+    /// Sets the local address and the MTU in place.
+    Update(VxlanDevice),
     /// Removes the existing device first.
     Recreate(VxlanDevice),
 }
@@ -151,13 +162,28 @@ pub(crate) struct Underlay {
     pub(crate) address: IpAddr,
     /// The default MTU of overlays.
     pub(crate) mtu: u32,
+    /// What VXLAN and the tunnel, if it is used, add to a packet.
+    pub(crate) overhead_bytes: u32,
+}
+
+impl Underlay {
+    /// Returns the size of the largest packets between the hosts.
+    pub(crate) fn packet_bytes_max(self) -> u32 {
+        self.mtu + self.overhead_bytes
+    }
+
+    /// Returns the MTU of an overlay. One that a user has chosen for clear text may not fit into the tunnel.
+    pub(crate) fn mtu_of(self, overlay: &Overlay) -> u32 {
+        let is_tunnel = self.overhead_bytes > header_bytes(self.address);
+        overlay.mtu.filter(|mtu| !is_tunnel || *mtu < self.mtu).unwrap_or(self.mtu)
+    }
 }
 
 /// Returns the desired state of an overlay's namespace.
 pub(crate) fn desired_state(overlay: &Overlay, underlay: &Underlay) -> OverlayState {
     let own = overlay.node_addresses.first().map_or(overlay.subnet.network().address(), |net| net.address());
     let remote = || overlay.peers.iter().filter(|peer| peer.node != underlay.address);
-    let mtu = overlay.mtu.unwrap_or(underlay.mtu);
+    let mtu = underlay.mtu_of(overlay);
     // The kernel adds a route to the subnet of each address.
     let ranges = overlay.node_addresses.iter().filter(|net| net.prefix() < 32).map(|net| net.network());
     OverlayState {
@@ -224,7 +250,8 @@ impl OverlayState {
 pub(crate) fn diff(desired: &OverlayState, present: &OverlayState) -> Changes {
     let device = match (desired.device, present.device) {
         (Some(desired), None) => DeviceChange::Make(desired),
-        (Some(desired), Some(present)) if desired != present => DeviceChange::Recreate(desired),
+        (Some(desired), Some(present)) if !present.can_become(desired) => DeviceChange::Recreate(desired),
+        (Some(desired), Some(present)) if desired != present => DeviceChange::Update(desired),
         (Some(_) | None, _) => DeviceChange::Keep,
     };
     let bridge = match (desired.bridge, present.bridge) {
@@ -234,7 +261,7 @@ pub(crate) fn diff(desired: &OverlayState, present: &OverlayState) -> Changes {
     };
     // Removing a device removes its entries, and removing a bridge its addresses and routes.
     let nothing = OverlayState::default();
-    let is_device_kept = device == DeviceChange::Keep;
+    let is_device_kept = matches!(device, DeviceChange::Keep | DeviceChange::Update(_));
     let is_bridge_kept = !matches!(bridge, BridgeChange::Make(_));
     let entries = if is_device_kept { present } else { &nothing };
     let bridged = if is_bridge_kept { present } else { &nothing };
@@ -331,7 +358,8 @@ mod tests {
 
     use super::*;
 
-    const UNDERLAY: Underlay = Underlay { address: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), mtu: 1450 };
+    const UNDERLAY: Underlay =
+        Underlay { address: IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), mtu: 1450, overhead_bytes: 50 };
 
     /// Parses `vni 7 | mtu 1400 | own 198.18.0.1/32 | 10.0.0.5@192.0.2.2`.
     fn overlay(text: &str) -> Overlay {
@@ -375,6 +403,7 @@ mod tests {
         match changes.device {
             DeviceChange::Keep => {}
             DeviceChange::Make(device) => parts.push(format!("device {} {}", device.vni, device.mtu)),
+            DeviceChange::Update(device) => parts.push(format!("update {} {}", device.vni, device.mtu)),
             DeviceChange::Recreate(device) => parts.push(format!("remake {} {}", device.vni, device.mtu)),
         }
         if changes.configure_links.is_some()
@@ -442,6 +471,11 @@ mod tests {
             "vni 8 | 10.0.0.5@192.0.2.2",
             "remake 8 1450, arp 10.0.0.5, fdb .5@192.0.2.2",
         );
+    }
+
+    #[test]
+    fn changed_mtu_keeps_the_device() {
+        check_diff(Some("vni 7"), "vni 7 | mtu 1390", "update 7 1390");
     }
 
     #[test]

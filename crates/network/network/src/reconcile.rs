@@ -127,6 +127,15 @@ impl NetworkController {
         Ok(reports.into_values().collect())
     }
 
+    /// Gives containers the MTUs of their overlays, which is no repair. The next check retries and reports failures.
+    pub(crate) fn update_container_interfaces(&self) {
+        let (scope, action) = (CheckScope::Full, Action::Repair);
+        let mut check = Check { scope, action, outside: BTreeMap::new(), results: Vec::new() };
+        for container in self.container_snapshots().iter().filter(|it| !it.overlays.is_empty()) {
+            let _ = self.check_container(&mut check, container, bridge::is_bridge_netfilter_on());
+        }
+    }
+
     /// Records and logs a result obtained outside of a full check.
     pub(crate) fn record_result(&self, subject: Subject, check_result: &CheckResult) {
         if check_result.has_findings() {
@@ -169,7 +178,8 @@ impl NetworkController {
             ),
         };
         let host = self.check_host(&mut check, watch).unwrap_or_else(CheckResult::failed);
-        check.results.push((Subject::Host, host));
+        let tunnel = self.reconcile_tunnel(&host, action);
+        check.results.push((Subject::Host, host.and(tunnel)));
         let overlays: Vec<_> = {
             let state = self.state();
             state.overlays.iter().map(|(id, overlay)| (id.clone(), overlay.clone())).collect()

@@ -21,7 +21,7 @@ pub(crate) fn find(socket: &Socket, address: IpAddr) -> Result<Underlay, Error> 
     if mtu < OVERLAY_MTU_MIN {
         return Err(Error::SmallMtu { link: link.index, mtu: link.mtu });
     }
-    Ok(Underlay { address, mtu: mtu.min(MTU_MAX) })
+    Ok(Underlay { address, mtu: mtu.min(MTU_MAX), overhead_bytes: header_bytes(address) })
 }
 
 fn find_link(links: &[Link], addresses: &[LinkAddress], address: IpAddr) -> Result<Link, Error> {

@@ -95,6 +95,9 @@ fn add_received(transaction: &mut Transaction, data_path: &DataPath) {
     let to_own_address = [Load(data_path.destination_field(), REGISTER), Equal(REGISTER, &address)];
     transaction
         .add_rule(RECEIVED_CHAIN, &[&to_own_address[..], &data_path.match_from_node(), &[Accept]].concat());
+    let tunnel = link_name(crate::tunnel::LINK);
+    transaction
+        .add_rule(RECEIVED_CHAIN, &[Load(Field::InputName, REGISTER), Equal(REGISTER, &tunnel), Accept]);
     transaction.add_rule(RECEIVED_CHAIN, &[Drop]);
 }
 

@@ -1,6 +1,6 @@
 //! nftables rules for containers: published ports (destination NAT), masquerading, isolation of networks,
 //! load balancing of virtual IPs, and redirection of DNS queries. Also transparent proxying of a loopback port, and
-//! the filter of the VXLAN port ([`DataPath`]).
+//! the filter of the VXLAN port ([`DataPath`]) and of the [`tunnel`].
 //!
 //! A host has one [`Table`] for its own bridges, one for those of networks that users created, an
 //! [`Ipv6Table`], a [`TransparentProxyTable`], and its own [`Firewall`], in which container traffic is accepted.
@@ -30,6 +30,8 @@ pub mod proxy_redirect;
 pub mod return_path;
 mod table;
 mod transparent_proxy;
+pub mod tunnel;
+mod udp_conntrack;
 mod virtual_ip;
 
 pub use bridge::Bridge;
@@ -43,4 +45,5 @@ pub use local::LocalBridge;
 pub use protocol::Protocol;
 pub use table::{Endpoint, ForwardPolicy, PublishedPort, Table, TableRules};
 pub use transparent_proxy::{TransparentProxy, TransparentProxyTable};
+pub use udp_conntrack::Conntrack;
 pub use virtual_ip::{BackendTable, VirtualIp, assign_backends, replace_backends};

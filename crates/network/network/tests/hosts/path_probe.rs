@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use network::{Ipv4Net, Network, Overlay, PathFault};
+use network::{Ipv4Net, Network, Overlay, PathFault, Transport};
 
-use crate::support::{Lab, differences, node, overlay, wait};
+use crate::support::{Lab, differences, node, on_overlay, overlay, wait};
 
 fn ingress(host: usize) -> Overlay {
     let address = |host| Ipv4Addr::new(198, 18, 0, host as u8);
@@ -56,6 +56,25 @@ fn small_mtu_is_found_without_icmp_between_the_hosts() {
     let overlays = [("ingress".to_owned(), 1450)].into();
     let fault = PathFault::SmallMtu { path_mtu: 1380, overlay_mtu_max: 1330, overlays };
     assert_eq!(faults(&hosts[0]), [(node(3).into(), fault)]);
+}
+
+#[test]
+fn overlays_and_containers_follow_the_mtu_of_the_path() {
+    let lab = Lab::new(3, 1500);
+    let hosts = open_hosts(&lab);
+    let container = wait(hosts[0].attach("a", &on_overlay("ingress", [10, 0, 1, 5].into()))).unwrap();
+
+    for (limit, path_mtu, mtu) in [(1380, Some(1380), 1330), (1199, None, 1450), (1500, None, 1450)] {
+        lab.run_on(3, "nft 'add table ip path; delete table ip path'");
+        drop_on_third_host(&lab, &format!("ip length > {limit}"));
+
+        faults(&hosts[0]);
+        assert_eq!(hosts[0].path_mtu(), path_mtu);
+        wait(hosts[0].apply_over(Transport { tunnel: None, path_mtu }, &[ingress(1)])).unwrap();
+
+        assert!(lab.run_in(&container.namespace, "ip link show eth0").contains(&format!("mtu {mtu} ")));
+        assert_eq!((faults(&hosts[0]).is_empty(), hosts[0].path_mtu()), (limit >= 1200, path_mtu));
+    }
 }
 
 #[test]

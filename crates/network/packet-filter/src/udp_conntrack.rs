@@ -6,19 +6,18 @@
 use std::net::{Ipv4Addr, SocketAddrV6};
 use std::sync::Arc;
 
-use netlink::Socket;
 use netlink::conntrack::{self, Flow};
 use netlink::route::addresses;
-use packet_filter::{Endpoint, Ipv6Port, Protocol, PublishedPort};
+use netlink::{Error, Socket};
 
-use crate::Error;
+use crate::{Endpoint, Ipv6Port, Protocol, PublishedPort};
 
 /// A published port and its present target, if any.
-pub(crate) type PortTarget = (PublishedPort, Option<Endpoint>);
+type PortTarget = (PublishedPort, Option<Endpoint>);
 
 /// The conntrack table of the host.
 #[derive(Debug)]
-pub(crate) struct Conntrack {
+pub struct Conntrack {
     /// The socket for conntrack requests.
     flows: Socket,
     /// The socket that lists the addresses of the host.
@@ -26,7 +25,7 @@ pub(crate) struct Conntrack {
 }
 
 impl Conntrack {
-    pub(crate) fn new(flows: Socket, socket: Arc<Socket>) -> Conntrack {
+    pub fn new(flows: Socket, socket: Arc<Socket>) -> Conntrack {
         Conntrack { flows, socket }
     }
 
@@ -44,32 +43,28 @@ impl Conntrack {
     }
 
     /// Deletes the stale conntrack entries of a container whose published ports changed.
-    pub(crate) fn update_udp_entries(
-        &self,
-        before: Vec<PublishedPort>,
-        after: Vec<(PublishedPort, Endpoint)>,
-    ) {
+    pub fn update_udp_entries(&self, before: Vec<PublishedPort>, after: Vec<(PublishedPort, Endpoint)>) {
         let removed = before.into_iter().filter(|port| !after.iter().any(|(published, _)| published == port));
         let removed: Vec<PortTarget> = removed.map(|port| (port, None)).collect();
         self.delete_stale_udp_entries(after.into_iter().map(|(port, end)| (port, Some(end))).chain(removed));
     }
 
     /// Deletes the conntrack entries of UDP traffic to these ports, which would keep going to the former target.
-    pub(crate) fn delete_stale_ipv6_flows(&self, ports: &[Ipv6Port]) {
+    pub fn delete_stale_ipv6_flows(&self, ports: &[Ipv6Port]) {
         let ports: Vec<_> = ports.iter().filter(|port| port.protocol == Protocol::Udp).collect();
         if ports.is_empty() {
             return;
         }
-        let result = addresses(&self.socket).map_err(Error::from).and_then(|own| {
+        let result = addresses(&self.socket).and_then(|own| {
             let is_stale = |protocol: u8, to: SocketAddrV6| {
-                i32::from(protocol) == libc::IPPROTO_UDP
+                protocol == Protocol::Udp.number()
                     && ports
                         .iter()
                         .any(|port| port.port == to.port() && port.address.is_none_or(|at| at == *to.ip()))
                     && own.iter().any(|found| found.address == *to.ip())
             };
             conntrack::delete_ipv6(&self.flows, is_stale)
-                .map_err(Error::kernel("delete conntrack entries of this host"))
+                .map_err(Error::during("delete conntrack entries of this host"))
         });
         if let Err(error) = result {
             tracing::warn!(%error, "UDP traffic to published IPv6 ports may still go to former containers");
@@ -78,7 +73,7 @@ impl Conntrack {
 
     fn delete_stale_entries(&self, ports: &[PortTarget]) -> Result<(), Error> {
         let mut stale_flows = conntrack::flows(&self.flows)
-            .map_err(Error::kernel("list the conntrack entries of this host"))?;
+            .map_err(Error::during("list the conntrack entries of this host"))?;
         if stale_flows.is_empty() {
             return Ok(());
         }
@@ -86,12 +81,12 @@ impl Conntrack {
             addresses(&self.socket)?.iter().filter_map(|found| Some(found.v4()?.address())).collect();
         stale_flows.retain(
             |Flow { protocol, original_destination: to, reply_source: answered_by, .. }| {
-                i32::from(*protocol) == libc::IPPROTO_UDP
+                *protocol == Protocol::Udp.number()
                     && ports.iter().any(|port| is_stale((*to, *answered_by), port, &own))
             },
         );
         conntrack::delete(&self.flows, &stale_flows)
-            .map_err(Error::kernel("delete conntrack entries of this host"))
+            .map_err(Error::during("delete conntrack entries of this host"))
     }
 }
 

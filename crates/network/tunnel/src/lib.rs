@@ -1,0 +1,22 @@
+//! The tunnel of a node: one WireGuard link to all other nodes, with its keys, peers and nftables rules.
+//!
+//! [`Tunnel::apply`] takes the desired [`Settings`], and [`Tunnel::diff`] finds what others have changed. The link is
+//! the kernel's where that has WireGuard, and otherwise a TUN link that `userspace-wireguard` serves. Both outlive the
+//! daemon. All calls block, and must be made on a thread in the host's network namespace.
+//!
+//! It never moves traffic into the tunnel, which `network` does, and never decides the [`Phase`].
+
+mod device;
+mod error;
+mod link;
+mod peers;
+mod settings;
+mod storage;
+mod tunnel;
+
+pub use device::Implementation;
+pub use error::Error;
+pub use netlink::wireguard::Key;
+pub use packet_filter::tunnel::LINK;
+pub use settings::{Config, Peer, Phase, SUBNET, Settings};
+pub use tunnel::{Status, Tunnel};
