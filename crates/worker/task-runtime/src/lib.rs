@@ -24,6 +24,7 @@ mod network_error;
 mod network_monitor;
 pub mod network_report;
 mod networks;
+mod node_tunnel;
 mod overlays;
 mod port_failures;
 mod proxied_services;
@@ -285,6 +286,14 @@ impl agent::Runtime for Runtime {
 
     fn port_failures(&self) -> watch::Receiver<Vec<PortFailure>> {
         self.networks.port_failures()
+    }
+
+    fn tunnel_status(&self) -> watch::Receiver<Option<model::TunnelStatus>> {
+        self.networks.tunnel.status.subscribe()
+    }
+
+    fn path_mtu(&self) -> watch::Receiver<Option<u32>> {
+        self.networks.path_mtu.subscribe()
     }
 }
 

@@ -15,6 +15,8 @@ pub enum NetworkError {
     InvalidSubnet { address: Ipv4Addr, prefix: u8 },
     #[error("container {0} has no networks on this host")]
     NotAttached(String),
+    #[error("the stored networks are older than the encryption of this node: waiting for a manager")]
+    OutdatedJournal,
     #[error(transparent)]
     Network(#[from] network::Error),
     #[error(transparent)]

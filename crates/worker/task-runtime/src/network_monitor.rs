@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use model::DaemonPorts;
@@ -12,6 +13,7 @@ use tokio::sync::watch;
 
 use crate::DnsServer;
 use crate::networks::node_peer;
+use crate::node_tunnel::NodeTunnel;
 
 /// The pause between two checks.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -27,10 +29,14 @@ pub(crate) struct ProbeTargets {
 }
 
 impl ProbeTargets {
-    pub(crate) fn select(overlays: &[agent::Overlay]) -> Self {
-        let ingress = overlays.iter().find_map(|overlay| Some((overlay, overlay.ingress_number?)));
+    pub(crate) fn select(state: &agent::NetworkState) -> Self {
+        let ingress = state.overlays.iter().find_map(|overlay| Some((overlay, overlay.ingress_number?)));
         let Some((ingress, own_number)) = ingress else { return Self::default() };
-        let mut others = ingress.ingress_peers.clone();
+        let mut others = match &state.tunnel {
+            // The overlay may know the nodes by their tunnel addresses.
+            Some(tunnel) => tunnel.peers.iter().map(|peer| (peer.number, peer.address)).collect(),
+            None => ingress.ingress_peers.clone(),
+        };
         others.sort_by_key(|(number, _)| number.wrapping_sub(own_number));
         let peers =
             ring_distances(others.len() + 1).into_iter().map(|distance| node_peer(&others[distance - 1]));
@@ -48,6 +54,8 @@ fn ring_distances(node_count: usize) -> BTreeSet<usize> {
 pub(crate) struct NetworkMonitor<'a> {
     pub(crate) network: &'a Network,
     pub(crate) dns_server: &'a DnsServer,
+    pub(crate) tunnel: &'a NodeTunnel,
+    pub(crate) path_mtu: &'a watch::Sender<Option<u32>>,
     pub(crate) targets: watch::Receiver<ProbeTargets>,
     pub(crate) data_path_port: watch::Receiver<Option<u16>>,
     pub(crate) manager_port: &'a (dyn Fn() -> Option<u16> + Sync),
@@ -60,8 +68,9 @@ impl NetworkMonitor<'_> {
         self.reporter.update(|report| report.network = NetworkReport::default());
         // Probes wait for timeouts, which must not delay the other checks.
         let probes = async {
+            let mut too_small = Vec::new();
             loop {
-                log_failure(self.probe_paths().await);
+                log_failure(self.probe_paths(&mut too_small).await);
                 tokio::time::sleep(INTERVAL).await;
             }
         };
@@ -74,14 +83,18 @@ impl NetworkMonitor<'_> {
         };
         tokio::select! {
             never = probes => never,
+            never = self.tunnel.report_forever() => never,
             never = local_checks => never,
         }
     }
 
-    async fn probe_paths(&self) -> Result<(), network::Error> {
+    /// `too_small` are the nodes whose paths were too small the last time. The first time, overlays may still adapt.
+    async fn probe_paths(&self, too_small: &mut Vec<IpAddr>) -> Result<(), network::Error> {
         let ProbeTargets { overlay, peers } = self.targets.borrow().clone();
         let faults =
             if peers.is_empty() { Vec::new() } else { self.network.probe_paths(&overlay, &peers).await? };
+        let path_mtu = self.network.path_mtu().filter(|_| !peers.is_empty());
+        self.path_mtu.send_if_modified(|known| std::mem::replace(known, path_mtu) != path_mtu);
         let (mut unreachable, mut mismatches) = (Vec::new(), Vec::new());
         for (node, fault) in faults {
             match fault {
@@ -91,6 +104,8 @@ impl NetworkMonitor<'_> {
                 }
             }
         }
+        let before = std::mem::replace(too_small, mismatches.iter().map(|it| it.node).collect());
+        mismatches.retain(|mismatch| before.contains(&mismatch.node));
         self.reporter.update(|report| {
             report.network.unreachable_nodes = unreachable;
             report.network.mtu_mismatches = mismatches;
@@ -102,10 +117,10 @@ impl NetworkMonitor<'_> {
         let manager_port = (self.manager_port)();
         self.network.set_daemon_ports(manager_port.into_iter().chain([DaemonPorts::CONTENT]).collect());
         let drops = self.network.firewall_drops().await?;
-        let data_path_port = *self.data_path_port.borrow();
+        let data_path_ports = [*self.data_path_port.borrow(), self.tunnel.port()];
         let convert = |network::FirewallDrop { port, description, command }| {
             let traffic = match port {
-                Some((Protocol::Udp, port)) if Some(port) == data_path_port => Traffic::DataPath,
+                Some((Protocol::Udp, port)) if data_path_ports.contains(&Some(port)) => Traffic::DataPath,
                 Some((Protocol::Tcp, port)) if Some(port) == manager_port => Traffic::ManagerPort,
                 Some((Protocol::Tcp, DaemonPorts::CONTENT)) => Traffic::ImageContent,
                 Some((_, port)) => Traffic::PublishedPort(port),

@@ -19,6 +19,7 @@ use tokio::task::spawn_blocking;
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
 use crate::network_monitor::{NetworkMonitor, ProbeTargets};
+use crate::node_tunnel::NodeTunnel;
 use crate::proxied_services::{self, VirtualIps};
 use crate::reserved_ports::ReservedPorts;
 use crate::{NetworkError, clock, port_failures};
@@ -45,6 +46,9 @@ const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct Networks {
     network: Network,
+    pub(crate) tunnel: NodeTunnel,
+    /// The smallest MTU of the probed paths, if it is below that of the link.
+    pub(crate) path_mtu: watch::Sender<Option<u32>>,
     dns_server: DnsServer,
     dataplane: Dataplane,
     /// Set if the proxy got a table when the last state was applied.
@@ -72,6 +76,8 @@ impl Networks {
     pub fn new(network: Network, dns_server: DnsServer, dataplane: Dataplane) -> Self {
         let (applied, cluster_networks) = (watch::channel(BTreeSet::new()).0, watch::channel(Vec::new()).0);
         Self {
+            tunnel: NodeTunnel::new(network.clone()),
+            path_mtu: watch::Sender::default(),
             network,
             dns_server,
             dataplane,
@@ -94,7 +100,7 @@ impl Networks {
     }
 
     pub(crate) fn reserved_ports(&self) -> ReservedPorts<'_> {
-        ReservedPorts { tcp: &self.reserved_ports, data_path: *self.data_path_port.borrow() }
+        ReservedPorts { tcp: &self.reserved_ports, udp: [*self.data_path_port.borrow(), self.tunnel.port()] }
     }
 
     /// Returns the published ports on which this node cannot listen, now and after each change.
@@ -109,8 +115,19 @@ impl Networks {
         manager_port: &(dyn Fn() -> Option<u16> + Sync),
     ) -> Infallible {
         let (targets, data_path_port) = (self.probe_targets.subscribe(), self.data_path_port.subscribe());
-        let Self { network, dns_server, .. } = self;
-        NetworkMonitor { network, dns_server, targets, data_path_port, manager_port, reporter }.run().await
+        let Self { network, dns_server, tunnel, path_mtu, .. } = self;
+        NetworkMonitor {
+            network,
+            dns_server,
+            tunnel,
+            path_mtu,
+            targets,
+            data_path_port,
+            manager_port,
+            reporter,
+        }
+        .run()
+        .await
     }
 
     /// Returns the applied networks, as objects of the cluster.
@@ -274,13 +291,13 @@ impl Networks {
         self.dns_server.set_overlays(&state.overlays);
         self.dns_server.restore_stacks(&state.task_stacks);
         self.dns_server.resume_pending().await;
-        self.network.apply(&overlays).await?;
+        self.tunnel.apply(&state, &overlays).await?;
         let virtual_ips = proxied_services::virtual_ips(&state);
         // Comes before the table, with which the proxy closes the listeners of an earlier daemon.
         let redirected = self.network.set_proxied(proxied_services::destinations(&virtual_ips)).await;
         self.network.set_log_index(state.log_index);
         self.data_path_port.send_replace(overlays.first().map(|overlay| overlay.port));
-        self.probe_targets.send_replace(ProbeTargets::select(&state.overlays));
+        self.probe_targets.send_replace(ProbeTargets::select(&state));
         self.cluster_networks.send_replace(state.networks.clone());
         self.services.send_replace(named_services(&state));
         self.applied.send_replace(overlays.iter().map(|overlay| overlay.network_id.clone()).collect());
@@ -290,8 +307,8 @@ impl Networks {
 
     /// Applies changes of tasks, routes and certificates to the networks and published ports.
     pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
-        let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks, tunnel_peers: _ } =
-            change;
+        let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks, tunnel_peers } = change;
+        self.tunnel.change_peers(&tunnel_peers).await?;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
         if !deltas.is_empty() {

@@ -23,8 +23,8 @@ pub(crate) struct PortIsReserved {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReservedPorts<'a> {
     pub(crate) tcp: &'a BTreeSet<u16>,
-    /// The UDP port of the overlays, if there are any.
-    pub(crate) data_path: Option<u16>,
+    /// The UDP ports of the overlays and of the tunnel, if these exist.
+    pub(crate) udp: [Option<u16>; 2],
 }
 
 impl ReservedPorts<'_> {
@@ -37,7 +37,7 @@ impl ReservedPorts<'_> {
             if self.tcp.contains(number) && port.tcp.take().is_some() {
                 fail(*number, Transport::Tcp);
             }
-            if self.data_path == Some(*number) && port.udp.take().is_some() {
+            if self.udp.contains(&Some(*number)) && port.udp.take().is_some() {
                 fail(*number, Transport::Udp);
             }
             port.tcp.is_some() || port.udp.is_some()
@@ -49,7 +49,7 @@ impl ReservedPorts<'_> {
     pub(crate) fn check(self, port: &PortSpec) -> Result<(), PortIsReserved> {
         let is_reserved = match port.protocol {
             Protocol::Tcp => self.tcp.contains(&port.published),
-            Protocol::Udp => self.data_path == Some(port.published),
+            Protocol::Udp => self.udp.contains(&Some(port.published)),
             Protocol::Sctp => false,
         };
         if is_reserved {
@@ -75,7 +75,7 @@ mod tests {
         table.ports.insert(2376, PublishedPort { tcp, ..PublishedPort::default() });
 
         let failures =
-            ReservedPorts { tcp: &[2376, 2377].into(), data_path: Some(4789) }.remove_from(&mut table);
+            ReservedPorts { tcp: &[2376, 2377].into(), udp: [Some(4789), None] }.remove_from(&mut table);
 
         let failed: Vec<_> = failures.iter().map(|failure| (failure.port, failure.transport)).collect();
         assert_eq!(failed, [(2376, Transport::Tcp), (2377, Transport::Tcp), (4789, Transport::Udp)]);
@@ -85,11 +85,12 @@ mod tests {
 
     #[test]
     fn task_gets_no_port_of_the_daemon() {
-        let reserved = ReservedPorts { tcp: &[2377].into(), data_path: Some(4789) };
+        let reserved = ReservedPorts { tcp: &[2377].into(), udp: [Some(4789), Some(4790)] };
 
         for (published, protocol, is_allowed) in [
             (2377, Protocol::Tcp, false),
             (4789, Protocol::Udp, false),
+            (4790, Protocol::Udp, false),
             (2377, Protocol::Udp, true),
             (4789, Protocol::Tcp, true),
         ] {
