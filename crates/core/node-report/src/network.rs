@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct NetworkReport {
     /// The data path addresses of the probed nodes that do not answer over the ingress network.
     pub unreachable_nodes: Vec<IpAddr>,
+    /// The ids of the nodes with which the tunnel has no current WireGuard handshake; of many, a sample.
+    pub nodes_without_handshake: Vec<String>,
     pub mtu_mismatches: Vec<MtuMismatch>,
     pub firewall_drops: Vec<FirewallDrop>,
     pub failed_lookups: Vec<FailedLookup>,

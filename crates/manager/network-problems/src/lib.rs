@@ -5,11 +5,13 @@
 mod certificate;
 mod data_path;
 mod firewall;
+mod ip_version;
 mod lookup;
 mod mtu;
 mod route;
 mod subnet;
 mod topology;
+mod tunnel;
 
 use model::Timestamp;
 use node_report::Reports;
@@ -24,7 +26,8 @@ pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected>
     let nodes = reports.iter().filter_map(|(id, report)| Some((&**view.node(*id)?, &report.network)));
     let reports: Vec<_> = nodes.collect();
     let mut all = firewall::problems(view, &reports);
-    all.extend(data_path::problem(view, &reports));
+    all.extend(ip_version::problem(view).or_else(|| data_path::problem(view, &reports)));
+    all.extend(tunnel::problem(view));
     all.extend(mtu::problem(view, &reports));
     all.extend(subnet::problems(view));
     all.extend(lookup::problems(view, &reports));

@@ -4,11 +4,14 @@
 
 use std::net::IpAddr;
 
-use model::{Certificate, IssuedCertificate, LabelFormat, NodeId, OrderFailure, SecretData, Timestamp};
+use model::{
+    Certificate, EncryptionPhase, IssuedCertificate, LabelFormat, NodeId, OrderFailure, SecretData, Timestamp,
+};
 use node_report::Reports;
 use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
 use problem::{Problem, Severity};
 use store::{Change, Object, View};
+use testkit::encryption::{cluster_in, report};
 use testkit::notation::{NOW, id_bits, parse};
 
 struct Cluster {
@@ -84,6 +87,41 @@ fn blocked_path_needs_both_ends_and_is_one_problem() {
         FirewallDrop { traffic: Traffic::DataPath, description: String::new(), command: "accept".into() };
     cluster.report("c").firewall_drops = vec![drop];
     cluster.expect("the firewall of c drops the packets of overlays");
+}
+
+#[test]
+fn missing_handshake_needs_both_ends_whose_addresses_may_be_equal() {
+    let nodes = "node a address=192.0.2.1 | node b address=192.0.2.1 | node c address=fd00::1";
+    let mut cluster = Cluster { view: cluster_in(EncryptionPhase::Enforced, nodes), reports: Reports::new() };
+    let id = |name| NodeId::from_bits(id_bits(name)).to_string();
+    cluster.report("a").nodes_without_handshake = vec![id("a"), id("b"), id("c"), "no id".into()];
+    cluster.expect("");
+
+    cluster.report("b").nodes_without_handshake = vec![id("a")];
+    let problem = cluster.expect("(4790/udp) do not pass between a and b");
+    assert_eq!(problem.evidence, ["a (192.0.2.1) and b (192.0.2.1) have no WireGuard handshake"]);
+
+    report(&mut cluster.view, "b", |status| status.error = "port in use".into());
+    assert_eq!(cluster.expect("the tunnel of b has failed: port in use").severity, Severity::Critical);
+}
+
+#[test]
+fn stopped_switch_to_encryption_is_a_warning() {
+    let mut cluster =
+        Cluster { view: cluster_in(EncryptionPhase::Probing, "node a | node b"), reports: Reports::new() };
+    cluster.expect("");
+
+    report(&mut cluster.view, "a", |status| status.unreachable = vec![NodeId::from_bits(id_bits("b"))]);
+
+    assert_eq!(
+        cluster.expect("not encrypted: a cannot reach b on port 4790/udp").severity,
+        Severity::Warning
+    );
+}
+
+#[test]
+fn unencrypted_cluster_needs_one_ip_version() {
+    Cluster::new("node d address=fd00::1").expect("IPv4 (a, b, c) and nodes with IPv6 (d)");
 }
 
 #[test]

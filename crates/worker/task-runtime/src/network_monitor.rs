@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use model::DaemonPorts;
+use model::{DaemonPorts, NodeId};
 use network::{Network, PathFault, Peer, Protocol};
 use node_report::Reporter;
 use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
@@ -17,6 +17,10 @@ use crate::node_tunnel::NodeTunnel;
 
 /// The pause between two checks.
 const INTERVAL: Duration = Duration::from_secs(3);
+/// Longer than the 5 s after which WireGuard repeats a lost handshake.
+const HANDSHAKE_INTERVAL: Duration = Duration::from_secs(6);
+/// The number of reported nodes without a handshake.
+const MISSING_HANDSHAKES_MAX: usize = 64;
 /// The number of reported drops; a range of published ports may have thousands.
 const FIREWALL_DROPS_MAX: usize = 64;
 
@@ -81,7 +85,15 @@ impl NetworkMonitor<'_> {
                 tokio::time::sleep(INTERVAL).await;
             }
         };
+        let handshakes = async {
+            let mut missing = BTreeSet::new();
+            loop {
+                log_failure(self.check_handshakes(&mut missing).await);
+                tokio::time::sleep(HANDSHAKE_INTERVAL).await;
+            }
+        };
         tokio::select! {
+            never = handshakes => never,
             never = probes => never,
             never = self.tunnel.report_forever() => never,
             never = local_checks => never,
@@ -110,6 +122,16 @@ impl NetworkMonitor<'_> {
             report.network.unreachable_nodes = unreachable;
             report.network.mtu_mismatches = mismatches;
         });
+        Ok(())
+    }
+
+    /// Reports the nodes whose handshake was `missing` the last time too, so that a join changes no report.
+    async fn check_handshakes(&self, missing: &mut BTreeSet<NodeId>) -> Result<(), network::Error> {
+        let nodes = self.tunnel.nodes_without_handshake().await?;
+        let before = std::mem::replace(missing, nodes.iter().copied().collect());
+        let lasting = nodes.iter().filter(|node| before.contains(node)).take(MISSING_HANDSHAKES_MAX);
+        let ids = lasting.map(NodeId::to_string).collect();
+        self.reporter.update(|report| report.network.nodes_without_handshake = ids);
         Ok(())
     }
 

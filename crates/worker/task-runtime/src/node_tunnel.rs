@@ -33,6 +33,7 @@ pub(crate) struct NodeTunnel {
 
 struct Applied {
     settings: TunnelSettings,
+    number: u32,
     peers: BTreeMap<NodeId, TunnelPeer>,
     /// Why the overlays are not in the phase of the settings.
     failure: Option<String>,
@@ -74,6 +75,7 @@ impl NodeTunnel {
         let result = self.network.apply_over(transport, overlays).await;
         self.applied.send_replace(state.tunnel.as_ref().map(|tunnel| Applied {
             settings: tunnel.settings,
+            number: tunnel.number.unwrap_or(0),
             peers: tunnel.peers.iter().map(|peer| (peer.node, *peer)).collect(),
             failure: result.as_ref().err().map(|error| format::error_chain(error)),
         }));
@@ -94,6 +96,22 @@ impl NodeTunnel {
             }
         });
         Ok(())
+    }
+
+    /// Returns the nodes without a current handshake, the nearest numbers first: both ends of a pair then tend to agree
+    /// on a sample.
+    pub(crate) async fn nodes_without_handshake(&self) -> Result<Vec<NodeId>, network::Error> {
+        if self.settings().is_none() {
+            return Ok(Vec::new());
+        }
+        let addresses =
+            BTreeSet::from_iter(self.network.with_tunnel(|tunnel| tunnel.peers_without_handshake()).await??);
+        let applied = self.applied.borrow();
+        let Some(Applied { number, peers, .. }) = &*applied else { return Ok(Vec::new()) };
+        let mut peers: Vec<_> =
+            peers.values().filter(|peer| addresses.contains(&tunnel_address(peer.number))).collect();
+        peers.sort_by_key(|peer| peer.number.abs_diff(*number));
+        Ok(peers.into_iter().map(|peer| peer.node).collect())
     }
 
     /// Keeps the status current, and probes the other nodes in the phase for that.
