@@ -10,9 +10,13 @@ const ENABLE_COMMAND: &str = "'drover swarm update --data-path-encryption'";
 /// Completes and checks the settings of encryption in an update of the cluster.
 pub(crate) fn update_settings(view: &View, current: &Cluster, next: &mut Cluster) -> Result<(), Error> {
     // A client that replaces all labels by its own must not switch encryption off.
-    for label in [&label::DATA_PATH_ENCRYPTION, &label::DATA_PATH_ENCRYPTION_PORT] {
-        if let (Some(text), None) = (label.text_in(&current.spec.labels), label.text_in(&next.spec.labels)) {
-            next.spec.labels.insert(label.name.to_owned(), text.to_owned());
+    let settings = current.spec.labels.extensions();
+    for (name, value) in [
+        (label::DATA_PATH_ENCRYPTION.name, settings.encrypts_data_path.then(|| true.to_string())),
+        (label::DATA_PATH_ENCRYPTION_PORT.name, settings.tunnel_port.map(|port| port.to_string())),
+    ] {
+        if let Some(value) = value.filter(|_| !next.spec.labels.contains_key(name)) {
+            next.spec.labels.insert(name.to_owned(), value);
         }
     }
     next.spec.validate_tunnel_port(next.data_path_port)?;
