@@ -41,18 +41,19 @@ fn failures_of_the_data_path_are_named_and_remedied() {
             .induce_on("w1", &own("udp dport 4789 drop"))
             .says(&["the firewall of w1", "4789/udp"])
             .remedy_on("w1", "udp dport 4789 accept"),
-        Failure::new("path with a smaller MTU", "mtu-too-large", "")
-            .induce_on("w2", &outside("ip protocol != tcp ip length > 1380 drop"))
-            .says(&["at most 1330 fits", "ingress (1450)"])
-            .repair("give the links of all nodes the MTU 1380", || {
-                for host in lab.hosts() {
-                    lab.sh(host, "ip link set eth0 mtu 1380").success();
-                    lab.run_lab("kill", &["--daemon", host]).success();
-                    lab.run_lab("start", &[host]).success();
-                }
+        Failure::new("path that is too small to adapt to", "mtu-too-large", "")
+            .induce_on("w2", &outside("ip protocol != tcp ip length > 1100 drop"))
+            .says(&["at most 1050 fits", "ingress (1450)"])
+            .repair("repair the path", || {
+                lab.sh("w2", "nft delete table netdev outside").success();
+                lab.sh("w2", &outside("ip protocol != tcp ip length > 1380 drop")).success();
             }),
     ]);
-    eventually(60, "containers have the new MTU", || {
+    eventually(60, "the running container has adapted to the path", || {
+        let pid = "$(drover inspect --format '{{.State.Pid}}' $(drover ps --quiet))";
+        lab.sh("w1", &format!("grep -x 1330 /proc/{pid}/root/sys/class/net/eth0/mtu")).into_result()
+    });
+    eventually(60, "all nodes have the new MTU", || {
         lab.drover("m1", "network doctor --exit-code").into_result()
     });
     lab.drover("m1", "route ls --exit-code").prints(&["ready"]);

@@ -64,8 +64,8 @@ fn is_on(view: &View, node: &Node, network: &Network) -> bool {
 
 fn remedy(MtuMismatch { path_mtu, overlay_mtu_max, .. }: &MtuMismatch) -> Remedy {
     let text = format!(
-        "give the links of all nodes the MTU {path_mtu} and restart their daemons, or create these networks again with \
-         --opt {}={overlay_mtu_max}. A network that already has this option must be created again",
+        "repair the path, give the links of all nodes the MTU {path_mtu} and restart their daemons, or create these \
+         networks again with --opt {}={overlay_mtu_max}. A network that already has this option must be created again",
         NetworkSpec::MTU_OPTION
     );
     Remedy::new(
