@@ -335,7 +335,7 @@ fn bad_input_is_named_and_changes_nothing() {
         ("-", "use --passphrase-file"),
         ("good --autolock", "cannot be used with"),
         ("good --force-new-cluster", "cannot be used with"),
-        ("good --data-path-addr 192.0.2.1", "not an address of this host"),
+        ("good --advertise-addr 192.0.2.1", "not an address of this host"),
         // The port of the metrics.
         ("good --listen-addr 0.0.0.0:9323 --advertise-addr eth0", "Address already in use"),
     ] {

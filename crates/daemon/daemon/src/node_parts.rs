@@ -12,7 +12,9 @@ use dataplane::Dataplane;
 use engine::Engine;
 use identity::{AnyManager, Role, Tls, Tunnel};
 use image::ImageStore;
-use membership::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
+use membership::{
+    BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment,
+};
 use model::{NodeDescription, NodeId};
 use network::Network;
 use task_runtime::image_gc::ImageGc;
@@ -109,7 +111,7 @@ impl WorkerEnvironment for WorkerParts {
         self.runtime.clone()
     }
 
-    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: IpAddr) -> BackgroundWork {
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork {
         let Self { parts, runtime, manager_port } = self;
         let managers = AnyManager::new(tls.clone(), agent.managers());
         let attachments = agent::Attachments::new(managers.clone());
@@ -119,7 +121,8 @@ impl WorkerEnvironment for WorkerParts {
         parts.managers.send_replace(Some(managers));
         let providers = parts.content_providers.clone();
         let (managers, nodes) = (agent.managers(), agent.cluster_nodes());
-        let exchange = parts.content_exchange.join(data_path, tls.clone(), managers, nodes, providers).await;
+        let exchange =
+            parts.content_exchange.join(data_path.local, tls.clone(), managers, nodes, providers).await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         let (tls, port) = (tls.clone(), *manager_port);

@@ -11,8 +11,8 @@ use super::state_dir::UnknownFields;
 pub const PORT_DEFAULT: u16 = model::DaemonPorts::MANAGER_DEFAULT;
 /// The default listen address of managers.
 const LISTEN_DEFAULT: &str = "0.0.0.0:2377";
-/// Interfaces whose addresses are never advertised, since they lead to containers of this host.
-const CONTAINER_BRIDGES: [&str; 4] = ["drover0", "drover1", "docker0", "docker_gwbridge"];
+/// Interfaces whose addresses are never advertised, since they lead to containers or into the tunnel.
+const INTERNAL_LINKS: [&str; 5] = ["drover0", "drover1", "dwg0", "docker0", "docker_gwbridge"];
 
 /// The addresses of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,11 +21,23 @@ pub struct Addresses {
     pub listen: SocketAddr,
     /// The address at which other nodes reach this one.
     pub advertise: SocketAddr,
-    /// The address at which other nodes reach the containers of this one.
+    /// The address of this host that carries the traffic of containers.
     pub data_path: IpAddr,
+    /// The address that NAT translates to `data_path`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    public_data_path: Option<IpAddr>,
     /// Fields written by a later version.
     #[serde(flatten)]
     unknown: UnknownFields,
+}
+
+/// The data path address of a node, on both sides of NAT. Without NAT, they are equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DataPathAddress {
+    /// The address of this host.
+    pub local: IpAddr,
+    /// The address to which other nodes send.
+    pub public: IpAddr,
 }
 
 /// The addresses that a user requests; empty ones are chosen automatically.
@@ -46,7 +58,7 @@ impl Addresses {
     pub fn choose(options: AddressOptions<'_>) -> Result<Self, AddressError> {
         let interfaces = interfaces();
         let listen = if options.listen.is_empty() { LISTEN_DEFAULT } else { options.listen };
-        let listen = resolve(listen, PORT_DEFAULT, &interfaces, "listen")?;
+        let mut listen = resolve(listen, PORT_DEFAULT, &interfaces, "listen")?;
         let advertise = if !options.advertise.is_empty() {
             resolve(options.advertise, listen.port(), &interfaces, "advertise")?
         } else if !listen.ip().is_unspecified() {
@@ -54,20 +66,43 @@ impl Addresses {
         } else {
             SocketAddr::new(default_advertise_address(options.remote, &interfaces)?, listen.port())
         };
-        if advertise.ip().is_unspecified() {
-            return Err(AddressError::Unspecified { purpose: "advertise" });
+        check_routable(advertise.ip(), "advertise")?;
+        // Clients send 0.0.0.0 if the user gives no listen address.
+        if advertise.is_ipv6() && listen.ip().is_unspecified() {
+            listen.set_ip(Ipv6Addr::UNSPECIFIED.into());
         }
-        let data_path = match options.data_path {
+        let public = match options.data_path {
             "" => advertise.ip(),
             text => resolve(text, 0, &interfaces, "data path")?.ip(),
         };
-        if data_path.is_unspecified() {
-            return Err(AddressError::Unspecified { purpose: "data path" });
+        check_routable(public, "data path")?;
+        let data_path = if is_on_host(public) {
+            public
+        } else if options.data_path.is_empty() {
+            // Only the user knows whether containers are to use the private network or the public one.
+            return Err(AddressError::NotOnHost(public));
+        } else {
+            address_behind_nat(public, listen.ip())?
+        };
+        let public_data_path = (public != data_path).then_some(public);
+        Ok(Self { listen, advertise, data_path, public_data_path, unknown: UnknownFields::default() })
+    }
+
+    /// Returns the data path address on both sides of NAT.
+    pub fn data_path_address(&self) -> DataPathAddress {
+        DataPathAddress { local: self.data_path, public: self.public_data_path.unwrap_or(self.data_path) }
+    }
+
+    /// Returns the address at which this host reaches its own manager.
+    pub fn own_manager(&self) -> SocketAddr {
+        if self.advertise.ip() == self.data_path || is_on_host(self.advertise.ip()) {
+            return self.advertise;
         }
-        if !is_on_host(data_path) {
-            return Err(AddressError::NotOnHost(data_path));
+        match self.listen.ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, self.listen.port()).into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, self.listen.port()).into(),
+            _ => self.listen,
         }
-        Ok(Self { listen, advertise, data_path, unknown: UnknownFields::default() })
     }
 
     /// Chooses addresses for a manager that is restarted at another location. Addresses that the user does not give
@@ -87,9 +122,12 @@ impl Addresses {
             "" if is_separate || has_it => self.advertise.to_string(),
             text => text.to_owned(),
         };
-        let data_path = match options.data_path {
-            "" if has_it && (is_separate || options.advertise.is_empty()) => self.data_path.to_string(),
-            text => text.to_owned(),
+        let data_path = match (options.data_path, self.public_data_path) {
+            ("", Some(public)) if options.advertise.is_empty() => public.to_string(),
+            ("", None) if has_it && (is_separate || options.advertise.is_empty()) => {
+                self.data_path.to_string()
+            }
+            (text, _) => text.to_owned(),
         };
         let addresses = Self::choose(AddressOptions {
             listen: &listen,
@@ -109,7 +147,7 @@ impl Addresses {
         }
         // Hosts assign themselves a link-local address while no DHCP server responds.
         let is_assigned =
-            |address: &IpAddr| !matches!(address, IpAddr::V4(address) if address.is_link_local());
+            |address: &IpAddr| matches!(address, IpAddr::V4(address) if !address.is_link_local());
         let on_link = interfaces.iter().filter(|(name, address)| name == link && is_assigned(address));
         let [(_, new_address)] = on_link.collect::<Vec<_>>()[..] else { return None };
         let with_new_address = |address: SocketAddr| match address.ip() == self.data_path {
@@ -117,7 +155,7 @@ impl Addresses {
             false => address,
         };
         let (listen, advertise) = (with_new_address(self.listen), with_new_address(self.advertise));
-        Some(Self { listen, advertise, data_path: *new_address, unknown: self.unknown.clone() })
+        Some(Self { listen, advertise, data_path: *new_address, ..self.clone() })
     }
 
     /// Returns `true` if this host still has the data path address. This is much cheaper than listing all addresses.
@@ -132,33 +170,62 @@ impl Addresses {
     }
 }
 
+/// Refuses an address that cannot identify a node to others.
+fn check_routable(address: IpAddr, purpose: &'static str) -> Result<(), AddressError> {
+    if address.is_unspecified() {
+        return Err(AddressError::Unspecified { purpose });
+    }
+    let is_special = match address {
+        IpAddr::V4(address) => address.is_broadcast(),
+        IpAddr::V6(address) => address.is_unicast_link_local() || address.to_ipv4_mapped().is_some(),
+    };
+    if is_special || address.is_multicast() {
+        return Err(AddressError::NotRoutable { purpose, address });
+    }
+    Ok(())
+}
+
+/// Returns the address of this host to which NAT translates a public one.
+fn address_behind_nat(public: IpAddr, listen: IpAddr) -> Result<IpAddr, AddressError> {
+    if listen.is_ipv4() == public.is_ipv4() && !listen.is_loopback() && is_on_host(listen) {
+        return Ok(listen);
+    }
+    source_to((public, PORT_DEFAULT)).ok_or(AddressError::NoRoute(public))
+}
+
 /// Returns whether this host has an address now. Binding to it says nothing where `net.ipv4.ip_nonlocal_bind` is set.
 fn is_on_host(address: IpAddr) -> bool {
     // The kernel sends from an address to itself, except from a secondary one, which the list has.
     if address.is_loopback() || interfaces().iter().any(|(_, own)| *own == address) {
         return true;
     }
-    let unspecified = match address {
-        IpAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    source_to(unspecified, (address, PORT_DEFAULT)) == Some(address)
+    source_to((address, PORT_DEFAULT)) == Some(address)
 }
 
 /// The name of an interface, and one of its addresses.
 pub type Interface = (String, IpAddr);
 
-/// Returns the IPv4 addresses of this host's interfaces, except loopback addresses.
+/// Returns the addresses of this host's interfaces, except loopback addresses and link-local ones of IPv6.
 pub fn interfaces() -> Vec<Interface> {
     let Ok(addresses) = nix::ifaddrs::getifaddrs() else { return Vec::new() };
     addresses
         .filter(|interface| interface.flags.contains(nix::net::if_::InterfaceFlags::IFF_UP))
         .filter_map(|interface| {
             let address = interface.address?;
-            Some((interface.interface_name, IpAddr::V4(address.as_sockaddr_in()?.ip())))
+            let ipv4 = address.as_sockaddr_in().map(|address| IpAddr::V4(address.ip()));
+            let ipv6 = address.as_sockaddr_in6().map(|address| address.ip());
+            let ipv6 = ipv6.filter(|address| !address.is_unicast_link_local()).map(IpAddr::V6);
+            Some((interface.interface_name, ipv4.or(ipv6)?))
         })
         .filter(|(_, address)| !address.is_loopback())
         .collect()
+}
+
+/// Returns the IPv4 addresses of the selected interfaces or, if they have none, the IPv6 addresses.
+fn candidates(interfaces: &[Interface], is_selected: impl Fn(&str) -> bool) -> Vec<&Interface> {
+    let selected = interfaces.iter().filter(|(name, _)| is_selected(name));
+    let (ipv4, ipv6): (Vec<_>, Vec<_>) = selected.partition(|(_, address)| address.is_ipv4());
+    if ipv4.is_empty() { ipv6 } else { ipv4 }
 }
 
 /// Parses `ADDRESS[:PORT]` or `INTERFACE[:PORT]`.
@@ -185,23 +252,19 @@ fn resolve(
         }
         None => (text, port),
     };
-    let mut addresses =
-        interfaces.iter().filter(|(interface, _)| interface == name).map(|(_, address)| *address);
-    match (addresses.next(), addresses.next()) {
-        (Some(address), None) => Ok(SocketAddr::new(address, port)),
-        (Some(_), Some(_)) => Err(AddressError::AmbiguousInterface { purpose, name: name.to_owned() }),
-        (None, _) => Err(AddressError::Unknown { purpose, text: text.to_owned() }),
+    match candidates(interfaces, |interface| interface == name)[..] {
+        [(_, address)] => Ok(SocketAddr::new(*address, port)),
+        [_, _, ..] => Err(AddressError::AmbiguousInterface { purpose, name: name.to_owned() }),
+        [] => Err(AddressError::Unknown { purpose, text: text.to_owned() }),
     }
 }
 
 /// Chooses the address to advertise: the source address of the route to `remote`, or the only candidate.
 fn default_advertise_address(remote: Option<&str>, interfaces: &[Interface]) -> Result<IpAddr, AddressError> {
-    if let Some(address) = remote.and_then(|remote| source_to(Ipv4Addr::UNSPECIFIED.into(), remote)) {
+    if let Some(address) = remote.and_then(source_to) {
         return Ok(address);
     }
-    let candidates: Vec<&Interface> =
-        interfaces.iter().filter(|(name, _)| !CONTAINER_BRIDGES.contains(&name.as_str())).collect();
-    match candidates[..] {
+    match candidates(interfaces, |name| !INTERNAL_LINKS.contains(&name))[..] {
         [(_, address)] => Ok(*address),
         [] => Err(AddressError::NoCandidate),
         ref several => {
@@ -212,8 +275,16 @@ fn default_advertise_address(remote: Option<&str>, interfaces: &[Interface]) -> 
     }
 }
 
-/// Returns this host's address on the way to another; nothing is sent.
-fn source_to(unspecified: IpAddr, remote: impl ToSocketAddrs) -> Option<IpAddr> {
+/// Returns this host's address on the way to another, preferably over IPv4; nothing is sent.
+fn source_to(remote: impl ToSocketAddrs) -> Option<IpAddr> {
+    remote.to_socket_addrs().ok()?.filter_map(source_of_route).min_by_key(IpAddr::is_ipv6)
+}
+
+fn source_of_route(remote: SocketAddr) -> Option<IpAddr> {
+    let unspecified = match remote {
+        SocketAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
     let socket = UdpSocket::bind((unspecified, 0)).ok()?;
     socket.connect(remote).ok()?;
     let address = socket.local_addr().ok()?.ip();
@@ -246,18 +317,54 @@ mod tests {
         }
     }
 
+    /// Runs a test in a new network namespace, whose link `v0` has these addresses.
+    fn on_host_with(addresses: &'static str, test: fn()) {
+        let thread = std::thread::spawn(move || {
+            nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+            let script = format!(
+                "ip link add v0 type veth peer name v1; ip link set v0 up; ip link set v1 up; ip link set lo up
+                 for address in {addresses}; do ip addr add $address dev v0 nodad; done
+                 ip route add 203.0.113.0/24 dev v0"
+            );
+            assert!(
+                std::process::Command::new("sh").args(["-ec", &script]).output().unwrap().status.success()
+            );
+            test();
+        });
+        thread.join().unwrap();
+    }
+
+    const AUTOMATIC: AddressOptions<'static> =
+        AddressOptions { listen: LISTEN_DEFAULT, advertise: "", data_path: "", remote: None };
+
     /// Such as a floating address of keepalived.
     #[test]
     fn secondary_addresses_belong_to_the_host() {
-        let addresses = std::thread::spawn(|| {
-            nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
-            let script = "ip link add v0 type veth peer name v1 && ip link set v0 up && ip link set v1 up && \
-                          ip addr add 192.0.2.1/24 dev v0 && ip addr add 192.0.2.2/24 dev v0";
-            assert!(std::process::Command::new("sh").args(["-c", script]).status().unwrap().success());
-            ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(|address| is_on_host(address.parse().unwrap()))
-        });
+        on_host_with("192.0.2.1/24 192.0.2.2/24", || {
+            let found =
+                ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(|address| is_on_host(address.parse().unwrap()));
 
-        assert_eq!(addresses.join().unwrap(), [true, true, false]);
+            assert_eq!(found, [true, true, false]);
+        });
+    }
+
+    #[test]
+    fn ipv6_is_chosen_if_the_user_the_manager_or_the_host_needs_it() {
+        fn choose(advertise: &str, remote: Option<&str>) -> String {
+            let chosen = Addresses::choose(AddressOptions { advertise, remote, ..AUTOMATIC }).unwrap();
+            format!("{} {}", chosen.listen, chosen.data_path)
+        }
+
+        on_host_with("192.0.2.1/24 fd00::1/64", || {
+            assert_eq!([choose("", None), choose("v0", None)], ["0.0.0.0:2377 192.0.2.1"; 2]);
+            assert_eq!(
+                [choose("fd00::1", None), choose("", Some("[fd00::2]:2377"))],
+                ["[::]:2377 fd00::1"; 2]
+            );
+        });
+        on_host_with("fd00::1/64", || {
+            assert_eq!([choose("", None), choose("v0", None)], ["[::]:2377 fd00::1"; 2])
+        });
     }
 
     #[test]
@@ -266,6 +373,7 @@ mod tests {
             listen: "0.0.0.0:2377".parse().unwrap(),
             advertise: advertise.parse().unwrap(),
             data_path: data_path.parse().unwrap(),
+            public_data_path: None,
             unknown: UnknownFields::default(),
         };
         let parse_interfaces = |words: &[&str]| -> Vec<Interface> {
@@ -278,7 +386,7 @@ mod tests {
         let cases = [
             (
                 &current,
-                vec!["eth0 192.0.2.9", "eth1 198.51.100.7"],
+                vec!["eth0 192.0.2.9", "eth0 fd00::9", "eth1 198.51.100.7"],
                 Some(addresses_with("192.0.2.9:2377", "192.0.2.9")),
             ),
             // The address is still present, or on another interface.
@@ -312,6 +420,7 @@ mod tests {
             listen: "0.0.0.0:99".parse().unwrap(),
             advertise: "192.0.2.1:99".parse().unwrap(),
             data_path: "192.0.2.1".parse().unwrap(),
+            public_data_path: None,
             unknown: UnknownFields::default(),
         };
         let local = Addresses { data_path: "127.0.0.1".parse().unwrap(), ..original.clone() };
@@ -329,20 +438,47 @@ mod tests {
         assert_eq!(stayed, local);
     }
 
-    /// Other nodes would send to an address at which this one receives nothing.
     #[test]
-    fn data_path_address_of_another_host_is_refused() {
-        let choose = |data_path| {
-            let options = AddressOptions { listen: "", advertise: "192.0.2.1", data_path, remote: None };
-            Addresses::choose(options).map_err(|error| error.to_string())
-        };
+    fn public_address_is_kept_beside_the_local_one() {
+        on_host_with("192.0.2.1/24 192.0.2.2/24", || {
+            let options =
+                AddressOptions { advertise: "203.0.113.1:99", data_path: "203.0.113.1", ..AUTOMATIC };
+            let behind_nat =
+                |host| DataPathAddress { local: [192, 0, 2, host].into(), public: [203, 0, 113, 1].into() };
 
-        assert_eq!(choose("127.0.0.1").unwrap().advertise, "192.0.2.1:2377".parse().unwrap());
-        for elsewhere in ["", "192.0.2.1"] {
-            let error = choose(elsewhere).unwrap_err();
-            assert!(error.contains("192.0.2.1 is not an address of this host"), "{error}");
-            assert!(error.contains("--data-path-addr"), "{error}");
-        }
+            let chosen = Addresses::choose(options).unwrap();
+            let named = Addresses::choose(AddressOptions { listen: "192.0.2.2", ..options }).unwrap();
+            let renewed = chosen.after_address_change("eth0", &interfaces()).unwrap();
+
+            assert_eq!(
+                [&chosen, &named, &renewed].map(Addresses::data_path_address),
+                [1, 2, 7].map(behind_nat)
+            );
+            assert_eq!(
+                [&chosen, &named].map(|it| it.own_manager().to_string()),
+                ["127.0.0.1:2377", "192.0.2.2:2377"]
+            );
+            assert_eq!(chosen.with_changes(AUTOMATIC).unwrap(), chosen);
+        });
+    }
+
+    #[test]
+    fn addresses_that_other_nodes_cannot_use_are_refused() {
+        on_host_with("192.0.2.1/24 fe80::1/64", || {
+            for (advertise, data_path, expected) in [
+                ("203.0.113.1", "", "--data-path-addr 203.0.113.1"),
+                ("", "2001:db8::1", "no route"),
+                ("fe80::1", "", "not a routable"),
+                ("::ffff:192.0.2.1", "", "not a routable"),
+                ("", "224.0.0.1", "not a routable"),
+                ("", "::", "non-zero"),
+            ] {
+                let error =
+                    Addresses::choose(AddressOptions { advertise, data_path, ..AUTOMATIC }).unwrap_err();
+
+                assert!(error.to_string().contains(expected), "{error}");
+            }
+        });
     }
 
     #[test]

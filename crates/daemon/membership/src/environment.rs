@@ -10,6 +10,8 @@ use identity::{Tls, Tunnel};
 use model::{NodeDescription, NodeId};
 use tokio::sync::mpsc;
 
+use super::addresses::DataPathAddress;
+
 /// The containers, images and networks of a host, which exist in a cluster or not.
 #[tonic::async_trait]
 pub trait NodeEnvironment: Send + Sync {
@@ -36,7 +38,7 @@ pub trait WorkerEnvironment: Send + Sync {
     fn runtime(&self) -> Arc<dyn agent::Runtime>;
 
     /// Connects the other components of the host to the cluster. Returns their work, which runs beside the agent.
-    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: IpAddr) -> BackgroundWork;
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork;
 
     /// Disconnects them, before the agent stops.
     fn disconnect(&self, reason: Disconnect);

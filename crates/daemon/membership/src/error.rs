@@ -125,12 +125,20 @@ pub enum AddressError {
     #[error("{purpose} address must be a non-zero IP address")]
     Unspecified { purpose: &'static str },
     #[error(
-        "data path address {0} is not an address of this host: specify one of its own with --data-path-addr"
+        "data path address {0} is not an address of this host: specify one of its own with --data-path-addr, or \
+         --data-path-addr {0} if NAT translates it to this host"
     )]
     NotOnHost(IpAddr),
+    #[error(
+        "data path address {0} is not an address of this host, which has no route to it: if NAT translates it, \
+         specify the address behind it with --listen-addr"
+    )]
+    NoRoute(IpAddr),
+    #[error("{purpose} address {address} is not a routable unicast address")]
+    NotRoutable { purpose: &'static str, address: IpAddr },
     #[error("invalid {purpose} address {text:?}: {port:?} is not a port")]
     InvalidPort { purpose: &'static str, text: String, port: String },
-    #[error("interface {name} has more than one IPv4 address: name the {purpose} address itself")]
+    #[error("interface {name} has more than one address: name the {purpose} address itself")]
     AmbiguousInterface { purpose: &'static str, name: String },
     #[error("{purpose} address {text:?} is neither an IP address nor an interface of this host")]
     Unknown { purpose: &'static str, text: String },
@@ -185,6 +193,14 @@ impl StateError {
 /// The reason why the worker or the manager of a node does not run, or has no certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
+    #[error(
+        "this node would use {own}, but the cluster uses another IP version ({manager}): specify an address of that \
+         version with --advertise-addr, or the address for containers with --data-path-addr"
+    )]
+    OtherIpVersion { own: IpAddr, manager: IpAddr },
+    #[error("this node reaches no manager at its advertised address ({}): allow these connections, or give the managers \
+         an --advertise-addr that all nodes reach", .0.join("; "))]
+    ManagersUnreachable(Vec<String>),
     #[error(transparent)]
     State(#[from] StateError),
     #[error(transparent)]

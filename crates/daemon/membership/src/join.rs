@@ -1,5 +1,7 @@
 //! Joining a cluster (`swarm join`).
 
+use std::net::Ipv6Addr;
+
 use consensus::Start;
 use engine_json::JoinRequest;
 use identity::{JoinToken, Joined, Role, Tls};
@@ -7,6 +9,7 @@ use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
 use super::error::{Error, NodeError, StateError};
+use super::reachability::{check_ip_version, check_managers};
 use super::reconnect::Reconnect;
 use super::role_controller::ManagerStatus;
 use super::state_dir::NodeRecord;
@@ -37,9 +40,17 @@ impl Member {
             return self.reconnect(&mut active, request).await;
         }
         let addresses = Addresses::choose(addresses)?;
-        let joined = request_certificate(&remotes, &token, availability.as_str()).await?;
+        let (contacted, joined) = request_certificate(&remotes, &token, availability.as_str()).await?;
         let (tls, managers) = (Tls::new(joined.identity.clone()), [&remotes[..], &joined.managers].concat());
-        match self.save_and_start(joined, addresses, remotes).await {
+        let start = async {
+            // The data path of a cluster may have another IP version than its managers advertise.
+            if request.data_path_addr.is_empty() {
+                check_ip_version(addresses.data_path, &joined.managers)?;
+            }
+            check_managers(&contacted, &joined.managers).await?;
+            self.save_and_start(joined, addresses, remotes).await
+        };
+        match start.await {
             Ok(node) => {
                 self.activate(&mut active, node);
                 Ok(())
@@ -106,16 +117,16 @@ async fn has_role(mut statuses: watch::Receiver<ManagerStatus>) -> Result<(), No
     Ok(())
 }
 
-/// Requests a certificate from each manager in turn, until one issues it.
+/// Requests a certificate from each manager in turn, until one issues it. Also returns the address of that manager.
 async fn request_certificate(
     remotes: &[String],
     token: &JoinToken,
     availability: &str,
-) -> Result<Joined, Error> {
+) -> Result<(String, Joined), Error> {
     let mut last = None;
     for remote in remotes {
         match identity::join(remote, token, availability).await {
-            Ok(joined) => return Ok(joined),
+            Ok(joined) => return Ok((remote.clone(), joined)),
             Err(error) => last = Some(error),
         }
     }
@@ -123,6 +134,9 @@ async fn request_certificate(
 }
 
 fn with_port(remote: &str) -> String {
+    if remote.parse::<Ipv6Addr>().is_ok() {
+        return format!("[{remote}]:{PORT_DEFAULT}");
+    }
     let has_port = remote.rsplit_once(':').is_some_and(|(host, port)| {
         port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']'))
     });
@@ -148,6 +162,7 @@ mod tests {
     fn manager_port_is_optional() {
         assert_eq!(with_port("192.0.2.1"), "192.0.2.1:2377");
         assert_eq!(with_port("192.0.2.1:99"), "192.0.2.1:99");
+        assert_eq!(with_port("2001:db8::1"), "[2001:db8::1]:2377");
         assert_eq!(with_port("m1"), "m1:2377");
         assert_eq!(with_port("[2001:db8::1]:99"), "[2001:db8::1]:99");
         assert_eq!(with_port("[2001:db8::1]"), "[2001:db8::1]:2377");

@@ -17,6 +17,7 @@ mod init;
 mod join;
 mod leave;
 mod manager;
+mod reachability;
 mod reconnect;
 mod restore;
 mod role;
@@ -48,6 +49,7 @@ use role_controller::{ManagerStatus, RoleController};
 use state_dir::{NodeRecord, StateDir, Stored};
 use worker::Worker;
 
+pub use addresses::DataPathAddress;
 pub use controllers::{CONTROLLERS, Controller, ControllerResources};
 pub use environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 pub use error::{AddressError, Error, ErrorKind, NodeError, StateError};

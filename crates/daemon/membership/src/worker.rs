@@ -54,8 +54,8 @@ impl Worker {
         };
         let host = host.for_worker(node, record.addresses.listen.port());
         let mut agent = Agent::open(config, host.runtime()).await.map_err(NodeError::Agent)?;
-        let data_path = record.addresses.data_path;
-        let connection = Connection { tls: tls.clone(), address: data_path.to_string(), managers };
+        let data_path = record.addresses.data_path_address();
+        let connection = Connection { tls: tls.clone(), address: data_path.public.to_string(), managers };
         let background_work = host.connect(&mut agent, tls, data_path).await;
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());

@@ -11,7 +11,7 @@ use agent::{
 };
 use bytes::Bytes;
 use identity::{Tls, Tunnel};
-use membership::{BackgroundWork, Disconnect, EnvironmentError, WorkerEnvironment};
+use membership::{BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, WorkerEnvironment};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
 use problem_monitor::ProblemState;
 use rand::Rng;
@@ -260,7 +260,7 @@ impl WorkerEnvironment for FakeHost {
         self.0.clone()
     }
 
-    async fn connect(&self, agent: &mut Agent, tls: &Tls, _data_path: IpAddr) -> BackgroundWork {
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, _data_path: DataPathAddress) -> BackgroundWork {
         let node = tls.identity().node_id().parse().expect("a certificate names a node");
         let mut checker = invariants::AssignmentChecker::new(node);
         let host = self.0.host;
