@@ -102,8 +102,9 @@ fn change_of_a_set_reaches_routes_through_the_chain_of_another_service(lab: &Lab
     wait_for(lab, &request, " 503");
 
     create("--name namesake --replicas 0", &["middlewares.guard.compress=true"]);
+    lab.drover("m1", "service update --detach --force app").success();
     let routes = lab.drover("m1", "route ls").success();
     assert!(routes.contains("guard is bound to service shared"), "{routes}");
-    lab.drover("m1", "service update --detach --force app").success();
+    create("--name shared --replicas 0", &["middlewares.guard.compress=true"]);
     wait_for(lab, &request, "service: app");
 }

@@ -6,6 +6,8 @@ use model::{Definitions, ServiceId};
 use route::Reference;
 use store::{Object, View};
 
+use crate::members::chains;
+
 /// The definitions of an object, and what decides who may use them: its stack, and whether it shares them.
 fn definitions(object: &Object) -> Option<(&Definitions, Option<&str>, bool)> {
     if let Object::Cluster(cluster) = object {
@@ -21,10 +23,14 @@ pub fn changed_definitions<'o>(
     after: Option<&'o Object>,
 ) -> impl Iterator<Item = &'o Reference> {
     let sides = [before, after].map(|object| object.and_then(definitions));
+    let [old_chains, new_chains] = [before, after].map(|object| {
+        if let Some(Object::Service(service)) = object { chains(&service.spec) } else { Vec::new() }
+    });
+    let has_other_chains = old_chains != new_chains;
     sides.into_iter().flatten().flat_map(|(all, ..)| all.keys()).filter(move |name| {
         let [before, after] =
             sides.map(|side| side.map(|(all, stack, is_shared)| (all.get(*name), stack, is_shared)));
-        before != after
+        has_other_chains || before != after
     })
 }
 
@@ -35,9 +41,17 @@ pub fn dependents<'v>(
 ) -> BTreeSet<ServiceId> {
     let mut pending: Vec<&Reference> = references.collect();
     let (mut visited, mut services) = (BTreeSet::new(), BTreeSet::new());
+    let mut definers = BTreeSet::new();
     while let Some(reference) = pending.pop() {
         if !visited.insert(reference) {
             continue;
+        }
+        // A chain has no reference to a member of the same service, but conflicts with other definitions of it.
+        for definer in view.services_defining(reference).filter(|definer| definers.insert(definer.id)) {
+            if definer.spec.middlewares().keys().any(|name| view.services_referring_to(name).next().is_some())
+            {
+                pending.extend(chains(&definer.spec).into_iter().map(|(chain, _)| chain));
+            }
         }
         for service in view.services_referring_to(reference).filter(|service| services.insert(service.id)) {
             pending.extend(service.spec.middlewares().keys());

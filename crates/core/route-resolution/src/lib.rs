@@ -4,19 +4,23 @@
 //! * [`routes`] returns the resulting routes on managers, and [`assigned_routes`] the same ones on nodes.
 //! * [`dependents`] finds the services that a change of definitions concerns.
 //! * [`bind`] and the stage [`plan`] store the origin of each middleware that a service uses. Its routes then take the
-//!   middleware from that origin or are closed, until a forced update of the service.
+//!   middleware from that origin or are closed.
+//! * [`preview()`] warns about the effects of a write.
 //!
 //! A reference that cannot be resolved stays in its route, which the proxy then closes. The crate does no I/O.
 
 mod binding;
 mod dependents;
 mod lookup;
+mod members;
+mod preview;
 mod resolution;
 mod scope;
 mod stage;
 
-pub use binding::{Rebinding, bind};
+pub use binding::bind;
 pub use dependents::{changed_definitions, dependents};
 pub use lookup::Unresolved;
+pub use preview::preview;
 pub use resolution::{Resolution, assigned_routes, routes};
 pub use stage::plan;

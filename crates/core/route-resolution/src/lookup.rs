@@ -5,6 +5,7 @@ use route::{MIDDLEWARES_MAX, Middleware, Reference};
 use store::View;
 
 use crate::binding;
+use crate::members::Members;
 use crate::scope::{Scope, conflict};
 
 /// The reason why a route is closed.
@@ -18,7 +19,7 @@ pub enum Unresolved {
     NoMiddleware(String),
     #[error(
         "service {service} does not share the middleware {name}, since a user who is limited to some stacks could write \
-         it: define it in this stack, or use an option set"
+         it: use an option set, or remove that user, check the definition and run `drover service update --force {service}`"
     )]
     NotShared { name: String, service: String },
     #[error("the services {} and {} define the middleware {name} differently: rename one", services[0], services[1])]
@@ -26,13 +27,13 @@ pub enum Unresolved {
     #[error("the middleware {name} is bound to {origin}, which does not provide it: define it there")]
     Removed { name: String, origin: MiddlewareOrigin },
     #[error(
-        "the middleware {name} is bound to {origin}, which does not provide it: define it there, or check that \
-         service {other} defines it with the restrictions that you need and run `drover service update --force {user}`"
+        "the middleware {name} is bound to {origin}, which does not provide it: define it there. To use that of \
+         service {other}, check its restrictions, then give it a new name or create service {user} again"
     )]
     Replaced { name: String, origin: MiddlewareOrigin, other: String, user: String },
     #[error(
-        "the middleware {name} is bound to {origin}, and service {other} defines it differently: rename one, or check \
-         that {other} has the restrictions that you need and run `drover service update --force {user}`"
+        "the middleware {name} is bound to {origin}, and service {other} also defines it: rename that of {other}. To use \
+         it under this name, check its restrictions and create service {user} again"
     )]
     Shadowed { name: String, origin: MiddlewareOrigin, other: String, user: String },
     #[error("its chains contain themselves, or it has more than {MIDDLEWARES_MAX} middlewares: shorten them")]
@@ -85,14 +86,47 @@ impl<'v> Lookup<'v> {
     fn find(&self, scope: &Scope, reference: &Reference) -> Result<(&'v [Middleware], Scope), Unresolved> {
         match reference.clone() {
             Reference::Middleware(name) => {
-                let definer = self.definer(scope, name)?;
-                Ok((&definer.middlewares()[reference], scope.enter(definer)))
+                let definer = self.definer(scope, name.clone())?;
+                self.check_own_definitions(definer, &name)?;
+                let scope = scope.enter(definer);
+                for member in Members::of(definer, Some(&name)).local {
+                    self.check_local_binding(&scope, definer, member)?;
+                    self.check_own_definitions(definer, member)?;
+                }
+                Ok((&definer.middlewares()[reference], scope))
             }
             Reference::Set(name) => {
                 let sets = self.view.cluster().map(|cluster| &cluster.spec.labels.extensions().option_sets);
                 Ok((sets.and_then(|sets| sets.get(reference)).ok_or(Unresolved::NoSet(name))?, scope.clone()))
             }
         }
+    }
+
+    /// Refuses a definition of another origin if that of the route has a different one, which would be ignored.
+    fn check_own_definitions(&self, definer: &ServiceSpec, name: &str) -> Result<(), Unresolved> {
+        let (own, reference) = (MiddlewareOrigin::of(self.spec), Reference::Middleware(name.to_owned()));
+        if MiddlewareOrigin::of(definer) == own {
+            return Ok(());
+        }
+        let mut definers = vec![definer];
+        definers.extend(self.view.services_defining_in(&own, &reference).map(|service| &service.spec));
+        conflict(self.view, &definers, &reference)
+            .map_or(Ok(()), |services| Err(Unresolved::Ambiguous { name: name.to_owned(), services }))
+    }
+
+    /// Refuses a member that the service of its chain defines, if it is bound to another origin.
+    fn check_local_binding(
+        &self,
+        scope: &Scope,
+        definer: &ServiceSpec,
+        name: &str,
+    ) -> Result<(), Unresolved> {
+        let Some(origin) = self.bindings.get(&scope.use_of(name)).filter(|bound| **bound != scope.origin)
+        else {
+            return Ok(());
+        };
+        let (other, user) = (definer.name.clone(), self.spec.name.clone());
+        Err(Unresolved::Shadowed { name: name.to_owned(), origin: origin.clone(), other, user })
     }
 
     /// A binding decides no conflict: the later definition may be the one with the restrictions.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{Service, ServiceId};
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
-use crate::binding::{Rebinding, bindings, has_strict_labels};
+use crate::binding::{bindings, has_strict_labels};
 
 /// Binds the names that have got a definition, or that a chain, a pending update or a rollback has added.
 pub fn plan(draft: &mut Draft, touched: &Touched, _: &mut Env<'_>) {
@@ -13,7 +13,7 @@ pub fn plan(draft: &mut Draft, touched: &Touched, _: &mut Env<'_>) {
         let Some(service) = draft.view().service(id).filter(|service| has_strict_labels(service)) else {
             continue;
         };
-        let middleware_bindings = bindings(draft.view(), service, Rebinding::Denied);
+        let middleware_bindings = bindings(draft.view(), service);
         if middleware_bindings != service.middleware_bindings {
             draft.put(Service { middleware_bindings, ..Service::clone(service) });
         }

@@ -8,7 +8,7 @@ use model::{LabelFormat, STACK_LABEL, Service};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use route::{Middleware, Reference};
-use route_resolution::{Resolution, assigned_routes, plan};
+use route_resolution::{Resolution, assigned_routes, changed_definitions, dependents, plan};
 use store::{Key, Touched};
 use testkit::{TestCluster, notation};
 
@@ -81,8 +81,9 @@ fn route_closes_instead_of_taking_a_namesake() {
     check("a_x m | shop_web >m | b_x m | a_x", "bound to stack a");
     check("shop_web >m | a m | a | a_x m", "bound to service a");
     check("a_x m | b_x m | shop_web >m | a_x", "bound to stack shop");
-    check("a_x m | shop_web >m | shop_x m", "shop_x defines it differently");
+    check("a_x m | shop_web >m | shop_x m", "shop_x also defines it");
     check("a_x m | shop_x m | shop_web >m | shop_x other", "bound to stack shop");
+    check("a_x m | shop_web >m >no | shop_web >m >no m | shop_web >m >no", "bound to stack shop");
     check("a_x m | shop_web >m m | shop_web >m", "bound to stack shop");
     check("a_x m | shop_web >m | shop_web >n n | a_x | b_x m | shop_web >m", "bound to stack a");
 }
@@ -94,12 +95,22 @@ fn members_of_chains_are_bound() {
     check("a_x m | e_x c | shop_web >c | e_x c=m | a_x | b_x m", "bound to stack a");
     check("a_x m | a_y c=m | b_x m | b_y c=m | shop_web >c", "differently");
     check("e_x m | a_y c=m | b_y c=m | shop_web >c", "/e/m");
-    check("shop_x m | e_x m | e_y c=m | shop_web >m,c", "/shop/m/e/m");
+    check("a_x m | e_x c=m | shop_web >c | e_x c=m m", "e_x also defines it");
+}
+
+#[test]
+fn own_definition_of_a_member_of_a_foreign_chain_closes_the_route() {
+    for chain in ["e_x m c=m", "e_x m d=m c=d", "e_x m | e_y c=m"] {
+        check(&format!("{chain} | shop_web >c m"), "e_x and shop_web define the middleware m differently");
+        check(&format!("{chain} | shop_web >c | shop_x m"), "e_x and shop_x");
+        check(&format!("{chain} | shop_web >c | shop_x m | shop_x"), "/e/m");
+    }
 }
 
 #[test]
 fn route_opens_when_its_origin_defines_the_middleware() {
     check("a_x m | shop_web >m | a_x | a_y m", "/a/m");
+    check("a_x m | a_y m=n n | shop_web >m | a_x", "/a/n");
     check("a_x m | shop_web >m | b_x m | b_x", "/a/m");
     check("a_x m | b_x m | shop_web >m | shop_x m", "/shop/m");
 }
@@ -144,27 +155,44 @@ fn step() -> impl Strategy<Value = String> {
     })
 }
 
+const ROUTERS: &str = "shop_web >m >M >c >d";
+
+/// An update of `shop_web`, which may define `m` and use a missing name.
+fn own_step() -> impl Strategy<Value = String> {
+    subsequence(vec![">missing", "m"], 0..=2).prop_map(|words| format!("{ROUTERS} {}", words.join(" ")))
+}
+
 proptest! {
     #[test]
-    fn unchanged_service_never_gets_a_definition_of_another_origin(
+    fn route_changes_its_origin_only_by_a_definition_in_its_service(
         before in prop::collection::vec(step(), 0..4),
-        after in prop::collection::vec(step(), 1..40),
+        after in prop::collection::vec(prop_oneof![9 => step(), 1 => own_step()], 1..40),
     ) {
         let mut cluster = TestCluster::empty();
         before.iter().for_each(|step| apply(&mut cluster, step));
-        let (mut former, mut has_own_member) = (BTreeMap::new(), false);
+        let (mut former, mut last) = (BTreeMap::new(), Vec::new());
 
-        for step in ["shop_web >m >M >c >d".to_owned()].iter().chain(&after) {
+        for step in [ROUTERS.to_owned()].iter().chain(&after) {
+            let key = || Key::Service(service(step.split(' ').next().unwrap(), "").id);
+            let old = cluster.view.get(key());
             apply(&mut cluster, step);
 
-            // The origin of a chain may redefine it, by defining a member in the same service.
-            has_own_member |= step.ends_with("m c=m") || step.ends_with("c=m d=c");
-            former.retain(|index, _| *index < 2 || !has_own_member);
-            for (index, outcome) in served(&cluster).into_iter().enumerate() {
-                let Ok(prefix) = outcome else { continue };
-                prop_assert_eq!(prefix.ends_with('M'), index == 1);
-                prop_assert_eq!(&*former.entry(index).or_insert(prefix.clone()), &prefix);
+            let (view, is_own) = (&cluster.view, step.starts_with(ROUTERS));
+            let prefixes = Vec::from_iter(served(&cluster).into_iter().map(Result::ok));
+            let notified = dependents(view, changed_definitions(old.as_ref(), view.get(key()).as_ref()));
+            prop_assert!(is_own || prefixes == last || notified.contains(&service("shop_web", "").id));
+            let mut definers = view.services_defining(&Reference::Middleware("m".into()));
+            let has_own_definition = definers.any(|it| it.spec.stack() == Some("shop"));
+            if is_own && step.ends_with(" m") {
+                former.retain(|index, _| *index == 1);
             }
+            for (index, prefix) in prefixes.iter().enumerate() {
+                let Some(prefix) = prefix else { continue };
+                prop_assert_eq!(prefix.ends_with('M'), index == 1);
+                prop_assert!(index == 1 || !has_own_definition || prefix == "/shop/m");
+                prop_assert_eq!(&*former.entry(index).or_insert(prefix.clone()), prefix);
+            }
+            last = prefixes;
         }
     }
 }

@@ -16,7 +16,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
     }
     current.as_ref().map_or(Ok(()), |current| check_owner(scope, current))?;
     if let (Change::Delete(..), Some(Object::Service(removed))) = (change, &current) {
-        middlewares::check_removal(scope, &removed.spec)?;
+        removed.active_specs().try_for_each(|spec| middlewares::check_removal(scope, spec))?;
     }
     let Change::Put(object) = change else { return Ok(()) };
     check_owner(scope, object)?;

@@ -1,6 +1,6 @@
 //! The middlewares that the role `deploy` may define.
 
-use model::ServiceSpec;
+use model::{FailureAction, Service, ServiceSpec};
 use route::{AuthServer, Middleware};
 
 use crate::scope::Scope;
@@ -18,6 +18,32 @@ pub(crate) fn check(
     for server in auth_servers(spec).iter().filter(|server| !present.contains(server)) {
         check_auth_server(scope, spec, server)?;
     }
+    check_sharing(scope, spec, current)
+}
+
+/// Compares the running spec with each one that can take effect after a write without a further request.
+pub(crate) fn check_later_specs(
+    scope: Scope<'_>,
+    service: &Service,
+    running: Option<&ServiceSpec>,
+) -> Result<(), Denied> {
+    service.active_specs().try_for_each(|spec| check_sharing(scope, spec, running))?;
+    let mut configs = service.active_specs().filter_map(|spec| spec.update.as_ref());
+    let is_finished = service.fallback.is_none()
+        && service.update_status.as_ref().is_some_and(|status| status.state.is_completed());
+    if !is_finished
+        && configs.any(|config| config.failure_action == FailureAction::Rollback)
+        && let Some((target, _)) = service.automatic_rollback_target()
+        && check_sharing(scope, &target, running).is_err()
+    {
+        return refuse(
+            "could change shared middlewares by an automatic rollback; use --update-failure-action pause",
+        );
+    }
+    Ok(())
+}
+
+fn check_sharing(scope: Scope<'_>, spec: &ServiceSpec, current: Option<&ServiceSpec>) -> Result<(), Denied> {
     if !scope.is_restricted()
         || spec.shared_middlewares() == current.and_then(ServiceSpec::shared_middlewares)
     {

@@ -10,14 +10,15 @@ use crate::scope::Scope;
 use crate::{Denied, aliases, container, log_driver, middlewares, network, ports, refuse, routes, volumes};
 
 /// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
-/// returns to what has run before.
+/// returns to what has run before, so only its effect on the middlewares of other stacks is checked.
 pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), Denied> {
     let current = scope.view.service(service.id);
     let running = current.map(|current| &current.spec);
     if service.pending.is_some() && running != Some(&service.spec) {
         check_spec(scope, service.id, &service.spec, running)?;
     }
-    check_spec(scope, service.id, service.requested_spec(), current.map(|current| current.requested_spec()))
+    check_spec(scope, service.id, service.requested_spec(), current.map(|current| current.requested_spec()))?;
+    middlewares::check_later_specs(scope, service, running)
 }
 
 fn check_spec(

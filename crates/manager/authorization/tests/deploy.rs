@@ -466,6 +466,25 @@ fn middlewares_that_other_stacks_use_are_neither_changed_nor_removed() {
     check(&view, definer("::/0", false), "the service bank uses");
     let removal = Change::Delete(Key::Service(web().id), web().meta.version);
     assert!(refusal(&view, Operation::Write(&removal)).contains("the service bank uses"));
+
+    for (target, expected) in [
+        (definer("::1", true), ""),
+        (definer("::/0", true), "automatic rollback"),
+        (web(), "automatic rollback"),
+    ] {
+        let target = Some(Box::new((target.spec, target.spec_version)));
+        for (previous, fallback) in [(target.clone(), None), (None, target)] {
+            let mut service = Service { previous, fallback, ..definer("::1", true) };
+            check(&view, service.clone(), "");
+            service.spec.update.get_or_insert_default().failure_action = model::FailureAction::Rollback;
+            check(&view, service, expected);
+        }
+    }
+
+    let Service { spec, spec_version, .. } = web();
+    let pending = model::PendingUpdate { spec, spec_version, since: Timestamp(0), blockers: Vec::new() };
+    put(&mut view, Service { pending: Some(pending.into()), ..definer("::1", true) });
+    check(&view, web(), "the service bank uses");
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(crate) fn problem(view: &View, policy: &Policy) -> Option<String> {
                 if !service.spec.labels.extensions().autoscale.scales_from_zero()
                     && !has_running_task(view, service) =>
             {
-                "has no running task".to_owned()
+                "has no running task: start one".to_owned()
             }
             Some(_) => return None,
         };

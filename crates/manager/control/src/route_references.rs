@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use model::{ClusterLabels, Service, ServiceSpec, UserRole};
+use model::{ClusterLabels, Service, ServiceId, ServiceSpec, UserRole};
 use route::Reference;
-use route_resolution::{Rebinding, Resolution};
-use store::{Draft, View};
+use route_resolution::Resolution;
+use store::View;
 
 use crate::routes::label_format;
 use crate::{Error, ErrorKind};
@@ -31,23 +31,20 @@ pub(crate) fn shares_middlewares(view: &View, spec: &ServiceSpec, previous: Opti
 /// Returns the warnings about middlewares that get another origin, and about routes that will be closed. These are
 /// accepted, since a stack may define the middleware on a service that it creates later.
 pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let current = view.service_by_name(&spec.name).map(|service| &**service);
+    // `service rollback` restores the stored spec, whereas an equal one from a client or a revision is admitted again.
+    let is_stored = current.and_then(Service::previous_spec).is_some_and(|it| std::ptr::eq(it.0, spec));
     let mut spec = spec.clone();
     spec.endpoint.route_format = label_format(view, &spec, None);
-    let (mut draft, mut warnings) = (Draft::new(view.clone()), Vec::new());
-    if let Some(current) = view.service_by_name(&spec.name).filter(|it| !it.middleware_bindings.is_empty()) {
-        spec.endpoint.shares_middlewares = shares_middlewares(view, &spec, Some(current));
-        let mut next = Service { spec: spec.clone(), ..Service::clone(current) };
-        route_resolution::bind(view, &mut next, Rebinding::of_update(current, &spec));
-        warnings.extend(next.middleware_bindings.iter().filter_map(|(key, origin)| {
-            let former = current.middleware_bindings.get(key).filter(|former| *former != origin)?;
-            Some(format!(
-                "the middleware {} now comes from {origin} instead of {former}: check its restrictions",
-                key.name
-            ))
-        }));
-        draft.put(next);
+    if !is_stored {
+        spec.endpoint.shares_middlewares = shares_middlewares(view, &spec, current);
     }
-    let view = draft.view();
+    let next = match current {
+        Some(current) => Service { spec: spec.clone(), ..current.clone() },
+        None => crate::service::new_service(view, ServiceId::from_bits(rand::random()), spec.clone()),
+    };
+    let (after, mut warnings) = route_resolution::preview(view, next, NAMES_MAX);
+    let view = &after;
     let (resolution, routes) = (Resolution::of(view, &spec), route_resolution::routes(view, &spec));
     let warning = |route| Some(format!("the route {route} is closed while {}", resolution.failure(route)?));
     let warning = |route| warning(route).or_else(|| crate::route_auth::warning(view, &spec, route));
@@ -69,7 +66,7 @@ pub(crate) fn check_sets(view: &View, current: &ClusterLabels, next: &ClusterLab
             .collect();
         if !users.is_empty() {
             let users = Vec::from_iter(users).join(", ");
-            let text = format!("option set {name} is in use: remove it from the routes of {users} first");
+            let text = format!("option set {name} is in use: remove it from the labels of {users} first");
             return Err(Error::new(ErrorKind::Invalid, text));
         }
     }

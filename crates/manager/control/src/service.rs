@@ -8,7 +8,6 @@ use model::{
     TaskTemplateId, Version,
 };
 use route::LabelFormat;
-use route_resolution::Rebinding;
 use store::{Change, Key, View};
 
 use crate::{
@@ -132,28 +131,9 @@ impl Control {
         }
         self.check_routes(view, &spec, None)?;
         volume_options::check(view, &spec, None)?;
-        let version = SpecVersion(1);
-        let mut service = Service {
-            id,
-            meta: Meta::default(),
-            spec_based_on: Version(view.index()),
-            spec_version: version,
-            previous: None,
-            fallback: None,
-            pending: None,
-            spec_version_max: version,
-            endpoint: Endpoint::default(),
-            update_status: None,
-            created_by: String::new(),
-            scaling_decisions: Vec::new(),
-            rebalance: None,
-            schedule_status: None,
-            middleware_bindings: Default::default(),
-            is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
-            spec,
-        };
-        route_resolution::bind(view, &mut service, Rebinding::Denied);
-        let template = self.template(view, &service, &service.spec, version);
+        let mut service = new_service(view, id, spec);
+        route_resolution::bind(view, &mut service);
+        let template = self.template(view, &service, &service.spec, service.spec_version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])
     }
 
@@ -252,6 +232,29 @@ impl Control {
         renewed.task.placement.clone_from(&service.requested_spec().task.placement);
         renewed.registry_auth = self.registry_auth.clone().or(renewed.registry_auth);
         (renewed != **current).then(|| Change::Put(renewed.into()))
+    }
+}
+
+pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Service {
+    let version = SpecVersion(1);
+    Service {
+        id,
+        meta: Meta::default(),
+        spec_based_on: Version(view.index()),
+        spec_version: version,
+        previous: None,
+        fallback: None,
+        pending: None,
+        spec_version_max: version,
+        endpoint: Endpoint::default(),
+        update_status: None,
+        created_by: String::new(),
+        scaling_decisions: Vec::new(),
+        rebalance: None,
+        schedule_status: None,
+        middleware_bindings: Default::default(),
+        is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
+        spec,
     }
 }
 

@@ -1,7 +1,6 @@
 //! The effect of a valid spec on its service: versions, rollback targets, and whether the update has to wait.
 
 use model::{PendingUpdate, Service, ServiceSpec, SpecVersion, UpdateState, UpdateStatus};
-use route_resolution::Rebinding;
 use store::{Change, Feature, View};
 
 use crate::service::has_same_tasks;
@@ -16,12 +15,11 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut next = successor(service, &spec);
-        let rebinding = Rebinding::of_update(service, &spec);
         // Each update of a job runs it again, and each run has its own version.
         let is_job = spec.mode.is_job();
         if !is_job && has_same_tasks(&spec, &service.spec) {
             keep_version(view, &mut next, spec);
-            return Ok(self.changes(view, service, next, rebinding));
+            return Ok(self.changes(view, service, next));
         }
         // The time of the log, with which those of tasks and templates are compared.
         let now = self.proposer().now();
@@ -35,7 +33,7 @@ impl Control {
         let blockers = orchestrator::update_blockers(view, service, &spec, deployment);
         if blockers.is_empty() || !may_wait || !view.supports(Feature::PendingUpdates) {
             orchestrator::start_version(view, &mut next, (spec, spec_version), now);
-            return Ok(self.changes(view, service, next, rebinding));
+            return Ok(self.changes(view, service, next));
         }
         // `service scale` to the count of the pending spec changes nothing in that spec.
         let scaled = edited.filter(|pending| {
@@ -50,7 +48,7 @@ impl Control {
         }
         let since = scaled.map_or(now, |pending| pending.since);
         next.pending = Some(Box::new(PendingUpdate { spec, spec_version, since, blockers }));
-        Ok(self.changes(view, service, next, rebinding))
+        Ok(self.changes(view, service, next))
     }
 
     /// Returns the changes of a rollback, which waits for no dependency. `version` is that of a stored template.
@@ -65,7 +63,7 @@ impl Control {
         // A cancelled spec does not become the previous one, to which a second rollback would go without waiting.
         let only_cancels = service.pending.is_some() && spec == service.spec;
         if only_cancels && service.is_rolling_out() {
-            return self.changes(view, service, next, Rebinding::Denied);
+            return self.changes(view, service, next);
         }
         let is_job = spec.mode.is_job();
         if !only_cancels {
@@ -79,18 +77,12 @@ impl Control {
             completed_at: None,
             message: "manually requested rollback".into(),
         });
-        self.changes(view, service, next, Rebinding::Denied)
+        self.changes(view, service, next)
     }
 
     /// Returns the writes of a service and of the template of its requested spec.
-    fn changes(
-        &self,
-        view: &View,
-        service: &Service,
-        mut next: Service,
-        rebinding: Rebinding,
-    ) -> Vec<Change> {
-        route_resolution::bind(view, &mut next, rebinding);
+    fn changes(&self, view: &View, service: &Service, mut next: Service) -> Vec<Change> {
+        route_resolution::bind(view, &mut next);
         let version = next.requested_version();
         let template = match version > service.spec_version_max {
             true => Some(Change::Put(self.template(view, service, next.requested_spec(), version).into())),

@@ -58,10 +58,8 @@ fn route_problem(
             Detected::new("route-without-backend", Severity::Warning, Object::service(service), cause, remedy)
         }
         RouteFault::Closed => {
-            let remedy = Remedy::new(
-                "provide what the cause names, or correct the name in the labels",
-                "the route serves requests again",
-            );
+            let remedy =
+                Remedy::new("follow the advice in the cause", "another definition may admit more clients");
             Detected::new("route-closed", Severity::Critical, route, text, remedy)
         }
         RouteFault::Conflict => {

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use client::{Context, Route};
 use engine_json::{ClusterLabels, Labels, Swarm};
 use format::Listing;
 use route::{AuthServer, Policy, Reference};
 use serde_json::json;
+
+/// One of several concurrent changes succeeds in each attempt.
+const ATTEMPTS_MAX: usize = 20;
 
 /// Commands on option sets.
 #[derive(Debug, Subcommand)]
@@ -57,17 +60,28 @@ pub struct RemoveArguments {
 
 impl Command {
     pub(super) async fn run(self, context: &mut Context) -> Result<()> {
+        for _ in 0..ATTEMPTS_MAX {
+            match self.attempt(context).await {
+                // Docker's API has no status code for this conflict.
+                Err(error) if error.to_string().ends_with("update out of sequence") => {}
+                result => return result,
+            }
+        }
+        bail!("other clients keep changing the settings of the cluster: run the command again")
+    }
+
+    async fn attempt(&self, context: &mut Context) -> Result<()> {
         let Swarm { mut spec, version, .. } = context.engine.get(Route::new("/swarm")).await?;
         let names = match self {
-            Self::Ls(arguments) => return Ok(context.console.write(&list(&spec.labels, &arguments)?)?),
+            Self::Ls(arguments) => return Ok(context.console.write(&list(&spec.labels, arguments)?)?),
             Self::Set(SetArguments { name, options, rm }) => {
-                rm.iter().try_for_each(|option| unset(&mut spec.labels, &name, option))?;
-                spec.labels.extend(to_labels(&name, &options)?);
-                vec![name]
+                rm.iter().try_for_each(|option| unset(&mut spec.labels, name, option))?;
+                spec.labels.extend(to_labels(name, options)?);
+                vec![name.clone()]
             }
             Self::Rm(RemoveArguments { names }) => {
                 names.iter().try_for_each(|name| remove(&mut spec.labels, name))?;
-                names
+                names.clone()
             }
         };
         let update = Route::new("/swarm/update").with("version", version.index.to_string());
@@ -149,6 +163,18 @@ mod tests {
 
         assert_eq!(Vec::from_iter(to_labels("a", &lists).unwrap().into_values()), ["::1,::2", "A:\nB:"]);
         assert!(to_labels("a", &single).unwrap_err().to_string().contains("only once"));
+    }
+
+    #[tokio::test]
+    async fn only_a_concurrent_change_is_retried() {
+        for (message, attempts) in [("update out of sequence", ATTEMPTS_MAX), ("invalid", 1)] {
+            let mut known = responses([("GET /swarm", json!({}))]);
+            known.insert("POST /swarm/update".into(), (500, json!({ "message": message })));
+
+            let output = run("route options set a allow=::1", known).await;
+
+            assert_eq!((output.code, output.requests.len()), (1, 2 * attempts), "{}", output.err);
+        }
     }
 
     #[tokio::test]

@@ -98,6 +98,11 @@ async fn middleware_of_a_deploy_user_neither_preempts_nor_shadows_that_of_others
     check(&cluster, "/sso_x");
 }
 
+fn rollback_warnings(cluster: &Cluster, name: &str) -> String {
+    let view = cluster.view();
+    control::spec_warnings(&view, view.service_by_name(name).unwrap().previous_spec().unwrap().0).concat()
+}
+
 /// Updates `shop_web`, and returns the warnings.
 async fn update(cluster: &Cluster, change: fn(&mut ServiceSpec)) -> String {
     let service = cluster.service("shop_web");
@@ -109,7 +114,7 @@ async fn update(cluster: &Cluster, change: fn(&mut ServiceSpec)) -> String {
 }
 
 #[tokio::test]
-async fn only_a_forced_update_takes_a_middleware_from_another_stack() {
+async fn no_update_or_rollback_takes_a_middleware_from_another_stack() {
     let cluster = start().await;
     define(&cluster, "sso_x").await;
     refer(&cluster, "m").await;
@@ -119,22 +124,50 @@ async fn only_a_forced_update_takes_a_middleware_from_another_stack() {
 
     for _ in 0..2 {
         let service = cluster.service("shop_web");
+        let warnings = rollback_warnings(&cluster, "shop_web");
+        assert!(warnings.contains("is closed") && !warnings.contains("now comes"), "{warnings}");
         cluster.control.rollback_service(service.id, service.meta.version).await.unwrap();
     }
     update(&cluster, |spec| spec.mode = model::Mode::Replicated { replicas: 3 }).await;
     update(&cluster, |spec| spec.task.container.image = "next".into()).await;
     update(&cluster, |spec| _ = spec.labels.insert("traefik.http.routers.r.priority".into(), "2".into()))
         .await;
-    update(&cluster, |spec| spec.task.force_update = 0).await;
-    check(&cluster, "bound to stack sso");
-    check(&cluster, "service update --force shop_web");
-
     let warnings = update(&cluster, |spec| spec.task.force_update += 1).await;
-    assert!(
-        warnings.contains("stack other instead of stack sso") && !warnings.contains("closed"),
-        "{warnings}"
-    );
+    assert!(warnings.contains("create service shop_web again"), "{warnings}");
+    check(&cluster, "bound to stack sso");
+
+    cluster.control.remove_service("shop_web").await.unwrap();
+    refer(&cluster, "m").await;
     check(&cluster, "/other_x");
+
+    let warnings = update(&cluster, |spec| add_middleware(spec, "m")).await;
+    assert!(warnings.contains("stack shop instead of stack other"), "{warnings}");
+}
+
+fn add_middleware(spec: &mut ServiceSpec, name: &str) {
+    spec.labels.insert("traefik.enable".into(), "true".into());
+    spec.labels.insert(format!("traefik.http.middlewares.{name}.compress"), "true".into());
+}
+
+#[tokio::test]
+async fn write_that_closes_routes_of_other_services_is_a_warning() {
+    let cluster = start().await;
+    define(&cluster, "sso_x").await;
+    refer(&cluster, "m").await;
+    let closes = |spec: &ServiceSpec| {
+        control::spec_warnings(&cluster.view(), spec).concat().contains("of service shop_web")
+    };
+    let sso = cluster.service("sso_x");
+    let (mut namesake, mut extended) = (spec("other"), sso.spec.clone());
+    add_middleware(&mut namesake, "m");
+    add_middleware(&mut extended, "unused");
+
+    assert_eq!([&namesake, &spec("sso_x"), &extended].map(closes), [true, true, false]);
+
+    cluster.control.update_service(sso.id, sso.meta.version, extended).await.unwrap();
+    set_deployers(&cluster, &["sso"]).await;
+    assert!(closes(&sso.spec));
+    assert_eq!(rollback_warnings(&cluster, "sso_x"), "");
 }
 
 #[tokio::test]
@@ -171,7 +204,7 @@ async fn option_set_is_validated_and_stays_while_it_is_used() {
     set(&cluster, "options.small.body_limit", Some("7")).await.unwrap();
 
     for (name, value, expected) in [
-        ("small.body_limit", None, "routes of shop_web"),
+        ("small.body_limit", None, "labels of shop_web"),
         ("small.alow", Some("::1"), "alow"),
         ("Small.allow", Some("::1"), "lower-case"),
         ("large.allow", Some(&"::1,".repeat(70_000)), "256 KiB"),
