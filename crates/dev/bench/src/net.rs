@@ -1,12 +1,13 @@
-//! Network benchmarks: published ports and routes against HAProxy, nginx, Caddy and Traefik, virtual IPs against direct connections, and
-//! overlays against a plain VXLAN.
+//! Network benchmarks: published ports and routes against HAProxy, nginx, Caddy and Traefik, virtual IPs against direct connections,
+//! overlays against a plain VXLAN, and WireGuard in user space against `wireguard-go`.
 //!
 //! Each part creates its own hosts, which are network namespaces, and measures all competitors in interleaved rounds.
-//! The crates `ingress` and `network` are driven by small programs in their `examples`, not by the daemon, whose
+//! The crates are driven by small programs in their `examples`, not by the daemon, whose
 //! other work would disturb the measurement.
 
 pub mod comparison;
 mod daemons;
+mod encryption;
 mod endpoint_update;
 pub mod hosts;
 mod idle;
@@ -67,6 +68,8 @@ enum Part {
     Vip,
     /// Throughput between hosts
     Overlay,
+    /// Throughput of WireGuard in user space
+    Encryption,
     /// Endpoint updates
     Change,
 }
@@ -83,6 +86,7 @@ const PARTS: &[(Part, Measure)] = &[
     (Part::Idle, idle::measure),
     (Part::Vip, virtual_ip::measure),
     (Part::Overlay, overlay::measure),
+    (Part::Encryption, encryption::measure),
     (Part::Change, endpoint_update::measure),
 ];
 
@@ -178,7 +182,12 @@ fn run_in_namespaces(dir: &Path) -> Result<()> {
 /// Builds the programs that drive the crates, with the flags of the release binary, and copies them into the
 /// directory.
 fn build(dir: &Path) -> Result<()> {
-    for (package, name) in [("ingress", "proxy"), ("ingress", "tls_client"), ("network", "host")] {
+    for (package, name) in [
+        ("ingress", "proxy"),
+        ("ingress", "tls_client"),
+        ("network", "host"),
+        ("userspace-wireguard", "wireguard_link"),
+    ] {
         let from = dist::build(false, &["--package", package, "--example", name])?;
         std::fs::copy(&from, dir.join(name)).with_context(|| format!("copy {}", from.display()))?;
     }

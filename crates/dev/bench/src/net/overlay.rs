@@ -49,7 +49,8 @@ pub fn measure(environment: &NetEnvironment) -> Result<()> {
     Ok(())
 }
 
-fn serve(namespace: &Path) -> Result<BackgroundProcess> {
+/// Starts the server of iperf3.
+pub fn serve(namespace: &Path) -> Result<BackgroundProcess> {
     let running = BackgroundProcess::start(hosts::command_in_namespace(namespace, "iperf3").args([
         "-s",
         "--logfile",
@@ -60,7 +61,7 @@ fn serve(namespace: &Path) -> Result<BackgroundProcess> {
 }
 
 /// Returns the received throughput in Gbit/s.
-fn transfer(from: &Path, address: &str, seconds: u64) -> Result<f64> {
+pub fn transfer(from: &Path, address: &str, seconds: u64) -> Result<f64> {
     let started = Instant::now();
     loop {
         let mut client = hosts::command_in_namespace(from, "iperf3");
