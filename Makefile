@@ -94,7 +94,7 @@ packages-test:
 		docker-registry=docker-registry skopeo=skopeo docker=docker.io mmdebstrap=mmdebstrap \
 		openssl=openssl htpasswd=apache2-utils nginx=nginx-light pebble=pebble knotd=knot tmux=tmux git=git sshd=openssh-server ssh=openssh-client \
 		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
-		npm=npm zsh=zsh fish=fish python3-docker python3-jsonschema \
+		npm=npm tcpdump=tcpdump zsh=zsh fish=fish python3-docker python3-jsonschema \
 		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack python3-seccomp wireguard-go=wireguard-go
 
 packages-bench:

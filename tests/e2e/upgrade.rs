@@ -161,17 +161,17 @@ fn releases_work_together_while_they_are_replaced_by_hand() {
 }
 
 /// The binary under test with a further byte, in a directory.
-struct OtherBuild(TempDir);
+pub struct OtherBuild(TempDir);
 
 impl OtherBuild {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let build = Self(tempfile::tempdir().unwrap());
         fs::copy(drover(), build.path()).unwrap();
         OpenOptions::new().append(true).open(build.path()).unwrap().write_all(b"\n").unwrap();
         build
     }
 
-    fn path(&self) -> PathBuf {
+    pub fn path(&self) -> PathBuf {
         self.0.path().join("drover")
     }
 }
@@ -206,7 +206,7 @@ impl Workload {
     }
 }
 
-fn start_lab(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
+pub fn start_lab(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
     let lab = Lab::start_with(test, managers, workers, &["--binary", binary.to_str().unwrap()]);
     // Beside other tests, an unoptimized daemon needs more than the default of three seconds to restart.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
@@ -214,7 +214,7 @@ fn start_lab(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
     lab
 }
 
-fn wait_until_ready(lab: &Lab, manager: &str) {
+pub fn wait_until_ready(lab: &Lab, manager: &str) {
     eventually(60, "all nodes are ready", || {
         let nodes = lab.nodes(manager)?;
         let is_ready = |(host, (status, role)): (&String, &(String, String))| {
@@ -230,7 +230,7 @@ fn wait_until_exited(lab: &Lab, host: &str) {
     });
 }
 
-fn upgrade(lab: &Lab, host: &str, file: &Path, flags: &str) -> CommandOutput {
+pub fn upgrade(lab: &Lab, host: &str, file: &Path, flags: &str) -> CommandOutput {
     let mut command = lab.client(&lab.socket(host));
     CommandOutput::run(command.arg("upgrade").arg(file).args(flags.split_whitespace()))
 }
