@@ -36,19 +36,23 @@ impl AnyManager {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let deadline = Instant::now() + TOTAL_TIMEOUT;
+        let latency = self.tls.latency();
+        let deadline = Instant::now() + latency.manager_timeout(TOTAL_TIMEOUT);
         let mut last_error = "none is known".to_owned();
         while Instant::now() < deadline {
             let addresses = self.addresses.borrow().clone();
             for address in addresses {
-                match tokio::time::timeout(REQUEST_TIMEOUT, send(channel(&address, &self.tls))).await {
+                match latency.timeout(REQUEST_TIMEOUT, send(channel(&address, &self.tls))).await {
                     Ok(Ok(response)) => return Ok(response.into_inner()),
                     Ok(Err(status)) if is_retryable(status.code()) => {
                         last_error = format!("{address}: {}", status.message());
                     }
                     Ok(Err(status)) => return Err(status),
                     Err(_) => {
-                        last_error = format!("{address}: no answer within {} s", REQUEST_TIMEOUT.as_secs());
+                        last_error = format!(
+                            "{address}: no answer within {} s",
+                            latency.manager_timeout(REQUEST_TIMEOUT).as_secs()
+                        );
                     }
                 }
                 if Instant::now() >= deadline {

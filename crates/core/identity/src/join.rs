@@ -14,8 +14,9 @@ use crate::root::{self, RootCa};
 use crate::tls::joining_node_config;
 use crate::token::JoinToken;
 
-/// The time limit of a call, which includes connecting and the commit of a new node.
-const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit of a call, which includes connecting and the commit of a new node. It suits distant managers, of which
+/// a new node knows nothing. The connection to a manager that has failed ends much sooner.
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What a node receives when it joins a cluster.
 #[derive(Debug)]

@@ -9,6 +9,7 @@
 //!   authorize callers with [`require_manager`] or [`require_node`].
 //! * [`AnyManager`] sends a request to one manager after the other until one answers.
 //! * [`Tunnel`] is a byte stream over such a connection.
+//! * [`Latency`] has the round-trip times of these connections, by which timeouts between distant nodes are extended.
 //! * [`KeyStore`] encrypts the secrets on a node's disk if the cluster has autolock, which requires an
 //!   [`UnlockKey`] after a restart.
 //! * [`accept_user`] accepts the connection of a user of the Engine API, who has [`UserCredentials`].
@@ -28,6 +29,8 @@ mod chain;
 mod channel;
 mod join;
 mod key_store;
+mod latency;
+mod monitored_stream;
 mod node;
 mod peer;
 mod role;
@@ -50,6 +53,7 @@ pub use certificate::{Error as CertificateError, Issuer};
 pub use channel::{channel, node_channel, small_window_channel};
 pub use join::{JoinError, Joined, RenewError, cancel_join, join, renew};
 pub use key_store::KeyStore;
+pub use latency::Latency;
 pub use node::{Error as NodeError, NodeIdentity, SigningRequest};
 pub use peer::Peer;
 pub use role::{Role, UnknownRole};

@@ -13,13 +13,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use crate::caller::Caller;
+use crate::latency::{self, Latency};
+use crate::monitored_stream::{KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT_MAX, MonitoredStream};
 use crate::peer::Peer;
 use crate::tcp::{Listener, Stream};
 use crate::tls::Tls;
@@ -27,7 +28,6 @@ use unauthenticated::{Slot, UnauthenticatedConnections};
 
 /// The time limit of a client's handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The age at which a connection is drained: new calls use another connection with the client's current
 /// certificate, and open calls continue. Certificates are valid for an hour at least and renewed when at
@@ -74,7 +74,7 @@ pub(crate) async fn serve_with_age_max(
     let (stop, stopped) = watch::channel(false);
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
+        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
         .max_connection_age(connection_age)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
@@ -121,8 +121,9 @@ async fn accept(
         let slot = unauthenticated.acquire(remote.ip()).await;
         let (tls, connections, aborted) = (tls.clone(), connections.clone(), aborted.clone());
         handshakes.spawn(async move {
-            match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake(tls, stream, remote, slot, aborted)).await
-            {
+            let limit =
+                HANDSHAKE_TIMEOUT + latency::effective(stream.round_trip()) * Latency::STALL_ROUND_TRIPS;
+            match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, aborted)).await {
                 Ok(Ok(connection)) => {
                     // The receiver is dropped only together with the server.
                     let _ = connections.send(Ok(connection)).await;
@@ -141,13 +142,14 @@ async fn handshake(
     mut slot: Slot,
     aborted: watch::Receiver<bool>,
 ) -> io::Result<Connection> {
+    let round_trip = stream.round_trip();
     let acceptor = TlsAcceptor::from(tls.server_config());
     let stream = tokio::select! {
         accepted = acceptor.accept(stream) => accepted?,
         () = slot.evicted() => return Err(io::Error::other("closed to make room for another connection")),
     };
-    let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let peer = certificate.and_then(Peer::of);
+    let stream = MonitoredStream::new(stream.into(), round_trip, tls.latency().clone(), KEEP_ALIVE_TIMEOUT);
+    let peer = stream.peer().cloned();
     let caller = Caller { remote: Some(remote), peer: peer.clone(), tls: tls.clone() };
     let abort = async move {
         tokio::select! {
@@ -166,16 +168,18 @@ async fn until_refused(tls: Tls, peer: Option<Peer>, mut slot: Slot) {
         true => Duration::ZERO,
         false => peer.not_after.duration_since(SystemTime::now()).unwrap_or_default(),
     };
+    let grace = REFUSAL_GRACE
+        + tls.latency().to_node(&peer.node_id).max(tls.latency().to_managers()) * Latency::STALL_ROUND_TRIPS;
     tokio::select! {
         () = tls.wait_until_revoked(&peer) => {}
-        () = tokio::time::sleep(valid_for + REFUSAL_GRACE) => {}
+        () = tokio::time::sleep(valid_for + grace) => {}
     }
 }
 
 /// An accepted connection that ends when its certificate expires or is revoked, when another one needs its room, or when the
 /// server's shutdown has waited long enough.
 struct Connection {
-    stream: TlsStream<Box<dyn Stream>>,
+    stream: MonitoredStream,
     caller: Caller,
     abort: Pin<Box<dyn Future<Output = ()> + Send>>,
 }

@@ -3,14 +3,33 @@
 use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
+use nix::libc;
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::GetStruct;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
 /// A connection.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
+    /// Returns TCP's smoothed round-trip time, which does not grow while the peer's process is busy; zero if it is unknown.
+    fn round_trip(&self) -> Duration;
+}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl Stream for TcpStream {
+    fn round_trip(&self) -> Duration {
+        getsockopt(self, TcpInfo).map_or(Duration::ZERO, |[.., micros]| Duration::from_micros(micros.into()))
+    }
+}
+
+/// The fields of `struct tcp_info` up to `tcpi_rtt`, which all kernels have.
+type TcpInfoPrefix = [u32; std::mem::offset_of!(libc::tcp_info, tcpi_rtt) / 4 + 1];
+
+#[derive(Clone, Copy)]
+struct TcpInfo;
+
+nix::getsockopt_impl!(TcpInfo, libc::IPPROTO_TCP, libc::TCP_INFO, TcpInfoPrefix, GetStruct<TcpInfoPrefix>);
 
 /// A socket that accepts connections.
 pub trait Listener: Send + Sync + 'static {

@@ -12,6 +12,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme};
 use tokio::sync::watch;
 
 use crate::chain::provider;
+use crate::latency::Latency;
 use crate::node::NodeIdentity;
 use crate::peer::Peer;
 use crate::role::Role;
@@ -29,6 +30,7 @@ pub struct Tls {
     state: Arc<TlsState>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
+    latency: Latency,
 }
 
 impl Tls {
@@ -41,7 +43,13 @@ impl Tls {
             server: Arc::new(server_config(&state)),
             client: Arc::new(client_config(ServerVerifier::CurrentRoots(state.clone()), Some(state.clone()))),
             state,
+            latency: Latency::default(),
         }
+    }
+
+    /// Returns the round-trip times of the connections that use this configuration.
+    pub fn latency(&self) -> &Latency {
+        &self.latency
     }
 
     /// Replaces the identity for new connections. Open connections are not affected.

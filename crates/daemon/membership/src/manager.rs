@@ -132,7 +132,7 @@ impl Manager {
         let mut views = self.handle.control.proposer().views();
         // After a start, entries of the log are still being applied.
         let node_view = views.wait_for(|view| view.node(node).is_some());
-        let node_view = tokio::time::timeout(LOG_TIMEOUT, node_view).await;
+        let node_view = self.handle.raft().latency().timeout(LOG_TIMEOUT, node_view).await;
         let view = node_view.map_err(NodeError::NotInLog)?.map_err(NodeError::LogStopped)?.clone();
         let role = match view.node(node).map(|node| node.role) {
             Some(model::Role::Manager) => identity::Role::Manager,
@@ -186,7 +186,7 @@ impl Manager {
             }
             status.raft_id
         };
-        match tokio::time::timeout(REMOVAL_DEADLINE, raft.remove_member(raft_id)).await {
+        match raft.latency().timeout(REMOVAL_DEADLINE, raft.remove_member(raft_id)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(%error, "the other managers still count this one"),
             Err(_) => tracing::warn!("the other managers did not answer in time and still count this one"),

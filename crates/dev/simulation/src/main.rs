@@ -26,6 +26,7 @@ mod scenario;
 mod schedules;
 mod tunnel;
 mod volume;
+mod wan;
 mod workload;
 
 use std::num::NonZeroU64;
@@ -102,6 +103,8 @@ enum Workload {
     Controllers,
     /// Scheduled jobs, with one due time per operation, while leaders are killed
     Schedules,
+    /// Joins, reads, writes, updates and a failover on links with 300 ms in each direction, jitter and loss
+    Wan,
 }
 
 impl Workload {
@@ -119,6 +122,7 @@ impl Workload {
             Self::Volumes => "volumes",
             Self::Controllers => "controllers",
             Self::Schedules => "schedules",
+            Self::Wan => "wan",
         }
     }
 }

@@ -46,6 +46,8 @@ const CONTROLLERS: [(&str, &str); 6] = [
 const SCHEDULES: [(&str, &str); 1] =
     [("missed-runs-not-listed", "due times without a leader leave no record")];
 
+const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
+
 #[derive(Debug, Clone, Copy)]
 pub struct Mutant {
     pub name: &'static str,
@@ -61,6 +63,7 @@ pub fn all() -> Vec<Mutant> {
     let services = CLUSTER.iter().map(of(Model::Cluster, Workload::Services));
     let volumes = VOLUMES.iter().map(of(Model::Cluster, Workload::Volumes));
     let schedules = SCHEDULES.iter().map(of(Model::Cluster, Workload::Schedules));
+    let wan = WAN.iter().map(of(Model::Cluster, Workload::Wan));
     let omitted = membership::CONTROLLERS
         .iter()
         .map(|controller| (controller.name, "managers do not start this controller"));
@@ -70,5 +73,5 @@ pub fn all() -> Vec<Mutant> {
         model: Model::Cluster,
         workload: Workload::Controllers,
     });
-    storage.chain(services).chain(volumes).chain(schedules).chain(controllers).collect()
+    storage.chain(services).chain(volumes).chain(schedules).chain(wan).chain(controllers).collect()
 }

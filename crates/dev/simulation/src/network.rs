@@ -1,4 +1,4 @@
-//! The simulated network: TCP connections with latency, partitions in either direction, and resets.
+//! The simulated network: TCP connections with latency, loss, partitions in either direction, and resets.
 //!
 //! As with TCP, a partition loses no data: what cannot pass waits until the partition ends, or the connection does.
 
@@ -39,6 +39,7 @@ type SocketId = usize;
 pub struct Network {
     /// The upper limit of the latency between two hosts.
     pub latency_max: Duration,
+    pub wan: Option<Wan>,
     sockets: Vec<Socket>,
     listeners: BTreeMap<HostId, Backlog>,
     /// The sockets whose next segment arrives at a time.
@@ -52,6 +53,34 @@ pub struct Network {
     /// A hash of everything that was delivered, and when.
     trace: DefaultHasher,
     pub delivered_count: u64,
+}
+
+/// Links with a long delay and loss.
+pub struct Wan {
+    /// The hosts that have such links to all others.
+    pub distant_hosts: BTreeSet<HostId>,
+    /// The mean delay in each direction.
+    pub delay: Duration,
+    /// The largest deviation from it.
+    pub jitter: Duration,
+    /// The probability that a segment is lost.
+    pub loss: f64,
+}
+
+impl Wan {
+    /// Returns the time until a segment arrives. Each loss costs a retransmission timeout, which doubles as on Linux.
+    fn transit_time(&self, segment: &Segment) -> Duration {
+        let mut timeout = match segment {
+            Segment::Syn | Segment::SynAck => Duration::from_secs(1),
+            Segment::Data(_) | Segment::Fin | Segment::Reset => self.delay * 2 + Duration::from_millis(200),
+        };
+        let mut time = self.delay - self.jitter + (self.jitter * 2).mul_f32(rand::rng().random());
+        while rand::rng().random_bool(self.loss) {
+            time += timeout;
+            timeout *= 2;
+        }
+        time
+    }
 }
 
 #[derive(Default)]
@@ -141,12 +170,23 @@ impl Network {
             true => Duration::ZERO,
             false => self.latency_max,
         };
-        let latency = Duration::from_micros(50) + latency_max.mul_f32(rand::rng().random());
+        let latency = match self.wan_between(id) {
+            Some(wan) => wan.transit_time(&segment),
+            None => Duration::from_micros(50) + latency_max.mul_f32(rand::rng().random()),
+        };
         let in_flight = &mut self.sockets[id].in_flight;
         in_flight.push_back((clock::now() + latency, segment));
         if in_flight.len() == 1 {
             self.schedule(id);
         }
+    }
+
+    /// Returns the WAN if it is between a socket and its peer.
+    fn wan_between(&self, id: SocketId) -> Option<&Wan> {
+        let ends = [id, id ^ 1].map(|end| self.sockets[end].host);
+        self.wan
+            .as_ref()
+            .filter(|wan| ends[0] != ends[1] && ends.iter().any(|end| wan.distant_hosts.contains(end)))
     }
 
     fn schedule(&mut self, id: SocketId) {
@@ -321,6 +361,12 @@ impl Connection {
             }
             _ => Err(ErrorKind::BrokenPipe.into()),
         })
+    }
+}
+
+impl Stream for Connection {
+    fn round_trip(&self) -> Duration {
+        with(|network| network.wan_between(self.0).map_or(Duration::ZERO, |wan| wan.delay * 2))
     }
 }
 

@@ -11,7 +11,7 @@ use crate::controllers::Procedure;
 use crate::host::HostId;
 use crate::{
     Workload, clock, controllers, convergence, faults, history, invariants, network, operator, probes,
-    schedules, volume, workload,
+    schedules, volume, wan, workload,
 };
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
@@ -47,7 +47,9 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
     let mut cluster = Cluster::new(seed, workload);
     let latency_max = cluster.millis(1..20);
     network::with(|network| network.latency_max = latency_max);
-    form(&mut cluster, workload);
+    if workload != Workload::Wan {
+        form(&mut cluster, workload);
+    }
     let convergence = match workload {
         Workload::Services => run_services(&mut cluster, operation_count),
         Workload::Volumes => {
@@ -55,6 +57,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
             run_with_faults(&mut cluster, operation_count, start_volume_step)
         }
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
+        Workload::Wan => wan::run(&mut cluster, operation_count),
         Workload::Controllers => run_controllers(&mut cluster, operation_count),
     };
     cluster.hosts.iter().for_each(invariants::check_disk);

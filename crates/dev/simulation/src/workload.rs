@@ -122,7 +122,7 @@ pub fn scale(spec: &mut ServiceSpec, count: u64) {
     }
 }
 
-fn secret_spec(name: &str) -> SecretSpec {
+pub fn secret_spec(name: &str) -> SecretSpec {
     SecretSpec {
         name: name.into(),
         labels: Labels::new(),

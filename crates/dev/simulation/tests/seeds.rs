@@ -31,6 +31,13 @@ fn thousand_due_times_run_once_or_are_listed_while_leaders_are_killed() {
 }
 
 #[test]
+fn distant_nodes_have_no_failed_operation_false_election_or_false_failure() {
+    let output = simulate(&["--seeds=6", "--model=cluster", "--workload=wan"]);
+
+    assert!(output.starts_with("6 seeds in"), "{output}");
+}
+
+#[test]
 fn every_mutant_is_detected() {
     let output = simulate(&["--mutants"]);
 

@@ -168,7 +168,7 @@ impl Peers for ContentExchange {
 
     async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
         let connection = self.connection()?;
-        tokio::time::timeout(QUERY_TIMEOUT, connection.find_image(name.to_string())).await.ok()?
+        connection.tls.latency().timeout(QUERY_TIMEOUT, connection.find_image(name.to_string())).await.ok()?
     }
 
     /// Without a leader it returns at once: the next session starts with a report.
@@ -182,6 +182,6 @@ impl Peers for ContentExchange {
             // Reports are not acknowledged, but the leader handles them in order, and answers every query.
             connection.find_image(String::new()).await
         };
-        tokio::time::timeout(QUERY_TIMEOUT, reported).await.is_ok()
+        connection.tls.latency().timeout(QUERY_TIMEOUT, reported).await.is_ok()
     }
 }

@@ -57,7 +57,7 @@ impl NodeRequest {
         };
         tokio::select! {
             source = ask => source,
-            () = wait_until_disconnected(self.connection.disconnected_since.clone()) => None,
+            () = wait_until_disconnected(self.connection.disconnected_since.clone(), self.connection.tls.latency()) => None,
         }
     }
 
@@ -88,14 +88,18 @@ async fn next_chunk(chunks: &mut Streaming<pb::ContentChunk>) -> Result<Option<p
 }
 
 /// Waits until there was no session for some time.
-async fn wait_until_disconnected(mut disconnected_since: watch::Receiver<Option<Instant>>) {
+async fn wait_until_disconnected(
+    mut disconnected_since: watch::Receiver<Option<Instant>>,
+    latency: &identity::Latency,
+) {
     loop {
         let since = match disconnected_since.wait_for(Option::is_some).await {
             Ok(since) => *since,
             Err(_session_loop_ended) => return,
         };
         let reconnected = disconnected_since.wait_for(Option::is_none);
-        let timeout = since.map_or_else(Instant::now, |since| since + LEADER_TIMEOUT);
+        let timeout =
+            since.map_or_else(Instant::now, |since| since + latency.manager_timeout(LEADER_TIMEOUT));
         match tokio::time::timeout_at(timeout, reconnected).await {
             Ok(Ok(_)) => {}
             Ok(Err(_)) | Err(_) => return,

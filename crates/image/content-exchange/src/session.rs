@@ -112,7 +112,7 @@ impl SessionLoop {
         let complete = difference(&Inventory::default(), &reported);
         send(&outbox, Report::Inventory(pb::ContentInventory { address: self.address.clone(), ..complete }))
             .await?;
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, client.track(ReceiverStream::new(reports)));
+        let opened = self.tls.latency().timeout(OPEN_TIMEOUT, client.track(ReceiverStream::new(reports)));
         let opened = opened.await.map_err(|_| Status::deadline_exceeded("no answer in time"))?;
         let mut notices: Streaming<pb::ContentNotice> = opened?.into_inner();
         for report in self.requests.reports() {

@@ -7,7 +7,7 @@ use identity::KeyStore;
 
 use crate::InitialState;
 
-/// The settings of one manager's consensus. The defaults suit a LAN.
+/// The settings of one manager's consensus. Times apply to a LAN, and grow with the latency between managers.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The directory of the log, the snapshots and the data key.

@@ -31,7 +31,7 @@ where
     for member in members.iter().filter(|member| member.raft_id != raft.config().raft_id) {
         let mut client = raft.client(&member.address);
         let call = async move { client.list_members(pb::ListMembersRequest {}).await };
-        calls.spawn(tokio::time::timeout(CALL_TIMEOUT, call));
+        calls.spawn(tokio::time::timeout(raft.latency().manager_timeout(CALL_TIMEOUT), call));
     }
     let is_sender = |member: &pb::Member| member.raft_id == raft_id && member.node_id == node_id;
     while let Some(result) = calls.join_next().await {

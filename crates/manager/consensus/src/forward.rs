@@ -22,7 +22,7 @@ where
     V: Clone + Send + Sync + 'static,
 {
     raft.check(&entry)?;
-    let deadline = Instant::now() + raft.config().propose_timeout;
+    let deadline = Instant::now() + raft.latency().manager_timeout(raft.config().propose_timeout);
     loop {
         let leader = wait_for_leader(raft, deadline).await.map_err(|missing| match missing {
             Missing::Leader => ProposeError::NoLeader,
@@ -114,7 +114,7 @@ pub(crate) async fn remove_member<V>(raft: &Raft<V>, raft_id: u64) -> Result<(),
 where
     V: Clone + Send + Sync + 'static,
 {
-    let deadline = Instant::now() + raft.config().propose_timeout;
+    let deadline = Instant::now() + raft.latency().manager_timeout(raft.config().propose_timeout);
     loop {
         let leader = wait_for_leader(raft, deadline).await.map_err(|missing| match missing {
             Missing::Leader => MemberError::NoLeader,
@@ -189,7 +189,8 @@ async fn wait_for_leader<V>(raft: &Raft<V>, deadline: Instant) -> Result<Member,
 where
     V: Clone + Send + Sync + 'static,
 {
-    let deadline = deadline.min(Instant::now() + raft.config().leader_timeout);
+    let deadline =
+        deadline.min(Instant::now() + raft.latency().manager_timeout(raft.config().leader_timeout));
     let mut status = raft.status();
     let found = status.wait_for(|status| status.leader.is_some() || status.stopped.is_some());
     match timeout_at(deadline, found).await {

@@ -134,7 +134,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             CommandNotSent::Full => ProposeError::Busy,
             CommandNotSent::Stopped(reason) => ProposeError::Stopped { reason },
         })?;
-        match tokio::time::timeout(self.inner.config.propose_timeout, answer).await {
+        match self.latency().timeout(self.inner.config.propose_timeout, answer).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) | Err(_) => Err(ProposeError::Unknown),
         }
@@ -191,7 +191,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             CommandNotSent::Full => ReadError::NoLeader,
             CommandNotSent::Stopped(reason) => ReadError::Stopped { reason },
         })?;
-        match tokio::time::timeout(self.inner.config.leader_timeout, answer).await {
+        match self.latency().timeout(self.inner.config.leader_timeout, answer).await {
             Ok(Ok(())) => Ok(self.inner.shared.views.borrow().clone()),
             Ok(Err(_)) => Err(ReadError::Stopped { reason: self.stop_reason() }),
             Err(_) => Err(ReadError::NoLeader),
@@ -223,7 +223,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         }
         let mut status = self.status();
         let changed = status.wait_for(|status| !status.is_leader() && status.leader.is_some());
-        match tokio::time::timeout(LEADERSHIP_TRANSFER_TIMEOUT, changed).await {
+        match self.latency().timeout(LEADERSHIP_TRANSFER_TIMEOUT, changed).await {
             Ok(_) => Ok(()),
             Err(_) => Err(MemberError::Unknown),
         }
@@ -247,6 +247,11 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         self.inner.shared.stopping.store(true, Ordering::Relaxed);
         let _stopped = self.inner.commands.send(Command::Stop).await;
         self.stopped().await;
+    }
+
+    /// Returns the round-trip times from this manager.
+    pub fn latency(&self) -> &identity::Latency {
+        self.inner.tls.latency()
     }
 
     pub(crate) fn config(&self) -> &Config {
@@ -303,7 +308,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         &self,
         command: impl Fn(crate::command::Reply<ChangeRefused>) -> Command,
     ) -> Result<(), LocalChangeError> {
-        let deadline = Instant::now() + self.inner.config.propose_timeout;
+        let deadline = Instant::now() + self.latency().manager_timeout(self.inner.config.propose_timeout);
         loop {
             let (reply, answer) = oneshot::channel();
             let refusal = match self.command(command(reply)) {

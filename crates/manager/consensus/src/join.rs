@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use identity::Latency;
 use tokio::time::{Instant, timeout};
 use wire::pb;
 
@@ -57,7 +58,7 @@ enum JoinOutcome {
 
 async fn ask(config: &Config, address: &str, tls: &identity::Tls) -> JoinOutcome {
     let mut client = client(address, tls);
-    let response = match timeout(CALL_TIMEOUT, client.add_member(add_request(config))).await {
+    let response = match tls.latency().timeout(CALL_TIMEOUT, client.add_member(add_request(config))).await {
         Ok(Ok(response)) => response.into_inner(),
         Ok(Err(status)) if is_final(&status) => return JoinOutcome::Refused(status.message().to_owned()),
         Ok(Err(status)) => return JoinOutcome::Retry(cause(&status)),
@@ -82,11 +83,12 @@ async fn ask(config: &Config, address: &str, tls: &identity::Tls) -> JoinOutcome
 
 /// Checks that this manager can connect to one that wants to join. A cluster of two with a member that nobody reaches
 /// would have no quorum.
-pub(crate) async fn check_reachable(address: &str) -> Result<(), MemberError> {
-    let reason = match timeout(REACHABLE_TIMEOUT, identity::tcp::connect(address)).await {
+pub(crate) async fn check_reachable(address: &str, latency: &Latency) -> Result<(), MemberError> {
+    let limit = REACHABLE_TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+    let reason = match timeout(limit, identity::tcp::connect(address)).await {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no answer within {} s", REACHABLE_TIMEOUT.as_secs()),
+        Err(_) => format!("no answer within {} s", limit.as_secs()),
     };
     Err(MemberError::Refused(format!(
         "the leader cannot connect to {address}, where the new manager says it is reached ({reason}): check its \

@@ -3,7 +3,6 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use tokio::time::timeout;
 use wire::pb;
 
 use crate::error::MemberError;
@@ -25,7 +24,7 @@ pub async fn leave(raft_id: u64, addresses: &[String], tls: &identity::Tls) -> R
         }
         let mut client = client(&address, tls);
         let call = client.remove_member(pb::RemoveMemberRequest { raft_id });
-        let response = match timeout(CALL_TIMEOUT, call).await {
+        let response = match tls.latency().timeout(CALL_TIMEOUT, call).await {
             Ok(Ok(response)) => response.into_inner(),
             Ok(Err(status)) => {
                 last = MemberError::Refused(format!("{address}: {}", cause(&status)));

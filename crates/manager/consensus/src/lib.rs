@@ -22,6 +22,7 @@ mod codec;
 mod command;
 mod config;
 mod disk;
+mod election_clock;
 mod error;
 mod former_member;
 mod forward;

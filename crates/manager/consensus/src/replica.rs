@@ -198,8 +198,13 @@ impl<S: StateMachine> Replica<S> {
         self.ticks += 1;
         self.randomize_election_timeout();
         self.node.tick();
-        self.reads.requeue_lost(self.ticks);
+        self.reads.tick();
         self.promote();
+    }
+
+    /// Sends heartbeats if this replica leads, without advancing the logical clock.
+    pub fn send_heartbeats(&mut self) {
+        self.node.ping();
     }
 
     /// Draws the randomized election timeout from the seeded generator, so that runs can be reproduced. Raft

@@ -20,6 +20,7 @@ use crate::command::{ChangeRefused, Command, Origin, Reply};
 use crate::config::Config;
 use crate::disk::store::Store;
 use crate::disk::{Disk, Error, archive};
+use crate::election_clock::ElectionClock;
 use crate::error::{MemberError, ProposeError};
 use crate::log::Position;
 use crate::replica::{
@@ -63,6 +64,7 @@ pub(crate) struct Runner<S: StateMachine> {
     shared: Arc<Shared<S::View>>,
     commands: mpsc::Sender<Command>,
     tick: Duration,
+    election_clock: ElectionClock,
     key_store: identity::KeyStore,
     waiting: HashMap<Token, PendingRequest>,
     last_token: Token,
@@ -104,6 +106,7 @@ impl<S: StateMachine> Runner<S> {
             shared,
             commands,
             tick: config.tick,
+            election_clock: ElectionClock::new(config),
             key_store: config.key_store.clone(),
             waiting: HashMap::new(),
             last_token: 0,
@@ -229,7 +232,16 @@ impl<S: StateMachine> Runner<S> {
         if !mutant::is_active("missed-ticks-replayed") {
             self.next_tick = self.next_tick.max(now);
         }
-        self.replica.tick();
+        let round_trip = self.transport.round_trip();
+        if self.election_clock.advance(round_trip) {
+            self.replica.tick();
+        } else {
+            // TCP detects a lost segment sooner if others follow it.
+            self.replica.send_heartbeats();
+        }
+        if !round_trip.is_zero() {
+            self.transport.connect_to_all();
+        }
         self.throttle.tick();
         let has_room = self.store.has_room();
         self.shared.disk_full.store(!has_room, Ordering::Relaxed);

@@ -234,7 +234,7 @@ impl<V: Clone + Send + Sync + 'static> raft_server::Raft for Service<V> {
                 "node {node_id} is not to be a manager of this cluster"
             )));
         }
-        let done = match leads.then_some(check_reachable(&address)) {
+        let done = match leads.then_some(check_reachable(&address, self.0.latency())) {
             Some(check) => check.await.map_err(LocalChangeError::Failed),
             None => Ok(()),
         };

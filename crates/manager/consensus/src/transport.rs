@@ -155,32 +155,52 @@ impl Transport {
         let Some(peer) = self.peers.get(&to).or_else(|| self.unlisted_peers.get(&to)) else {
             return tracing::debug!(to, "the address of a member is unknown");
         };
-        // Creating a channel spawns the task of its connection.
-        let _runtime = self.runtime.enter();
         if message.msg_type == MessageType::MsgSnapshot {
+            // Creating a channel spawns the task of its connection.
+            let _runtime = self.runtime.enter();
             let client = client(&peer.address, &self.tls);
             self.runtime.spawn(send_snapshot(client, message, self.snapshots.clone(), self.commands.clone()));
             return;
         }
-        let link = self.links.entry(to).or_insert_with(|| {
-            let (queue, messages) = mpsc::channel(QUEUE_MAX);
-            let feed = PeerSender {
-                client: client(&peer.address, &self.tls),
-                to,
-                address: peer.address.clone(),
-                own_address: self.own_address.clone(),
-                commands: self.commands.clone(),
-                messages,
-                disk_full: self.disk_full.clone(),
-            };
-            let task = self.runtime.spawn(feed.run()).abort_handle();
-            Link { address: peer.address.clone(), queue, task }
-        });
-        if link.queue.try_send(message).is_err() {
+        if !self.links.contains_key(&to) {
+            self.links.insert(to, self.open_link(to, peer));
+        }
+        if self.links[&to].queue.try_send(message).is_err() {
             // If the command queue is full, this notice is lost; the next message that cannot be queued
             // repeats it.
             let _ = self.commands.try_send(Command::Unreachable(to));
         }
+    }
+
+    /// Returns the round-trip time to the most distant manager; zero in a LAN.
+    pub fn round_trip(&self) -> Duration {
+        self.tls.latency().to_managers()
+    }
+
+    /// Connects to all members. Followers send each other nothing before an election. If distant ones had to connect
+    /// then, all would become candidates meanwhile, and split the vote.
+    pub fn connect_to_all(&mut self) {
+        for (&to, peer) in &self.peers {
+            if to != self.raft_id && !self.links.contains_key(&to) {
+                self.links.insert(to, self.open_link(to, peer));
+            }
+        }
+    }
+
+    fn open_link(&self, to: u64, peer: &Peer) -> Link {
+        let _runtime = self.runtime.enter();
+        let (queue, messages) = mpsc::channel(QUEUE_MAX);
+        let sender = PeerSender {
+            client: client(&peer.address, &self.tls),
+            latency: self.tls.latency().clone(),
+            to,
+            address: peer.address.clone(),
+            own_address: self.own_address.clone(),
+            commands: self.commands.clone(),
+            messages,
+            disk_full: self.disk_full.clone(),
+        };
+        Link { address: peer.address.clone(), queue, task: self.runtime.spawn(sender.run()).abort_handle() }
     }
 
     /// Encodes and writes a snapshot in the background.
@@ -219,6 +239,7 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// The task that sends one member's messages.
 struct PeerSender {
     client: RaftClient<Channel>,
+    latency: identity::Latency,
     to: u64,
     address: String,
     own_address: String,
@@ -230,7 +251,13 @@ struct PeerSender {
 impl PeerSender {
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
-        while let Some(first) = self.messages.recv().await {
+        loop {
+            // In a LAN, a stream is opened only for a message.
+            let mut next = None;
+            if self.latency.to_managers().is_zero() {
+                let Some(first) = self.messages.recv().await else { return };
+                next = Some(first);
+            }
             let (stream, messages) = mpsc::channel(64);
             let mut client = self.client.clone();
             let mut request = tonic::Request::new(ReceiverStream::new(messages));
@@ -239,7 +266,6 @@ impl PeerSender {
             }
             let call = client.step(request);
             tokio::pin!(call);
-            let mut next = Some(first);
             let mut sent = 0_u64;
             let status = loop {
                 let message = match next.take() {
@@ -279,7 +305,8 @@ impl PeerSender {
     async fn probe(&self) {
         // The kernel closes the sockets of a process one by one.
         tokio::time::sleep(PROBE_TIMEOUT / 10).await;
-        let connected = tokio::time::timeout(PROBE_TIMEOUT, identity::tcp::connect(&self.address)).await;
+        let limit = PROBE_TIMEOUT + self.latency.to_managers() * 2;
+        let connected = tokio::time::timeout(limit, identity::tcp::connect(&self.address)).await;
         if matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused) {
             let _ = self.commands.try_send(Command::ConnectionRefused(self.to));
         }

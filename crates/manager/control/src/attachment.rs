@@ -75,7 +75,7 @@ impl Attachments {
         self.proposer.read_linearizable().await.map_err(consensus::UpdateError::from)?;
         let mut views = self.proposer.views();
         let is_ready = |view: &View| view.network(id).is_none_or(|network| network.subnet.is_some());
-        let _timeout = tokio::time::timeout(SUBNET_TIMEOUT, views.wait_for(is_ready)).await;
+        let _timeout = self.proposer.raft().latency().timeout(SUBNET_TIMEOUT, views.wait_for(is_ready)).await;
         Ok(())
     }
 }

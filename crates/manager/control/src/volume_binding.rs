@@ -57,7 +57,8 @@ impl Control {
             view.node(node).is_none_or(|node| node.volume(name).and_then(|volume| volume.id) == id)
         };
         let mut views = self.proposer.views();
-        let _is_late = tokio::time::timeout(REPORT_TIMEOUT, views.wait_for(is_reported)).await.is_err();
+        let limit = self.proposer.raft().latency().node_timeout(REPORT_TIMEOUT);
+        let _is_late = tokio::time::timeout(limit, views.wait_for(is_reported)).await.is_err();
     }
 }
 

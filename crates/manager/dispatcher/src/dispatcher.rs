@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use consensus::Proposer;
@@ -178,6 +179,11 @@ impl Dispatcher {
         self.proposer.views()
     }
 
+    /// Returns the round-trip times from this manager.
+    pub fn latency(&self) -> &identity::Latency {
+        self.tls.latency()
+    }
+
     /// Returns the calls for nodes of format versions 1 to 3.
     pub fn legacy_client(&self) -> legacy::Client {
         legacy::Client { managers: self.managers.borrow().values().cloned().collect(), tls: self.tls.clone() }
@@ -295,7 +301,17 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::failed_precondition("this manager is not the leader"));
         }
         let view = self.proposer.view();
-        let pb::RelayRequest { live, reports, round_trips: _ } = request.into_inner();
+        let pb::RelayRequest { live, reports, round_trips } = request.into_inner();
+        for pb::NodeRoundTrip { node_id, round_trip_ms } in round_trips {
+            if node_id.parse().is_ok_and(|id| view.node(id).is_some()) {
+                // Elections depend only on the distances that this manager measures itself.
+                self.latency().record(
+                    &node_id,
+                    identity::Role::Worker,
+                    Duration::from_millis(round_trip_ms.into()),
+                );
+            }
+        }
         for pb::ReportDigest { node_id, digest } in reports {
             if let Some(node) = node_id.parse().ok().and_then(|id| view.node(id)) {
                 self.report_digests.insert(node.id, digest);
@@ -303,7 +319,8 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         }
         let nodes = live.iter().filter_map(|node| node.parse().ok());
         nodes.filter(|node| view.node(*node).is_some()).for_each(|node| self.heartbeats.send(node));
-        Ok(Response::new(pb::RelayResponse::default()))
+        let round_trip_max_ms = self.latency().to_any_node().as_millis() as u32;
+        Ok(Response::new(pb::RelayResponse { round_trip_max_ms }))
     }
 
     async fn watch_settled(

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use identity::Latency;
 use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 
@@ -11,6 +12,12 @@ use store::{Change, Object, View};
 const MISSED_HEARTBEATS_MAX: u32 = 3;
 /// The same after a change of leader or the failure of a manager, since agents may have to connect to another one first.
 const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
+/// The further time for that: an agent notices the failure after a stall, and then opens a session.
+const FAILOVER_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
+/// The usual delay of a heartbeat from a distant node: it waits for the previous call to the leader, and a retransmission.
+const DELAY_ROUND_TRIPS: u32 = 3;
+/// The time that a new node has for its first heartbeat. Its distance is not known before.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The shortest period by which missed heartbeats are counted. Managers forward heartbeats every 300 ms, so that all nodes
 /// would be down with a much shorter one.
 const PERIOD_MIN: Duration = Duration::from_secs(1);
@@ -30,6 +37,12 @@ pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
 pub struct Liveness {
     leader_since: Timestamp,
     last_heartbeats: BTreeMap<NodeId, Timestamp>,
+    /// The time at which this leader first saw each new node that has not sent a heartbeat yet.
+    admitted_at: BTreeMap<NodeId, Timestamp>,
+    /// The longest round-trip time on the way of each node's last heartbeat.
+    round_trips: BTreeMap<NodeId, Duration>,
+    /// The round-trip time that is assumed for other nodes.
+    round_trip_max: Duration,
     /// The silences that have ended within [`CATCH_UP_TIME`].
     recent_silences: BTreeMap<NodeId, Range<Timestamp>>,
     /// The heartbeat period at the last check.
@@ -42,6 +55,18 @@ impl Liveness {
     /// Creates the detector of a manager that became the leader at `now`.
     pub fn new(now: Timestamp) -> Self {
         Self { leader_since: now, ..Self::default() }
+    }
+
+    pub(crate) fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
+        self.round_trips.insert(node, round_trip);
+    }
+
+    pub(crate) fn set_round_trip_max(&mut self, round_trip: Duration) {
+        self.round_trip_max = round_trip;
+    }
+
+    fn round_trip(&self, node: NodeId) -> Duration {
+        self.round_trips.get(&node).copied().unwrap_or(self.round_trip_max)
     }
 
     /// Records a heartbeat.
@@ -62,23 +87,37 @@ impl Liveness {
     /// Returns the time of a node's last heartbeat if the next one is overdue; 0 if this leader has received none.
     fn overdue_since(&self, node: NodeId, now: Timestamp) -> Option<Timestamp> {
         let Some(last) = self.last_heartbeats.get(&node) else { return Some(Timestamp(0)) };
-        (now.duration_since(*last) > self.period.unwrap_or(PERIOD_MIN) + HEARTBEAT_DELAY_MAX).then_some(*last)
+        let delay_max = HEARTBEAT_DELAY_MAX + self.round_trip(node) * DELAY_ROUND_TRIPS;
+        (now.duration_since(*last) > self.period.unwrap_or(PERIOD_MIN) + delay_max).then_some(*last)
     }
 
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = view.cluster().map_or(Duration::from_secs(1), |cluster| cluster.spec.heartbeat_period);
         let period = self.effective_period(period.max(PERIOD_MIN), now);
-        let failed_managers: Vec<NodeId> = view
+        let new_nodes =
+            view.nodes().filter(|node| node.status.state == NodeState::Unknown && node.description.is_none());
+        self.admitted_at =
+            new_nodes.map(|node| (node.id, *self.admitted_at.get(&node.id).unwrap_or(&now))).collect();
+        let silent_managers: Vec<(NodeId, Duration)> = view
             .nodes()
-            .filter(|node| self.is_failing_manager(node, period, now))
-            .map(|node| node.id)
+            .filter_map(|node| Some((node.id, self.manager_silence(node, period, now)?)))
             .collect();
         let changed_nodes = view.nodes().filter_map(|node| {
+            let failover_timeout =
+                period * MISSED_HEARTBEATS_MAX_FAILOVER + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
             let is_failover = !self.last_heartbeats.contains_key(&node.id)
-                || failed_managers.iter().any(|id| *id != node.id);
-            let missed_max = if is_failover { MISSED_HEARTBEATS_MAX_FAILOVER } else { MISSED_HEARTBEATS_MAX };
-            self.update_state(node, period, missed_max, now).map(Object::from)
+                || silent_managers
+                    .iter()
+                    .any(|(id, silence)| *id != node.id && *silence < failover_timeout + period * 2);
+            let timeout = match is_failover {
+                true if self.admitted_at.contains_key(&node.id) => failover_timeout.max(JOIN_TIMEOUT),
+                true => failover_timeout,
+                false => {
+                    period * MISSED_HEARTBEATS_MAX + self.round_trip(node.id) * Latency::STALL_ROUND_TRIPS
+                }
+            };
+            self.update_state(node, period, timeout, now).map(Object::from)
         });
         let lost_nodes = view.nodes().filter(|node| is_lost(node, now));
         changed_nodes
@@ -98,33 +137,29 @@ impl Liveness {
         self.previous_period.map_or(period, |(previous, _)| previous.max(period))
     }
 
-    /// Returns `true` for a manager that has just become silent, and with it the nodes that have their sessions there.
-    fn is_failing_manager(&self, node: &Node, period: Duration, now: Timestamp) -> bool {
-        let recently = period * 3 / 2..period * (MISSED_HEARTBEATS_MAX_FAILOVER + 2);
-        node.role == Role::Manager
-            && self
-                .last_heartbeats
-                .get(&node.id)
-                .is_some_and(|last| recently.contains(&now.duration_since(*last)))
+    /// Returns for how long a manager has been silent, and with it the nodes that have their sessions there.
+    fn manager_silence(&self, node: &Node, period: Duration, now: Timestamp) -> Option<Duration> {
+        if node.role != Role::Manager {
+            return None;
+        }
+        let silence = now.duration_since(*self.last_heartbeats.get(&node.id)?);
+        (silence >= period * 3 / 2 + self.round_trip(node.id) * DELAY_ROUND_TRIPS).then_some(silence)
     }
 
-    fn update_state(&self, node: &Node, period: Duration, missed_max: u32, now: Timestamp) -> Option<Node> {
+    fn update_state(&self, node: &Node, period: Duration, timeout: Duration, now: Timestamp) -> Option<Node> {
         let last_heartbeat = self.last_heartbeats.get(&node.id);
-        let silence = now.duration_since(last_heartbeat.copied().unwrap_or(self.leader_since));
+        let since = last_heartbeat.or(self.admitted_at.get(&node.id)).unwrap_or(&self.leader_since);
+        let silence = now.duration_since(*since);
         let (state, message) = match node.status.state {
             NodeState::Down | NodeState::Unknown | NodeState::Disconnected
                 if last_heartbeat.is_some() && silence <= period * MISSED_HEARTBEATS_MAX =>
             {
                 (NodeState::Ready, String::new())
             }
-            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
-                if silence > period * missed_max =>
-            {
-                (
-                    NodeState::Down,
-                    format!("heartbeat failure: nothing heard for {:.1} s", silence.as_secs_f64()),
-                )
-            }
+            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected if silence > timeout => (
+                NodeState::Down,
+                format!("heartbeat failure: nothing heard for {:.1} s", silence.as_secs_f64()),
+            ),
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected | NodeState::Down => return None,
         };
         let mut node = node.clone();
@@ -205,6 +240,20 @@ mod tests {
         let mut down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
 
         assert_eq!([13, 14, 16, 17].map(&mut down_at), [0, 1, 1, 2]);
+    }
+
+    #[test]
+    fn only_a_distant_node_gets_more_time() {
+        let view = testkit::notation::parse("node near | node far | node unheard");
+        let mut liveness = Liveness::new(Timestamp(0));
+        liveness.set_round_trip_max(Duration::from_millis(600));
+        for (node, milliseconds) in view.node_ids().zip([0, 600]) {
+            liveness.set_round_trip(node, Duration::from_millis(milliseconds));
+            liveness.record_heartbeat(node, Timestamp(0));
+        }
+        let down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
+
+        assert_eq!([3, 4, 9, 10, 24, 25].map(down_at), [0, 1, 1, 2, 2, 3]);
     }
 
     /// Each case: state in the view, seconds of the last heartbeat (leader since 0), now, expected state.

@@ -2,10 +2,10 @@
 //! since agents can be connected to any manager.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consensus::Proposer;
-use identity::Tls;
+use identity::{Latency, Tls};
 use model::{NodeId, Timestamp};
 use store::Change;
 use tokio::sync::watch;
@@ -26,6 +26,8 @@ const SUSPENSION_MAX: Duration = Duration::from_secs(2);
 /// The time for which a heartbeat waits for a leader. A node that lives has sent another one by then, and one that died must
 /// not be reported as alive when the leader is found.
 const HEARTBEAT_AGE_MAX: Duration = Duration::from_secs(2);
+/// The interval of calls without heartbeats. As the next leader, this manager needs to know how distant nodes can be.
+const FORWARD_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// The timeout of calls to the leader.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -47,13 +49,13 @@ type RecentHeartbeats = BTreeMap<NodeId, Timestamp>;
 /// The role of this manager in failure detection.
 enum MonitorRole {
     Leader { term: u64, liveness: Liveness, checked_at: Timestamp },
-    Follower { leader: Option<(String, DispatcherClient<Channel>)> },
+    Follower { leader: Option<(String, DispatcherClient<Channel>)>, forwarded_at: Instant },
 }
 
 impl LivenessMonitor {
     /// Runs until the dispatcher stops.
     pub async fn run(mut self) {
-        let mut role = MonitorRole::Follower { leader: None };
+        let mut role = MonitorRole::Follower { leader: None, forwarded_at: Instant::now() };
         let mut recent = RecentHeartbeats::new();
         let mut tick = tokio::time::interval(PERIOD);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -85,11 +87,17 @@ impl LivenessMonitor {
         let now = (self.clock)();
         // Heartbeats that were received during a long proposal count as well.
         record(recent, self.heartbeats.drain(), now);
+        let latency = self.tls.latency();
+        let to_managers = latency.to_managers();
+        // A check includes a commit.
+        let suspension_max = SUSPENSION_MAX + to_managers * Latency::STALL_ROUND_TRIPS;
         match (&mut *role, status.is_leader()) {
             (MonitorRole::Leader { term, liveness, checked_at: last_check }, true)
-                if *term == status.term && (*last_check..last_check.plus(SUSPENSION_MAX)).contains(&now) =>
+                if *term == status.term && (*last_check..last_check.plus(suspension_max)).contains(&now) =>
             {
+                liveness.set_round_trip_max(latency.to_any_node());
                 for node in std::mem::take(recent).into_keys() {
+                    liveness.set_round_trip(node, latency.to_node(&node.to_string()).max(to_managers));
                     liveness.record_heartbeat(node, now);
                 }
                 self.silent_nodes.send_replace(Some(liveness.silent_nodes(&self.proposer.view(), now)));
@@ -101,19 +109,22 @@ impl LivenessMonitor {
                 let (term, liveness) = (status.term, Liveness::new(now));
                 *role = MonitorRole::Leader { term, liveness, checked_at: now };
             }
-            (MonitorRole::Follower { leader: known_leader }, false) => {
+            (MonitorRole::Follower { leader: known_leader, forwarded_at }, false) => {
                 let Some(leader) = &status.leader else { return };
                 if known_leader.as_ref().is_none_or(|(address, _)| *address != leader.address) {
                     let client = DispatcherClient::new(identity::channel(&leader.address, &self.tls));
                     *known_leader = Some((leader.address.clone(), client));
                 }
-                if let Some((address, client)) = known_leader {
-                    forward_heartbeats(address, client, recent, &self.report_digests).await;
+                if let Some((address, client)) = known_leader
+                    && (!recent.is_empty() || forwarded_at.elapsed() >= FORWARD_INTERVAL_MAX)
+                {
+                    *forwarded_at = Instant::now();
+                    forward_heartbeats(address, client, recent, &self.report_digests, latency).await;
                 }
             }
             (MonitorRole::Leader { .. }, false) => {
                 self.silent_nodes.send_replace(None);
-                *role = MonitorRole::Follower { leader: None };
+                *role = MonitorRole::Follower { leader: None, forwarded_at: Instant::now() };
             }
         }
     }
@@ -141,20 +152,22 @@ async fn forward_heartbeats(
     client: &mut DispatcherClient<Channel>,
     recent: &mut RecentHeartbeats,
     digests: &ReportDigests,
+    latency: &Latency,
 ) {
-    if recent.is_empty() {
-        return;
-    }
+    let round_trip = |node_id: String| {
+        let round_trip_ms = latency.to_node(&node_id).as_millis() as u32;
+        (round_trip_ms > 0).then_some(pb::NodeRoundTrip { node_id, round_trip_ms })
+    };
+    let round_trips = recent.keys().map(NodeId::to_string).filter_map(round_trip).collect();
     let live = recent.keys().map(NodeId::to_string).collect();
     let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
     let reports = digests.take().into_iter().map(report).collect();
-    match tokio::time::timeout(
-        TIMEOUT,
-        client.relay(pb::RelayRequest { live, reports, round_trips: Vec::new() }),
-    )
-    .await
-    {
-        Ok(Ok(_)) => recent.clear(),
+    let limit = TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+    match tokio::time::timeout(limit, client.relay(pb::RelayRequest { live, reports, round_trips })).await {
+        Ok(Ok(response)) => {
+            recent.clear();
+            latency.record_any_node(Duration::from_millis(response.get_ref().round_trip_max_ms.into()));
+        }
         Ok(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
         Err(_) => tracing::debug!(leader, "the leader did not answer in time"),
     }

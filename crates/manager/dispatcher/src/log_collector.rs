@@ -204,7 +204,7 @@ impl LogClient {
             }
         };
         // Nodes that were not named until now have no session on any reachable manager.
-        let _timeout = tokio::time::timeout(NODE_DISCOVERY_TIMEOUT, discovery).await;
+        let _timeout = self.tls.latency().timeout(NODE_DISCOVERY_TIMEOUT, discovery).await;
         for node in unnamed_nodes {
             let _reader_gone = events.send(QueryEvent::Lost(node)).await;
         }

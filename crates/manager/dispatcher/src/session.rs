@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use consensus::Proposer;
+use identity::Latency;
 use model::{NodeId, TaskId, TaskStatus};
 use store::View;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -64,7 +65,8 @@ impl Session {
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
         let mut lease_reads = JoinSet::new();
-        let connection_lost = wait_for_isolation(self.proposer.statuses());
+        let connection_lost =
+            wait_for_isolation(self.proposer.statuses(), self.proposer.raft().latency().clone());
         tokio::pin!(connection_lost);
         loop {
             tokio::select! {
@@ -284,7 +286,10 @@ async fn wait_for_index(applied_by_all: &mut watch::Receiver<u64>, awaited_index
 
 /// Returns the reason to end a session: this manager has stopped, or was without a leader for too long, so that
 /// heartbeats do not reach a leader.
-async fn wait_for_isolation(mut statuses: watch::Receiver<consensus::Status>) -> &'static str {
+async fn wait_for_isolation(
+    mut statuses: watch::Receiver<consensus::Status>,
+    latency: Latency,
+) -> &'static str {
     loop {
         let is_lost = |status: &consensus::Status| status.leader.is_none() || status.stopped.is_some();
         match statuses.wait_for(is_lost).await.map(|status| status.stopped.is_some()) {
@@ -292,7 +297,8 @@ async fn wait_for_isolation(mut statuses: watch::Receiver<consensus::Status>) ->
             Ok(true) | Err(_) => return "this manager has stopped",
         }
         let leader_or_stop = statuses.wait_for(|status| status.leader.is_some() || status.stopped.is_some());
-        if tokio::time::timeout(LEADERLESS_TIMEOUT, leader_or_stop).await.is_err() {
+        let limit = LEADERLESS_TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+        if tokio::time::timeout(limit, leader_or_stop).await.is_err() {
             return "this manager does not hear from a leader";
         }
     }
@@ -339,7 +345,7 @@ mod tests {
     #[tokio::test]
     async fn election_ends_no_session_and_a_lost_cluster_does() {
         let (statuses, watched) = watch::channel(status(true));
-        let connection_lost = wait_for_isolation(watched);
+        let connection_lost = wait_for_isolation(watched, Latency::default());
         tokio::pin!(connection_lost);
         let election = LEADERLESS_TIMEOUT / 2;
 

@@ -47,6 +47,11 @@ impl NodeClient {
         Self { http: builder.build(connector.clone()), connector }
     }
 
+    /// Returns the timeout of a call, which is longer than in a LAN if the cluster has distant nodes.
+    pub fn timeout(&self, in_lan: Duration) -> Duration {
+        self.dispatcher().map_or(in_lan, |dispatcher| dispatcher.latency().node_timeout(in_lan))
+    }
+
     /// Forwards a request with the path and query of its URI, and returns the response, whatever its status.
     pub async fn send(&self, node: NodeId, mut request: Request<Body>) -> Result<Response<Incoming>, Error> {
         let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
@@ -100,6 +105,7 @@ impl NodeClient {
         path: &str,
         timeout: Duration,
     ) -> Result<Bytes, Error> {
+        let timeout = self.timeout(timeout);
         let response = async { read(self.call(node, Method::GET, path, Body::empty()).await?).await };
         tokio::time::timeout(timeout, response).await.map_err(|_elapsed| Error::Timeout(timeout))?
     }

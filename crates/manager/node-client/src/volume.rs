@@ -53,7 +53,8 @@ impl NodeClient {
         // The next task with this volume is scheduled on its node.
         let mut views = dispatcher.views();
         let has_volume = |view: &View| view.node(node).is_some_and(|node| node.has_volume(name));
-        let _unreported = tokio::time::timeout(VOLUME_REPORT_TIMEOUT, views.wait_for(has_volume)).await;
+        let _unreported =
+            tokio::time::timeout(self.timeout(VOLUME_REPORT_TIMEOUT), views.wait_for(has_volume)).await;
         Ok(imported)
     }
 

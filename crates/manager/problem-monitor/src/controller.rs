@@ -100,7 +100,7 @@ impl ProblemMonitor {
 
     async fn report_lost_quorum(&self) -> Infallible {
         let since = (self.clock)();
-        sleep(ELECTION_MAX).await;
+        sleep(self.dispatcher.latency().manager_timeout(ELECTION_MAX)).await;
         loop {
             let managers = manager::entries(&self.proposer.view(), &self.proposer.status().members);
             let last = self.outdated("nothing else is checked without a quorum");

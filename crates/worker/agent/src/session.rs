@@ -100,7 +100,7 @@ impl SessionLoop {
         let mut description = DescriptionWatch::new(self);
         let sent = outbox.try_send(description.hello());
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
-        let opened = tokio::time::timeout(OPEN_TIMEOUT, async {
+        let opened = self.tls.latency().timeout(OPEN_TIMEOUT, async {
             let mut incoming = client.session(ReceiverStream::new(outgoing)).await?.into_inner();
             let first = incoming.message().await?;
             Ok::<_, tonic::Status>((incoming, first))

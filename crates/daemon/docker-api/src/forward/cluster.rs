@@ -24,7 +24,7 @@ use crate::request::Version;
 use crate::respond;
 use crate::{ApiError, Status};
 
-/// The time after which a node is left out.
+/// The time after which a node is left out, in a LAN.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Events of the cluster, which every manager reports.
 const CLUSTER_SCOPE: &str = "swarm";
@@ -111,6 +111,7 @@ impl Forwarder {
         view: &View,
         request: &GetRequest,
     ) -> Vec<(String, Result<(Parts, Bytes), ApiError>)> {
+        let timeout = self.client.timeout(NODE_TIMEOUT);
         let asked = view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| async {
             let answer = async {
                 let response = self.ask(node.id, request.to_request()).await?;
@@ -120,12 +121,9 @@ impl Forwarder {
                 Ok((parts, body))
             };
             let no_answer = || {
-                Err(ApiError::new(
-                    Status::Unavailable,
-                    format!("no answer within {} s", NODE_TIMEOUT.as_secs()),
-                ))
+                Err(ApiError::new(Status::Unavailable, format!("no answer within {} s", timeout.as_secs())))
             };
-            (node.name(), tokio::time::timeout(NODE_TIMEOUT, answer).await.unwrap_or_else(|_| no_answer()))
+            (node.name(), tokio::time::timeout(timeout, answer).await.unwrap_or_else(|_| no_answer()))
         });
         join_all(asked).await
     }
@@ -190,9 +188,10 @@ impl Forwarder {
     async fn events(&self, view: &View, request: &GetRequest) -> Response {
         let own = self.backend.membership().node;
         let others = view.nodes().filter(|node| node.status.state != NodeState::Down && Some(node.id) != own);
+        let timeout = self.client.timeout(NODE_TIMEOUT);
         let remote = async |node: &Node| {
             let answer = self.send(node.id, request.to_request());
-            let response = tokio::time::timeout(NODE_TIMEOUT, answer).await.ok()?.ok()?;
+            let response = tokio::time::timeout(timeout, answer).await.ok()?.ok()?;
             let is_success = response.status().is_success();
             is_success.then(|| events_of_node(response.into_body().into_data_stream(), false))
         };

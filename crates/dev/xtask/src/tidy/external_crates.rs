@@ -21,6 +21,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "node-metrics",
             "disk-space",
             "data-root",
+            "identity",
             "privilege",
             "shim",
             "container",

@@ -1,7 +1,8 @@
 //! Linearizable reads with Raft's ReadIndex: a quorum confirms the leader, and the read waits until the
 //! leader's commit index is applied here.
 //!
-//! All reads that wait at the same time share one round.
+//! All reads that wait at the same time share one round. Any round that began after a read confirms it, however late
+//! its response is.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,8 @@ use raft::ReadState;
 use super::{Replica, Token};
 use crate::state_machine::StateMachine;
 
-/// The number of ticks after which a round without a response is retried. It was lost, or the leader was not
-/// ready.
+/// The number of ticks after which a round without a response is followed by another one. It may be lost, or the
+/// leader was not ready.
 const RETRY_TICKS: u64 = 3;
 
 pub(super) struct ReadIndexQueue {
@@ -20,15 +21,11 @@ pub(super) struct ReadIndexQueue {
     incarnation: u64,
     rounds: u64,
     queued: Vec<Token>,
-    in_flight: BTreeMap<u64, Round>,
+    /// The unconfirmed reads, by the first round that began after them.
+    in_flight: BTreeMap<u64, Vec<Token>>,
     /// Confirmed rounds whose read index is not applied yet.
     confirmed: Vec<(u64, Vec<Token>)>,
-    ticks: u64,
-}
-
-struct Round {
-    since: u64,
-    tokens: Vec<Token>,
+    ticks_since_round: u64,
 }
 
 impl ReadIndexQueue {
@@ -40,7 +37,7 @@ impl ReadIndexQueue {
             queued: Vec::new(),
             in_flight: BTreeMap::new(),
             confirmed: Vec::new(),
-            ticks: 0,
+            ticks_since_round: 0,
         }
     }
 
@@ -48,21 +45,20 @@ impl ReadIndexQueue {
         self.queued.push(token);
     }
 
-    /// Returns the reads of lost rounds to the queue.
-    pub fn requeue_lost(&mut self, ticks: u64) {
-        self.ticks = ticks;
-        let lost_rounds = self.in_flight.extract_if(.., |_, round| round.since + RETRY_TICKS <= ticks);
-        self.queued.extend(lost_rounds.flat_map(|(_, round)| round.tokens));
+    pub fn tick(&mut self) {
+        self.ticks_since_round += 1;
     }
 
-    /// Starts a round for all queued reads and returns its context, or `None` if the queue is empty.
+    /// Starts a round and returns its context, if reads are queued or the last round is overdue.
     fn start_round(&mut self) -> Option<Vec<u8>> {
-        if self.queued.is_empty() {
+        if self.queued.is_empty() && (self.in_flight.is_empty() || self.ticks_since_round < RETRY_TICKS) {
             return None;
         }
         self.rounds += 1;
-        let round = Round { since: self.ticks, tokens: std::mem::take(&mut self.queued) };
-        self.in_flight.insert(self.rounds, round);
+        self.ticks_since_round = 0;
+        if !self.queued.is_empty() {
+            self.in_flight.insert(self.rounds, std::mem::take(&mut self.queued));
+        }
         Some(
             [self.raft_id, self.incarnation, self.rounds]
                 .iter()
@@ -74,9 +70,8 @@ impl ReadIndexQueue {
     pub fn confirm(&mut self, states: Vec<ReadState>) {
         for state in states {
             let Some(round) = self.round_of(&state.request_ctx) else { continue };
-            if let Some(round) = self.in_flight.remove(&round) {
-                self.confirmed.push((state.index, round.tokens));
-            }
+            let answered = self.in_flight.extract_if(..=round, |_, _| true);
+            self.confirmed.extend(answered.map(|(_, tokens)| (state.index, tokens)));
         }
     }
 
@@ -105,6 +100,28 @@ impl<S: StateMachine> Replica<S> {
                     .confirm(vec![ReadState { index: self.applied.index, request_ctx: context }]);
             }
             self.node.read_index(context);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_is_confirmed_by_any_round_that_began_after_it() {
+        for (answered, expected) in [(0, &[1][..]), (1, &[1]), (2, &[1, 2])] {
+            let mut reads = ReadIndexQueue::new(1, 1);
+            reads.enqueue(1);
+            let first = reads.start_round().unwrap();
+            (0..RETRY_TICKS).for_each(|_| reads.tick());
+            let retry = reads.start_round().unwrap();
+            reads.enqueue(2);
+            let rounds = [first, retry, reads.start_round().unwrap()];
+
+            reads.confirm(vec![ReadState { index: 7, request_ctx: rounds[answered].clone() }]);
+
+            assert_eq!(reads.take_ready(7), expected, "round {answered}");
         }
     }
 }

@@ -1,0 +1,176 @@
+//! The round-trip times to other nodes. A timeout between nodes is its value for a LAN, plus a number of round trips.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout_at};
+
+use crate::role::Role;
+
+/// Shorter round trips count as zero: the timeouts for a LAN cover them, and delayed acknowledgements alone take 40 ms.
+const ROUND_TRIP_MIN: Duration = Duration::from_millis(100);
+/// Longer round trips count as this one, so that no node can postpone the detection of failures without a limit.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+/// A measurement counts for one to two windows. It has to outlast the timeouts that begin when its node fails.
+const WINDOW: Duration = Duration::from_secs(30);
+
+/// The longest recent round-trip times from this node; zero in a LAN. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Latency(Arc<Mutex<Windows>>);
+
+#[derive(Debug, Default)]
+struct Windows {
+    current_since: Option<Instant>,
+    current: Maxima,
+    previous: Maxima,
+}
+
+#[derive(Debug, Default)]
+struct Maxima {
+    managers: Duration,
+    any_node: Duration,
+    by_node: BTreeMap<String, Duration>,
+}
+
+impl Latency {
+    /// The round trips for which a connection stalls while TCP retransmits a segment three times, with backoff.
+    pub const STALL_ROUND_TRIPS: u32 = 10;
+    /// The round trips of a call: a stall, and up to ten for new connections, forwarding and a commit.
+    pub const CALL_ROUND_TRIPS: u32 = Self::STALL_ROUND_TRIPS + 10;
+
+    /// Returns the round-trip time to the most distant manager.
+    pub fn to_managers(&self) -> Duration {
+        self.lock().max(|maxima| maxima.managers)
+    }
+
+    /// Returns the round-trip time to the most distant node.
+    pub fn to_any_node(&self) -> Duration {
+        self.lock().max(|maxima| maxima.any_node)
+    }
+
+    /// Returns the round-trip time to a node.
+    pub fn to_node(&self, node_id: &str) -> Duration {
+        self.lock().max(|maxima| maxima.by_node.get(node_id).copied().unwrap_or_default())
+    }
+
+    /// Returns the timeout of a call that involves only managers.
+    pub fn manager_timeout(&self, in_lan: Duration) -> Duration {
+        in_lan + self.to_managers() * Self::CALL_ROUND_TRIPS
+    }
+
+    /// Returns the timeout of a call that may involve any node.
+    pub fn node_timeout(&self, in_lan: Duration) -> Duration {
+        in_lan + self.to_any_node() * Self::CALL_ROUND_TRIPS
+    }
+
+    /// Limits a call to the [`manager_timeout`](Self::manager_timeout). That is determined late, since the call itself may
+    /// make the first measurement.
+    pub async fn timeout<T>(&self, in_lan: Duration, call: impl Future<Output = T>) -> Result<T, Elapsed> {
+        let (start, mut call) = (Instant::now(), std::pin::pin!(call));
+        let mut limit = in_lan;
+        loop {
+            let result = timeout_at(start + limit, &mut call).await;
+            if result.is_ok() || self.manager_timeout(in_lan) <= limit {
+                return result;
+            }
+            limit = self.manager_timeout(in_lan);
+        }
+    }
+
+    /// Records the round-trip time to a node that is not named.
+    pub fn record_any_node(&self, round_trip: Duration) {
+        raise(&mut self.lock().current.any_node, effective(round_trip));
+    }
+
+    /// Records the round-trip time to a node.
+    pub fn record(&self, node_id: &str, role: Role, round_trip: Duration) {
+        let round_trip = effective(round_trip);
+        if round_trip.is_zero() {
+            return;
+        }
+        let maxima = &mut self.lock().current;
+        raise(maxima.by_node.entry(node_id.to_owned()).or_default(), round_trip);
+        raise(&mut maxima.any_node, round_trip);
+        if role == Role::Manager {
+            raise(&mut maxima.managers, round_trip);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Windows> {
+        let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        windows.advance(Instant::now());
+        windows
+    }
+}
+
+impl Windows {
+    fn advance(&mut self, now: Instant) {
+        let since = *self.current_since.get_or_insert(now);
+        if now >= since + WINDOW * 2 {
+            *self = Self { current_since: Some(now), ..Self::default() };
+        } else if now >= since + WINDOW {
+            self.previous = std::mem::take(&mut self.current);
+            self.current_since = Some(since + WINDOW);
+        }
+    }
+
+    fn max(&self, value: impl Fn(&Maxima) -> Duration) -> Duration {
+        value(&self.current).max(value(&self.previous))
+    }
+}
+
+fn raise(maximum: &mut Duration, value: Duration) {
+    *maximum = value.max(*maximum);
+}
+
+/// Returns the round-trip time that a measurement counts as.
+pub(crate) fn effective(measured: Duration) -> Duration {
+    if measured < ROUND_TRIP_MIN || mutant::is_active("latency-ignored") {
+        return Duration::ZERO;
+    }
+    measured.min(ROUND_TRIP_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn timeouts_grow_with_round_trips_from_100_ms_to_1_s() {
+        for (milliseconds, expected) in [(0, 5), (99, 5), (100, 7), (600, 17), (1000, 25), (u64::MAX, 25)] {
+            let latency = Latency::default();
+
+            latency.record("m", Role::Manager, Duration::from_millis(milliseconds));
+
+            assert_eq!(latency.manager_timeout(SECOND * 5), SECOND * expected, "{milliseconds} ms");
+        }
+    }
+
+    #[test]
+    fn distant_worker_extends_no_timeout_of_managers_or_other_workers() {
+        let latency = Latency::default();
+
+        latency.record("far", Role::Worker, SECOND);
+
+        assert_eq!([latency.to_node("far"), latency.to_any_node()], [SECOND; 2]);
+        assert_eq!([latency.to_node("near"), latency.to_managers()], [Duration::ZERO; 2]);
+    }
+
+    #[test]
+    fn measurement_expires_after_two_windows() {
+        let (start, mut windows) = (Instant::now(), Windows::default());
+        windows.advance(start);
+        windows.current.managers = SECOND;
+
+        let values = [29, 59, 60].map(|seconds| {
+            windows.advance(start + SECOND * seconds);
+            windows.max(|maxima| maxima.managers)
+        });
+
+        assert_eq!(values, [SECOND, SECOND, Duration::ZERO]);
+    }
+}

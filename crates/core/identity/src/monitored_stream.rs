@@ -1,0 +1,179 @@
+//! A connection that measures its round-trip time, and fails when its peer is silent.
+//!
+//! HTTP/2 sends the keep-alive pings. Its own timeout is fixed before the connection exists, and cannot follow the latency.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep};
+use tokio_rustls::TlsStream;
+
+use crate::latency::{self, Latency};
+use crate::peer::Peer;
+use crate::tcp::Stream;
+
+/// The silence after which HTTP/2 sends a ping.
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// The timeout of HTTP/2 itself, for a peer that sends data but answers no ping.
+pub(crate) const KEEP_ALIVE_TIMEOUT_MAX: Duration = Duration::from_secs(15);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(crate) struct MonitoredStream {
+    stream: TlsStream<Box<dyn Stream>>,
+    peer: Option<Peer>,
+    latency: Latency,
+    /// The time for the answer to a ping in a LAN.
+    ping_timeout: Duration,
+    filter: OutlierFilter,
+    next_sample_at: Instant,
+    received_at: Instant,
+    is_awaiting_answer: bool,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl MonitoredStream {
+    /// Wraps a connection after its TLS handshake. `first_round_trip` is the measurement from before the handshake.
+    pub fn new(
+        stream: TlsStream<Box<dyn Stream>>,
+        first_round_trip: Duration,
+        latency: Latency,
+        ping_timeout: Duration,
+    ) -> Self {
+        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let now = Instant::now();
+        let mut monitored = Self {
+            peer: certificate.and_then(Peer::of),
+            stream,
+            latency,
+            ping_timeout,
+            filter: OutlierFilter { last: first_round_trip, is_decaying: false },
+            next_sample_at: now,
+            received_at: now,
+            is_awaiting_answer: false,
+            timer: Box::pin(tokio::time::sleep(KEEP_ALIVE_INTERVAL)),
+        };
+        monitored.sample();
+        monitored
+    }
+
+    /// Returns the node at the other end, if it has shown a certificate.
+    pub fn peer(&self) -> Option<&Peer> {
+        self.peer.as_ref()
+    }
+
+    /// Measures, records and returns the round-trip time.
+    fn sample(&mut self) -> Duration {
+        let round_trip = self.filter.apply(self.stream.get_ref().0.round_trip());
+        if let Some(peer) = &self.peer {
+            self.latency.record(&peer.node_id, peer.role, round_trip);
+        }
+        latency::effective(round_trip)
+    }
+
+    /// Completes when a ping has not been answered in time.
+    fn poll_silence(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        loop {
+            ready!(self.timer.as_mut().poll(context));
+            if self.is_awaiting_answer {
+                return Poll::Ready(());
+            }
+            let (now, mut deadline) = (Instant::now(), self.received_at + KEEP_ALIVE_INTERVAL);
+            if deadline <= now {
+                // Counted from now: if this process was suspended, it has not sent the ping before.
+                self.is_awaiting_answer = true;
+                let of_peer = self.peer().map(|peer| self.latency.to_node(&peer.node_id));
+                let round_trip = self.sample().max(of_peer.unwrap_or_default());
+                deadline = now + self.ping_timeout + round_trip * Latency::STALL_ROUND_TRIPS;
+            }
+            self.timer.as_mut().reset(deadline);
+        }
+    }
+
+    fn record_receipt(&mut self) {
+        let now = Instant::now();
+        self.received_at = now;
+        if std::mem::take(&mut self.is_awaiting_answer) {
+            self.timer.as_mut().reset(now + KEEP_ALIVE_INTERVAL);
+        }
+        if now >= self.next_sample_at {
+            self.next_sample_at = now + SAMPLE_INTERVAL;
+            self.sample();
+        }
+    }
+}
+
+/// Ignores what one slow segment, such as a SYN that waited for ARP, leaves in the smoothed round-trip time of a LAN. That
+/// falls by an eighth with each further segment (RFC 6298).
+struct OutlierFilter {
+    last: Duration,
+    is_decaying: bool,
+}
+
+impl OutlierFilter {
+    fn apply(&mut self, smoothed: Duration) -> Duration {
+        if smoothed != self.last {
+            self.is_decaying = smoothed < self.last * 12 / 13;
+            self.last = smoothed;
+        }
+        if self.is_decaying { Duration::ZERO } else { smoothed }
+    }
+}
+
+impl AsyncRead for MonitoredStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if let Poll::Ready(result) = Pin::new(&mut self.stream).poll_read(cx, buf) {
+            self.record_receipt();
+            return Poll::Ready(result);
+        }
+        self.poll_silence(cx).map(|()| Err(io::Error::new(io::ErrorKind::TimedOut, "keep-alive timed out")))
+    }
+}
+
+impl AsyncWrite for MonitoredStream {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_first_segment_is_ignored_and_jitter_is_not() {
+        let filtered = |first, later: [u64; 4]| {
+            let mut filter = OutlierFilter { last: Duration::from_millis(first), is_decaying: false };
+            later.map(|smoothed| filter.apply(Duration::from_millis(smoothed)).as_millis())
+        };
+
+        assert_eq!(filtered(1000, [875, 875, 770, 590]), [0; 4]);
+        assert_eq!(filtered(600, [600, 620, 590, 605]), [600, 620, 590, 605]);
+    }
+}
