@@ -6,7 +6,7 @@ use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use lab::{DaemonCommand, Direction, KillTarget, Lab, LabHost, LabSpec, Role};
+use lab::{DaemonCommand, Delay, Direction, KillTarget, Lab, LabHost, LabSpec, Role};
 
 /// The environment variable of daemons in a lab without egress, and their advice when a pull fails.
 pub const CLOSED_LAB_VARIABLE: &str = "DROVER_CLOSED_LAB";
@@ -114,13 +114,35 @@ pub enum Command {
         #[arg(required = true)]
         hosts: Vec<String>,
     },
+    /// Add latency and loss between hosts
+    Delay {
+        #[command(flatten)]
+        which: LabOptions,
+        /// The delay in each direction, such as 300ms.
+        #[arg(value_name = "DURATION", value_parser = format::duration::parse_unsigned)]
+        time: Duration,
+        /// The largest random deviation from the delay.
+        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = format::duration::parse_unsigned)]
+        jitter: Duration,
+        /// The percentage of packets that are lost in each direction.
+        #[arg(long, value_name = "PERCENT", default_value_t = 0.0)]
+        loss: f64,
+        /// The hosts that are distant from the others [default: each host from all others].
+        hosts: Vec<String>,
+    },
+    /// Forward the delayed traffic of a lab; `delay` starts it
+    #[command(hide = true)]
+    Forward {
+        #[command(flatten)]
+        which: LabOptions,
+    },
     /// Relay the egress of a lab; `up --egress` starts it
     #[command(hide = true)]
     Relay {
         #[command(flatten)]
         which: LabOptions,
     },
-    /// Remove all partitions
+    /// Remove all partitions and delays
     Heal {
         #[command(flatten)]
         which: LabOptions,
@@ -140,9 +162,9 @@ impl LabOptions {
         lab::default_directory(&self.name)
     }
 
-    fn relay_command(&self) -> anyhow::Result<DaemonCommand> {
+    fn command(&self, verb: &str) -> anyhow::Result<DaemonCommand> {
         let program = std::env::current_exe().context("find this program")?;
-        let args = ["lab", "relay", "--name", &self.name].map(str::to_owned).to_vec();
+        let args = ["lab", verb, "--name", &self.name].map(str::to_owned).to_vec();
         Ok(DaemonCommand { program, args, env: Vec::new() })
     }
 
@@ -160,7 +182,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
                 flags.extend(["--insecure-registry".to_owned(), registry]);
             }
             let binary = binary.map_or_else(std::env::current_exe, Ok).context("find this program")?;
-            let relay = egress.then(|| which.relay_command()).transpose()?;
+            let relay = egress.then(|| which.command("relay")).transpose()?;
             let spec = LabSpec { directory: which.directory(), name: which.name, managers, workers, relay };
             up(&spec, no_init, &binary, &flags)
         }
@@ -182,18 +204,26 @@ pub fn run(command: Command) -> anyhow::Result<()> {
         Command::Resume { which, hosts } => for_each_host(&which, &hosts, Lab::resume),
         Command::Partition { which, hosts } => {
             let lab = which.open()?;
-            let isolated: Vec<&str> = hosts.iter().map(String::as_str).collect();
-            let others: Vec<&str> = lab
-                .hosts()
-                .iter()
-                .map(|host| host.name.as_str())
-                .filter(|host| !isolated.contains(host))
-                .collect();
+            let (isolated, others) = split_hosts(&lab, &hosts);
             Ok(lab.partition(&isolated, &others, Direction::Both)?)
         }
+        Command::Delay { which, time, jitter, loss, hosts } => {
+            let lab = which.open()?;
+            let (named, others) = split_hosts(&lab, &hosts);
+            let distant = if named.is_empty() { &others } else { &named };
+            let delay = Delay { time, jitter, loss_percent: loss };
+            Ok(lab.delay(distant, &others, delay, &which.command("forward")?)?)
+        }
+        Command::Forward { which } => Ok(lab::run_forwarder(&which.directory())?),
         Command::Relay { which } => match lab::run_relay(&which.directory())? {},
         Command::Heal { which } => Ok(which.open()?.heal()?),
     }
+}
+
+/// Returns the named hosts, and all others.
+fn split_hosts<'a>(lab: &'a Lab, names: &'a [String]) -> (Vec<&'a str>, Vec<&'a str>) {
+    let others = lab.hosts().iter().map(|host| &host.name).filter(|host| !names.contains(host));
+    (names.iter().map(String::as_str).collect(), others.map(String::as_str).collect())
 }
 
 fn for_each_host(

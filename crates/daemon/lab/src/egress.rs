@@ -7,11 +7,9 @@ mod relay;
 pub(crate) mod resolv_conf;
 
 use std::convert::Infallible;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::thread;
 
 use netlink::Protocol;
@@ -20,14 +18,12 @@ use netlink::nft::{Expression, Field, Hook, Register, Transaction};
 use crate::error::{Error, Result};
 use crate::links::{self, SWITCH_NAMESPACE};
 use crate::namespace::{NamespaceKind, PinnedNamespaces};
-use crate::process::DaemonCommand;
+use crate::process::{DaemonCommand, READY, spawn_until_ready};
 use crate::state::State;
 
 const DNS_PORT: u16 = 53;
 /// The port to which connections are redirected. It is that of DNS, so that one listener serves both.
 const RELAY_PORT: u16 = DNS_PORT;
-/// The output of the relay once it listens.
-const READY: &str = "ready\n";
 const PREROUTING: Hook = Hook { kind: "nat", number: 0, priority: -100 };
 const PROTOCOL_TCP: u8 = 6;
 
@@ -35,24 +31,7 @@ const PROTOCOL_TCP: u8 = 6;
 pub(crate) fn start(namespaces: &PinnedNamespaces, gateway: Ipv4Addr, relay: &DaemonCommand) -> Result<()> {
     links::add_gateway(namespaces, gateway)?;
     redirect_connections(namespaces, gateway)?;
-    spawn(relay).map_err(Error::Relay)
-}
-
-fn spawn(DaemonCommand { program, args, env }: &DaemonCommand) -> io::Result<()> {
-    let (output, writer) = io::pipe()?;
-    let mut child = Command::new(program)
-        .args(args)
-        .envs(env.iter().cloned())
-        .current_dir("/")
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(writer.try_clone()?)
-        .stderr(writer)
-        .spawn()?;
-    thread::spawn(move || child.wait());
-    let mut line = String::new();
-    BufReader::new(output).read_line(&mut line)?;
-    if line == READY { Ok(()) } else { Err(io::Error::other(line.trim())) }
+    spawn_until_ready(relay).map_err(Error::Relay)
 }
 
 fn redirect_connections(namespaces: &PinnedNamespaces, gateway: Ipv4Addr) -> Result<()> {

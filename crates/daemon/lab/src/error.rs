@@ -72,6 +72,8 @@ pub enum Error {
     Start { program: String, host: String, source: io::Error },
     #[error("start the relay for egress")]
     Relay(#[source] io::Error),
+    #[error("start the forwarder of delayed traffic")]
+    Forwarder(#[source] io::Error),
     #[error("open a netlink socket")]
     NetlinkSocket(#[source] io::Error),
     #[error(transparent)]

@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
 
 use crate::cgroup::{self, HostCgroups};
+use crate::delay::{self, Delay};
 use crate::egress;
 use crate::error::{Error, Result};
 use crate::host::{self, HostState, HostStatus, LabHost};
 use crate::links;
 use crate::namespace::PinnedNamespaces;
 use crate::partition::{self, Direction};
-use crate::process::{DaemonCommand, HostSpawner, Process, kill_by_namespace};
+use crate::process::{DaemonCommand, HostSpawner, Process, kill_by_namespace, spawn_until_ready};
 use crate::spec::{LabSpec, Progress, Role};
 use crate::state::{self, Lock, State};
 use crate::teardown;
@@ -158,6 +159,9 @@ impl Lab {
         let daemon = state.commands.get(&host.name).ok_or_else(|| Error::NoCommand(host.name.clone()))?;
         if !self.spawner.namespaces.has_host(&host.name) {
             power_on(&self.spawner, host)?;
+            if state.delays.contains_key(&host.name) {
+                delay::configure_host(&self.spawner.namespaces, &state, &host.name)?;
+            }
         }
         self.spawn_locked(host, daemon)
     }
@@ -183,12 +187,44 @@ impl Lab {
         if blocked.is_empty() {
             return Err(Error::Spec("a partition needs two groups of different hosts".to_owned()));
         }
-        self.update_partitions(|state| state.cuts.extend(blocked))
+        self.update_network(|state| state.cuts.extend(blocked))
     }
 
-    /// Removes all partitions.
+    /// Delays the traffic between two groups of hosts in both directions, instead of any former delay between them. The
+    /// groups may overlap. `forwarder` must call [`run_forwarder`](crate::run_forwarder).
+    pub fn delay(
+        &self,
+        first: &[&str],
+        second: &[&str],
+        delay: Delay,
+        forwarder: &DaemonCommand,
+    ) -> Result<()> {
+        delay.validate()?;
+        for name in first.iter().chain(second) {
+            self.host(name)?;
+        }
+        let pairs = partition::blocked_pairs(first, second, Direction::Both);
+        if pairs.is_empty() {
+            return Err(Error::Spec("a delay needs two groups of different hosts".to_owned()));
+        }
+        self.update_network(|state| {
+            for (from, to) in pairs {
+                state.delays.entry(from).or_default().insert(to, delay);
+            }
+        })?;
+        spawn_until_ready(forwarder).map_err(|error| {
+            // Without a forwarder, the delays would be partitions. The first error is the relevant one.
+            let _ = self.update_network(|state| state.delays.clear());
+            Error::Forwarder(error)
+        })
+    }
+
+    /// Removes all partitions and delays.
     pub fn heal(&self) -> Result<()> {
-        self.update_partitions(|state| state.cuts.clear())
+        self.update_network(|state| {
+            state.cuts.clear();
+            state.delays.clear();
+        })
     }
 
     /// Removes the lab. The error contains everything that could not be removed.
@@ -196,11 +232,19 @@ impl Lab {
         teardown::down(&self.name, &self.directory, progress)
     }
 
-    fn update_partitions(&self, change: impl FnOnce(&mut State)) -> Result<()> {
+    fn update_network(&self, change: impl FnOnce(&mut State)) -> Result<()> {
         let _lock = Lock::acquire(&self.directory)?;
         let mut state = State::load(&self.directory)?;
+        let formerly_delayed = state.delays.clone();
         change(&mut state);
-        partition::apply(&self.spawner.namespaces, &state.cuts)?;
+        let namespaces = &self.spawner.namespaces;
+        for host in
+            formerly_delayed.keys().chain(state.delays.keys()).filter(|host| namespaces.has_host(host))
+        {
+            delay::configure_host(namespaces, &state, host)?;
+        }
+        let delayed = delay::pairs(&state).map(|(pair, _)| pair);
+        partition::apply(namespaces, &state.cuts.iter().cloned().chain(delayed).collect())?;
         state.save(&self.directory)
     }
 
@@ -296,6 +340,7 @@ fn create_from_spec(spec: &LabSpec, progress: &mut dyn FnMut(Progress)) -> Resul
         hosts: Vec::new(),
         commands: BTreeMap::new(),
         cuts: BTreeSet::new(),
+        delays: BTreeMap::new(),
     };
     state.save(dir)?;
     spawner.namespaces.mount()?;

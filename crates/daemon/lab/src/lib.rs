@@ -5,7 +5,7 @@
 //!   is a JSON file in its directory.
 //! * A [`LabHost`] has an address, a name, a data directory, and the socket and log of a daemon. The caller passes the
 //!   daemon's command as a [`DaemonCommand`].
-//! * Hosts can be killed, started, paused, resumed and partitioned.
+//! * Hosts can be killed, started, paused, resumed and partitioned, and their traffic can have a [`Delay`].
 //! * Hosts reach only each other and the machine, unless the lab has a relay for egress ([`run_relay`]).
 //!
 //! Processes are tracked by cgroup: each process of a host starts in `drover-LAB-HOST/host` of the unified hierarchy,
@@ -18,6 +18,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cgroup;
+mod delay;
 mod egress;
 mod error;
 mod host;
@@ -31,6 +32,7 @@ mod spec;
 mod state;
 mod teardown;
 
+pub use delay::{Delay, run_forwarder};
 pub use egress::run_relay;
 pub use error::{Error, Result};
 pub use host::{HostState, HostStatus, LabHost};

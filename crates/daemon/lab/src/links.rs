@@ -118,6 +118,13 @@ pub(crate) fn connect_host(namespaces: &PinnedNamespaces, host: &LabHost) -> Res
     Ok(batch.send(&socket, &format!("host {name}"))?)
 }
 
+/// Sets the number of segments that a host may send as one GSO packet.
+pub(crate) fn set_gso_max_segments(namespaces: &PinnedNamespaces, host: &str, count: u32) -> Result<()> {
+    let mut batch = Batch::default();
+    batch.set_link("limit segmentation offload", link::with_gso_max_segments(HOST_LINK, count));
+    Ok(batch.send(&socket_in(namespaces, host, Protocol::Route)?, &format!("host {host}"))?)
+}
+
 /// Disconnects a host by removing its port from the bridge. A missing port is no error.
 pub(crate) fn disconnect_host(namespaces: &PinnedNamespaces, host: &str) -> Result<()> {
     if namespaces.inode(SWITCH_NAMESPACE, NamespaceKind::Net).is_none() {
@@ -148,7 +155,7 @@ fn connect(
 
 /// Returns a MAC address that is derived from the IP address. It stays the same when a host restarts, so that the ARP
 /// caches of its peers remain valid.
-fn mac_address(address: Ipv4Addr) -> Mac {
+pub(crate) fn mac_address(address: Ipv4Addr) -> Mac {
     let [a, b, c, d] = address.octets();
     [0x02, 0xd0, a, b, c, d]
 }

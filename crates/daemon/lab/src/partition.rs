@@ -13,7 +13,7 @@ const TABLE: &str = "lab";
 const CHAIN: &str = "forward";
 /// `NF_BR_FORWARD`, with the priority of filters.
 const FORWARD: Hook = Hook { kind: "filter", number: 2, priority: 0 };
-const ETHERTYPE_ARP: [u8; 2] = [0x08, 0x06];
+pub(crate) const ETHERTYPE_ARP: [u8; 2] = [0x08, 0x06];
 
 /// The direction in which a partition drops traffic between two groups of hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, OpenOptions};
-use std::io::Write;
+use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -19,8 +19,10 @@ use crate::host::LabHost;
 use crate::namespace::{NamespaceKind, PinnedNamespaces};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The output of a background process once it works.
+pub(crate) const READY: &str = "ready\n";
 
-/// The command line of a host's daemon, or of the relay.
+/// The command line of a host's daemon, or of a background process of the lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DaemonCommand {
@@ -164,6 +166,24 @@ pub(crate) fn kill_by_namespace(namespaces: &PinnedNamespaces, host: &str) {
 fn is_in_namespace(pid: i32, name: &str, inode: u64) -> bool {
     let link = fs::read_link(Path::new("/proc").join(pid.to_string()).join("ns").join(name));
     link.is_ok_and(|link| link.to_str() == Some(&format!("{name}:[{inode}]")))
+}
+
+/// Starts a background process of the lab, and waits until it prints [`READY`].
+pub(crate) fn spawn_until_ready(DaemonCommand { program, args, env }: &DaemonCommand) -> io::Result<()> {
+    let (output, writer) = io::pipe()?;
+    let mut child = Command::new(program)
+        .args(args)
+        .envs(env.iter().cloned())
+        .current_dir("/")
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .spawn()?;
+    thread::spawn(move || child.wait());
+    let mut line = String::new();
+    BufReader::new(output).read_line(&mut line)?;
+    if line == READY { Ok(()) } else { Err(io::Error::other(line.trim())) }
 }
 
 /// Polls until a value is available, or returns [`Error::Timeout`].

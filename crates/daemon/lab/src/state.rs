@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use atomic_file::SyncMode;
 use serde::{Deserialize, Serialize};
 
+use crate::delay::Delay;
 use crate::error::{Error, Result};
 use crate::host::LabHost;
 use crate::process::DaemonCommand;
@@ -32,6 +33,9 @@ pub(crate) struct State {
     pub(crate) commands: BTreeMap<String, DaemonCommand>,
     /// The pairs of sender and receiver whose traffic is dropped.
     pub(crate) cuts: BTreeSet<(String, String)>,
+    /// The delays by sender and receiver. Absent if there are none, so that earlier releases can read the file.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) delays: BTreeMap<String, BTreeMap<String, Delay>>,
 }
 
 impl State {

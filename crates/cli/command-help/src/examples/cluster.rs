@@ -154,7 +154,14 @@ pub(super) const EXAMPLES: &[Examples] = &[
         commands: &["lab partition"],
         lines: &[("Cut m1 and w1 off from the other hosts", "drover lab partition m1 w1")],
     },
-    Examples { commands: &["lab heal"], lines: &[("End all partitions", "drover lab heal")] },
+    Examples {
+        commands: &["lab delay"],
+        lines: &[
+            ("Put all hosts far apart", "drover lab delay 300ms --jitter 50ms --loss 1"),
+            ("Move m3 and w2 to another site", "drover lab delay 80ms m3 w2"),
+        ],
+    },
+    Examples { commands: &["lab heal"], lines: &[("End all partitions and delays", "drover lab heal")] },
     Examples {
         commands: &["why"],
         lines: &[
