@@ -31,13 +31,13 @@ const SMALL_WINDOW_BYTES: u32 = 128 * 1024;
 /// It reconnects after a connection was lost, each time with the current identity. A manager that does not
 /// answer keep-alive pings is detected within four seconds in a LAN.
 pub fn channel(address: &str, tls: &Tls) -> Channel {
-    open(address, tls.client_config(), tls.latency().clone(), WINDOW_BYTES)
+    open(tls.destination(address), tls.client_config(), tls.latency().clone(), WINDOW_BYTES)
 }
 
 /// Returns a channel like [`channel`], but with a small flow control window: for responses that may not be
 /// read for a long time, so that less data is buffered here.
 pub fn small_window_channel(address: &str, tls: &Tls) -> Channel {
-    open(address, tls.client_config(), tls.latency().clone(), SMALL_WINDOW_BYTES)
+    open(tls.destination(address), tls.client_config(), tls.latency().clone(), SMALL_WINDOW_BYTES)
 }
 
 /// Returns a channel like [`channel`] to the node with this id, which need not be a manager.

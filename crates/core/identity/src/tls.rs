@@ -1,6 +1,7 @@
 //! The TLS configuration of a node, which follows its current identity.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ pub struct Tls {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
     latency: Latency,
+    /// The advertised address of this node, and the local one behind it.
+    own_address: Option<Arc<(String, String)>>,
 }
 
 impl Tls {
@@ -44,6 +47,25 @@ impl Tls {
             client: Arc::new(client_config(ServerVerifier::CurrentRoots(state.clone()), Some(state.clone()))),
             state,
             latency: Latency::default(),
+            own_address: None,
+        }
+    }
+
+    /// Lets channels to this node's advertised address connect to a local one, since NAT may lack hairpinning.
+    pub fn with_own_address(self, advertised: SocketAddr, local: SocketAddr) -> Self {
+        Self { own_address: Some(Arc::new((advertised.to_string(), local.to_string()))), ..self }
+    }
+
+    /// Returns the address at which this node reaches a manager.
+    pub(crate) fn destination<'a>(&'a self, manager: &'a str) -> &'a str {
+        match self.own_address.as_deref() {
+            // A worker may share its public address with a manager.
+            Some((advertised, local))
+                if advertised == manager && self.identity().role() == crate::Role::Manager =>
+            {
+                local
+            }
+            Some(_) | None => manager,
         }
     }
 

@@ -121,8 +121,10 @@ impl WorkerEnvironment for WorkerParts {
         parts.managers.send_replace(Some(managers));
         let providers = parts.content_providers.clone();
         let (managers, nodes) = (agent.managers(), agent.cluster_nodes());
-        let exchange =
-            parts.content_exchange.join(data_path.local, tls.clone(), managers, nodes, providers).await;
+        let exchange = parts
+            .content_exchange
+            .join(data_path.local, data_path.public, tls.clone(), managers, nodes, providers)
+            .await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         let (tls, port) = (tls.clone(), *manager_port);

@@ -293,7 +293,8 @@ impl Member {
         mode: StartMode,
     ) -> Result<ActiveNode, NodeError> {
         let node: NodeId = identity.node_id().parse().map_err(NodeError::NodeId)?;
-        let tls = Tls::new(identity);
+        let tls =
+            Tls::new(identity).with_own_address(record.addresses.advertise, record.addresses.own_manager());
         // Comes first: other nodes would send traffic to a node whose network lacks its address.
         self.host.set_underlay(record.addresses.data_path).await.map_err(NodeError::Underlay)?;
         let manager = match tls.identity().role() {

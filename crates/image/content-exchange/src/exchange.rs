@@ -1,7 +1,7 @@
 //! The exchange in a cluster, and its handle for the rest of the daemon.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -70,6 +70,7 @@ impl ContentExchange {
     pub async fn join(
         &self,
         address: IpAddr,
+        advertised: IpAddr,
         tls: Tls,
         managers: watch::Receiver<Vec<String>>,
         nodes: watch::Receiver<BTreeSet<String>>,
@@ -97,7 +98,7 @@ impl ContentExchange {
         let session = SessionLoop {
             tls: tls.clone(),
             managers,
-            address: listener.local_addr()?.to_string(),
+            address: SocketAddr::new(advertised, listener.local_addr()?.port()).to_string(),
             providers,
             commands: command_receiver,
             disconnected_since,
