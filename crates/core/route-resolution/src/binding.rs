@@ -34,6 +34,10 @@ pub(crate) fn bindings(view: &View, service: &Service) -> MiddlewareBindings {
     let free_bytes = free_bytes(&bindings);
     let mut binder = Binder { view, bindings, free_bytes, used: BTreeSet::new(), pending: Vec::new() };
     binder.visit(&Scope::of(&service.spec), &service.spec, None);
+    // The names in routers come first, so that no member of a chain takes the place of one of their own stack.
+    for (scope, name) in binder.pending.clone() {
+        binder.bind(&scope, name);
+    }
     let (mut visited, mut is_complete) = (BTreeSet::new(), true);
     while let Some((scope, name)) = binder.pending.pop() {
         if visited.insert((scope.clone(), name)) {
@@ -81,14 +85,21 @@ impl<'v> Binder<'v> {
 
     /// Binds a name, and visits its definitions. Returns `false` if there is none.
     fn follow(&mut self, scope: &Scope, name: &str) -> bool {
-        let (key, reference) = (scope.use_of(name), Reference::Middleware(name.to_owned()));
-        let bound = self.bindings.get(&key).cloned();
-        let Some(origin) = bound.or_else(|| self.choose(scope, &reference)) else { return false };
-        let definers = scope.definers_in(self.view, &origin, &reference);
-        if self.insert(key, &origin) {
+        let Some((origin, fits)) = self.bind(scope, name) else { return false };
+        let definers = scope.definers_in(self.view, &origin, &Reference::Middleware(name.to_owned()));
+        if fits {
             definers.iter().for_each(|definer| self.visit(&scope.enter(definer), definer, Some(name)));
         }
         !definers.is_empty()
+    }
+
+    /// Returns the origin of a name, and whether its binding is within the limit.
+    fn bind(&mut self, scope: &Scope, name: &str) -> Option<(MiddlewareOrigin, bool)> {
+        let key = scope.use_of(name);
+        let bound = self.bindings.get(&key).cloned();
+        let origin = bound.or_else(|| self.choose(scope, &Reference::Middleware(name.to_owned())))?;
+        let fits = self.insert(key, &origin);
+        Some((origin, fits))
     }
 
     /// Returns the origin for a name that is not bound yet.

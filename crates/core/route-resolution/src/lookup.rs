@@ -114,7 +114,7 @@ impl<'v> Lookup<'v> {
             .map_or(Ok(()), |services| Err(Unresolved::Ambiguous { name: name.to_owned(), services }))
     }
 
-    /// Refuses a member that the service of its chain defines, if it is bound to another origin.
+    /// Refuses a member that the service of its chain defines, if it is bound to another origin without an equal definition.
     fn check_local_binding(
         &self,
         scope: &Scope,
@@ -125,6 +125,12 @@ impl<'v> Lookup<'v> {
         else {
             return Ok(());
         };
+        let reference = Reference::Middleware(name.to_owned());
+        let mut definers = Scope::of(self.spec).definers_in(self.view, origin, &reference);
+        definers.push(definer);
+        if definers.len() > 1 && conflict(self.view, &definers, &reference).is_none() {
+            return Ok(());
+        }
         let (other, user) = (definer.name.clone(), self.spec.name.clone());
         Err(Unresolved::Shadowed { name: name.to_owned(), origin: origin.clone(), other, user })
     }

@@ -8,23 +8,27 @@ use store::View;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Scope {
     pub(crate) origin: MiddlewareOrigin,
+    /// The origin of the service with the router.
+    router: MiddlewareOrigin,
     /// The reference is in a chain that was found among the shared middlewares, whose members have to be shared too.
     is_foreign: bool,
 }
 
 impl Scope {
     pub(crate) fn of(spec: &ServiceSpec) -> Self {
-        Self { origin: MiddlewareOrigin::of(spec), is_foreign: false }
+        let origin = MiddlewareOrigin::of(spec);
+        Self { router: origin.clone(), origin, is_foreign: false }
     }
 
     /// Returns the scope of the members of a chain that this scope takes from a service.
     pub(crate) fn enter(&self, definer: &ServiceSpec) -> Self {
         let origin = MiddlewareOrigin::of(definer);
-        Self { is_foreign: self.is_foreign || origin != self.origin, origin }
+        Self { is_foreign: self.is_foreign || origin != self.origin, origin, router: self.router.clone() }
     }
 
+    /// Returns the key of a binding. It is the same in all chains, so that no other path to a name avoids its binding.
     pub(crate) fn use_of(&self, name: &str) -> MiddlewareUse {
-        MiddlewareUse { referrer: self.origin.clone(), name: name.to_owned() }
+        MiddlewareUse { referrer: self.router.clone(), name: name.to_owned() }
     }
 
     /// Returns the services of an origin whose definition this scope may use.

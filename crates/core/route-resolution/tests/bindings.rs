@@ -99,6 +99,24 @@ fn members_of_chains_are_bound() {
 }
 
 #[test]
+fn name_keeps_its_binding_on_another_path() {
+    let lost_chain = "a_x c=m m | shop_web >c | b_x m | a_x";
+
+    for change in [
+        "shop_web >m",
+        "shop_web >c c=m",
+        "e_x d=m | shop_web >d",
+        "e_x d=m | a_x c=d",
+        "e_x d=m m | a_x c=d",
+    ] {
+        check(&format!("{lost_chain} | {change}"), "m is bound to stack a");
+    }
+    check("a_x m | shop_web >m | b_x m | a_x | e_x c=m | shop_web >c", "m is bound to stack a");
+    check("shop_x m | e_x c=m m | shop_web >m,c | shop_x", "m is bound to stack shop");
+    check("e_x n | a_x c=m m=n | b_x d=m m=n | shop_web >c,d", "/e/n/e/n");
+}
+
+#[test]
 fn own_definition_of_a_member_of_a_foreign_chain_closes_the_route() {
     for chain in ["e_x m c=m", "e_x m d=m c=d", "e_x m | e_y c=m"] {
         check(&format!("{chain} | shop_web >c m"), "e_x and shop_web define the middleware m differently");
@@ -184,13 +202,14 @@ proptest! {
             let mut definers = view.services_defining(&Reference::Middleware("m".into()));
             let has_own_definition = definers.any(|it| it.spec.stack() == Some("shop"));
             if is_own && step.ends_with(" m") {
-                former.retain(|index, _| *index == 1);
+                former.remove("m");
             }
             for (index, prefix) in prefixes.iter().enumerate() {
                 let Some(prefix) = prefix else { continue };
                 prop_assert_eq!(prefix.ends_with('M'), index == 1);
                 prop_assert!(index == 1 || !has_own_definition || prefix == "/shop/m");
-                prop_assert_eq!(&*former.entry(index).or_insert(prefix.clone()), prefix);
+                let name = if index == 1 { "M" } else { "m" };
+prop_assert_eq!(&*former.entry(name).or_insert(prefix.clone()), prefix);
             }
             last = prefixes;
         }
