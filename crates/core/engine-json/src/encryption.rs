@@ -20,7 +20,7 @@ pub struct DataPathEncryption {
     pub key_rotation_in_progress: bool,
     /// The names of the nodes for which the current step waits.
     pub pending_nodes: Vec<String>,
-    /// The names of the nodes that are down, and may still send clear text after the last step.
+    /// The names of the nodes that are down, and may still send clear text after the last step or lack the current keys.
     pub down_nodes: Vec<String>,
     pub errors: Vec<String>,
 }

@@ -116,7 +116,7 @@ components:
         Port: {type: integer, description: The UDP port of WireGuard.}
         KeyRotationInProgress: {type: boolean}
         PendingNodes: {type: array, items: {type: string}, description: The nodes for which the step waits.}
-        DownNodes: {type: array, items: {type: string}, description: The nodes that are down and may send clear text.}
+        DownNodes: {type: array, items: {type: string}, description: The nodes that are down and may send clear text or lack the current keys.}
         Errors: {type: array, items: {type: string}, description: The first ten failures of nodes and pairs of nodes.}
 
     JoinTokens:

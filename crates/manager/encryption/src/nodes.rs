@@ -1,6 +1,6 @@
 //! The nodes that take part in a switch, and what they have reported.
 
-use model::{Encryption, Node, NodeState};
+use model::{Encryption, EncryptionPhase, Node, NodeState};
 use store::View;
 
 /// Returns the nodes without those that cannot return: the former managers of a restored cluster.
@@ -13,6 +13,21 @@ pub(crate) fn members(view: &View) -> impl Iterator<Item = &Node> {
 /// Returns the nodes for which a step waits. One that is down has lost its tasks, and skips phases when it returns.
 pub(crate) fn live(view: &View) -> impl Iterator<Item = &Node> {
     members(view).filter(|node| !is_down(node))
+}
+
+/// Returns the nodes that went down after their tunnel had failed, while traffic is still outside of tunnels. They stop
+/// the switch: they would skip the probes when they return, and be cut off.
+pub(crate) fn down_after_failure<'a>(
+    view: &'a View,
+    encryption: &Encryption,
+) -> impl Iterator<Item = &'a Node> {
+    let is_testing = !encryption.is_disabling && encryption.tunnel.phase < EncryptionPhase::Sending;
+    members(view).filter(move |node| {
+        is_testing
+            && is_down(node)
+            && has_reported(node, encryption)
+            && node.tunnel().is_some_and(|status| !status.error.is_empty() || !status.unreachable.is_empty())
+    })
 }
 
 pub(crate) fn is_down(node: &Node) -> bool {

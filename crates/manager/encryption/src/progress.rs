@@ -3,7 +3,7 @@
 use model::{Encryption, EncryptionPhase, Node};
 use store::View;
 
-use crate::nodes::{has_applied, has_reported, is_down, live, members, upgrade_advice};
+use crate::nodes::{down_after_failure, has_applied, has_reported, is_down, live, members, upgrade_advice};
 
 /// The maximum length of [`Progress::errors`].
 const ERRORS_MAX: usize = 10;
@@ -28,7 +28,7 @@ pub struct Progress {
     pub is_replacing_keys: bool,
     /// The names of the nodes for which the current step waits.
     pub pending: Vec<String>,
-    /// The names of the nodes that are down, and may still send clear text after the last step.
+    /// The names of the nodes that are down, and may still send clear text after the last step or lack the current keys.
     pub down: Vec<String>,
     /// The first failures of nodes and of pairs of nodes.
     pub errors: Vec<String>,
@@ -65,16 +65,26 @@ fn of_phase(view: &View, state: State, encryption: &Encryption) -> Progress {
         None => has_reported(node, encryption) && node.tunnel().is_some_and(|status| status.keys.len() > 1),
     };
     let is_last_step = state == State::Enabling && tunnel.phase == EncryptionPhase::Enforced;
+    let is_outdated = |node: &Node| match state {
+        State::Enabled => node.tunnel_key(tunnel.key_generation).is_none(),
+        State::Enabling | State::Disabling => is_last_step && !has_applied(node, encryption),
+    };
+    let errors_of_down_nodes = down_after_failure(view, encryption).map(Node::name).map(|name| {
+        format!(
+            "{name} is down, and its tunnel did not work before: start it, or run 'drover node rm {name}'"
+        )
+    });
     Progress {
         state,
         phase: Some(tunnel.phase),
         port: tunnel.port,
         is_replacing_keys: tunnel.next_key_generation.is_some() || live(view).any(is_replacing_key),
         pending: names(live(view).filter(|node| !has_applied(node, encryption) || is_replacing_key(node))),
-        down: names(
-            members(view).filter(|node| is_last_step && is_down(node) && !has_applied(node, encryption)),
-        ),
-        errors: live(view).flat_map(|node| errors(view, node, encryption)).take(ERRORS_MAX).collect(),
+        down: names(members(view).filter(|node| is_down(node) && is_outdated(node))),
+        errors: errors_of_down_nodes
+            .chain(live(view).flat_map(|node| errors(view, node, encryption)))
+            .take(ERRORS_MAX)
+            .collect(),
     }
 }
 

@@ -4,7 +4,7 @@ use model::EncryptionPhase::{Enforced, Prepared, Probing, Sending};
 use model::{Encryption, EncryptionPhase, Node, TunnelSettings};
 use store::View;
 
-use crate::nodes::{has_applied, has_reported, live, members};
+use crate::nodes::{down_after_failure, has_applied, has_reported, live, members};
 
 /// Returns the value that `Cluster::encryption` should have next, which is the current one while nodes are awaited.
 pub fn next_state(view: &View) -> Option<Encryption> {
@@ -38,7 +38,9 @@ fn enable(view: &View, current: Encryption) -> Encryption {
             };
         }
     };
-    if live(view).all(|node| has_applied(node, &current)) { enter(view, current, next) } else { current }
+    let is_complete = live(view).all(|node| has_applied(node, &current))
+        && down_after_failure(view, &current).next().is_none();
+    if is_complete { enter(view, current, next) } else { current }
 }
 
 fn disable(view: &View, current: Encryption) -> Option<Encryption> {

@@ -73,6 +73,29 @@ fn blocked_port_stops_the_switch_and_another_port_starts_it_again() {
 }
 
 #[test]
+fn node_that_goes_down_after_a_failure_still_stops_the_switch() {
+    for (phase, next, error) in
+        [(Prepared, Probing, "port in use"), (Probing, Sending, "no link"), (Probing, Sending, "")]
+    {
+        let mut view = cluster_in(phase, "node a | node b down");
+        let peer = node(&view, "a").id;
+        report(&mut view, "b", |status| {
+            status.error = error.into();
+            status.unreachable.extend(error.is_empty().then_some(peer));
+        });
+
+        assert_eq!(step(&mut view), Some(phase));
+        assert!(progress(&view).unwrap().errors[0].ends_with("start it, or run 'drover node rm b'"));
+
+        let mut cancelled = view.clone();
+        request(&mut cancelled, "false");
+        assert_eq!(step(&mut cancelled), None);
+        report(&mut view, "b", |status| status.epoch = EPOCH - 1);
+        assert_eq!(step(&mut view), Some(next), "a failure in an earlier switch does not count");
+    }
+}
+
+#[test]
 fn failed_tunnel_stops_switching_on_but_not_off() {
     let mut view = cluster_in(Sending, "node a");
     report(&mut view, "a", |status| status.error = "port in use".into());
@@ -112,6 +135,7 @@ fn next_keys_are_used_once_all_live_nodes_have_them() {
         report(&mut view, name, |status| status.keys.retain(|generation, _| *generation == 9));
         assert_eq!(progress(&view).unwrap().is_replacing_keys, is_replacing);
     }
+    assert_eq!(progress(&view).unwrap().down, ["c"]);
 }
 
 #[test]

@@ -41,9 +41,10 @@ enum Status {
 pub(super) async fn wait(context: &mut Context, goal: Goal, output: Output) -> Result<()> {
     let mut last_line = String::new();
     let mut unblocked_at = Instant::now();
-    loop {
-        match status(goal, read(context).await?.as_ref()) {
-            Status::Reached => break,
+    let down_nodes = loop {
+        let encryption = read(context).await?;
+        match status(goal, encryption.as_ref()) {
+            Status::Reached => break encryption.map(|it| it.down_nodes).unwrap_or_default(),
             Status::Waiting(line) => {
                 unblocked_at = Instant::now();
                 if output == Output::Progress && line != last_line {
@@ -58,6 +59,13 @@ pub(super) async fn wait(context: &mut Context, goal: Goal, output: Output) -> R
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    if !down_nodes.is_empty() {
+        context.console.write_error_line(&format!(
+            "warning: these nodes are down and lack the current keys, so their containers are cut off until they \
+             return: {}",
+            list(&down_nodes)
+        ));
     }
     if output == Output::Progress {
         context.console.write_line(match goal {

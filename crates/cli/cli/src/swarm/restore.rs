@@ -15,6 +15,7 @@ const NEXT_STEPS: &str = "\
 Workers reconnect by themselves if this host has the address of a former manager.
 Otherwise run the join command below on them. Former managers need `drover swarm leave --force` first.
 Tasks that use a volume of a lost node wait for it: see `drover service why`.
+Traffic between nodes is encrypted only if it was at the time of the backup: see `drover info`.
 ";
 
 pub(super) async fn run(
