@@ -69,6 +69,11 @@ pub(crate) fn request_keys(view: &View, cluster: &mut Cluster) -> Result<(), Err
 
 /// Refuses `--opt encrypted` before the last phase. From then on, no node can get the network without that phase.
 pub(crate) fn check_network(view: &View, spec: &NetworkSpec) -> Result<(), Error> {
+    // Other unknown options only cause a warning.
+    let mut keys = spec.driver_opts.keys();
+    if let Some(key) = keys.find(|key| *key != "encrypted" && key.eq_ignore_ascii_case("encrypted")) {
+        return Err(Error::new(ErrorKind::Invalid, format!("unknown option {key}: did you mean encrypted?")));
+    }
     let requested = view.cluster().filter(|cluster| cluster.spec.requests_encryption());
     let phase = requested.and_then(|cluster| cluster.tunnel()).map(|tunnel| tunnel.phase);
     if spec.requires_encryption() && phase != Some(EncryptionPhase::Enforced) {

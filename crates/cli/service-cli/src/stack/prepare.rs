@@ -150,6 +150,14 @@ async fn networks(
         let Network { name, create } = network;
         match create {
             Some(create) => match current_state.networks.iter().find(|existing| existing.name == *name) {
+                Some(existing) if adds_encryption(existing, create) => {
+                    let text = format!(
+                        "network {name} cannot get the option `encrypted`, since networks cannot be changed: encrypt \
+                         all networks with 'drover swarm update --data-path-encryption', then omit the option or \
+                         rename the network"
+                    );
+                    bail!(stack.message(ObjectKind::Network, name, &text));
+                }
                 Some(existing) if !has_settings(existing, create) => {
                     let text = format!(
                         "network {name} keeps its present settings, since networks cannot be changed: rename it, or \
@@ -178,6 +186,14 @@ async fn networks(
         }
     }
     Ok(to_create)
+}
+
+/// Returns `true` if a file asks for encryption that the network does not require. A warning is not enough for that.
+fn adds_encryption(network: &NetworkInspect, wanted: &NetworkCreate) -> bool {
+    wanted
+        .options
+        .keys()
+        .any(|key| key.eq_ignore_ascii_case("encrypted") && !network.options.contains_key(key))
 }
 
 /// Returns `true` if a network has the settings that a file asks for. Managers add options and a subnet of their own.

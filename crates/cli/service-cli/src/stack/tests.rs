@@ -198,6 +198,18 @@ async fn changed_network_causes_a_warning() {
 }
 
 #[tokio::test]
+async fn encryption_of_an_existing_network_is_refused() {
+    for key in ["encrypted", "Encrypted"] {
+        let file = format!("{SHOP}\nnetworks: {{default: {{driver_opts: {{{key}: ''}}}}}}");
+
+        let outcome = run(DEPLOY, &file, deployed().await).await;
+
+        assert_eq!((outcome.code, write_requests(&outcome).len()), (1, 0));
+        assert!(outcome.err.contains("swarm update --data-path-encryption"), "{}", outcome.err);
+    }
+}
+
+#[tokio::test]
 async fn config_fails_where_deploy_would() {
     let outcome =
         run("stack config -c FILE", "services: {web: {image: x, networks: [back]}}", manager()).await;

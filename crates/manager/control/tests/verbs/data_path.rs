@@ -53,6 +53,16 @@ async fn encrypted_network_exists_only_while_the_cluster_is_encrypted() {
 }
 
 #[tokio::test]
+async fn encrypted_option_with_capital_letters_is_refused() {
+    let cluster = Cluster::new().await;
+    let driver_opts = [("Encrypted".to_owned(), String::new())].into();
+    let network =
+        NetworkSpec { name: "back".into(), driver: "overlay".into(), driver_opts, ..NetworkSpec::default() };
+
+    assert_refused(cluster.control.create_network(network).await, "did you mean encrypted?");
+}
+
+#[tokio::test]
 async fn only_an_explicit_setting_switches_encryption_off() {
     let cluster = Cluster::new().await;
     enter(&cluster, EncryptionPhase::Enforced).await;
