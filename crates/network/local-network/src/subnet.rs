@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use network::{Ipv4Net, SubnetPool, default_subnets};
+use network::{Ipv4Net, SubnetPool, TUNNEL_SUBNET, default_subnets};
 
 use crate::Error;
 use crate::error::ErrorKind;
@@ -45,6 +45,11 @@ pub fn choose_subnet(
         }
         Some(subnet) if overlaps_any(subnet, others) => {
             return Err(Error::new(ErrorKind::Forbidden, OVERLAP_MESSAGE));
+        }
+        // The route to the bridge would replace that to the other nodes.
+        Some(subnet) if touched.contains(&TUNNEL_SUBNET) && subnet.overlaps(TUNNEL_SUBNET) => {
+            let text = format!("{OVERLAP_MESSAGE}: the tunnels between nodes use {TUNNEL_SUBNET}");
+            return Err(Error::new(ErrorKind::Forbidden, text));
         }
         Some(subnet) => subnet,
         None => {
@@ -120,6 +125,8 @@ mod tests {
         check("s=10.9.0.0/30", "", "", "10.9.0.0/30 10.9.0.1");
         check("s=10.9.0.0/24", "10.9.0.128/25", "", "Pool overlaps with other one on this address space");
         check("s=10.9.0.0/24", "10.0.0.0/8", "", "Pool overlaps with other one on this address space");
+        check("s=198.19.0.0/24", "", "", "198.19.0.0/24 198.19.0.1");
+        check("s=198.19.0.0/24", "", "198.19.0.0/16", "the tunnels between nodes use 198.19.0.0/16");
         check("s=10.9.0.0/31", "", "", "its prefix must have from 1 to 30 bits");
         check("s=0.0.0.0/0", "", "", "its prefix must have from 1 to 30 bits");
         for subnet in ["127.0.0.0/24", "224.0.0.0/24", "255.1.0.0/16", "0.0.0.0/8"] {

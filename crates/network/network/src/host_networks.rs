@@ -104,6 +104,8 @@ impl NetworkController {
     pub(crate) fn subnets_in_use(&self) -> Result<Vec<Ipv4Net>, Error> {
         let pools: Vec<_> = self.settings.address_pools.iter().map(|pool| pool.base()).collect();
         let mut subnets = conflicting_subnets(&list(&self.socket)?, &pools);
+        subnets
+            .extend(links(&self.socket)?.iter().any(|it| it.name == tunnel::LINK).then_some(tunnel::SUBNET));
         let overlays: Vec<_> = self.state().overlays.values().cloned().collect();
         subnets.extend(overlays.iter().filter_map(|overlay| Some(overlay.attach_settings().ok()?.subnet)));
         Ok(subnets)

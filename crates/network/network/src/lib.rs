@@ -52,6 +52,7 @@ mod underlay;
 mod unreadable;
 mod virtual_ips;
 
+pub use ::tunnel::SUBNET as TUNNEL_SUBNET;
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use container_sockets::ContainerSockets;
