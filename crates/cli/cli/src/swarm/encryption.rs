@@ -60,6 +60,12 @@ pub(super) async fn wait(context: &mut Context, goal: Goal, output: Output) -> R
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
+    if goal == Goal::Disabled && !last_line.is_empty() {
+        context.console.write_error_line(
+            "warning: nodes behind NAT or with a closed data path port are cut off without encryption: check with \
+             'drover network doctor'",
+        );
+    }
     if !down_nodes.is_empty() {
         context.console.write_error_line(&format!(
             "warning: these nodes are down and lack the current keys, so their containers are cut off until they \
@@ -120,7 +126,8 @@ fn obstacle(encryption: &DataPathEncryption) -> Option<String> {
     let DataPathEncryption { errors, pending_nodes, down_nodes, .. } = encryption;
     if !errors.is_empty() {
         let advice = if encryption.phase == Some(EncryptionPhase::Probing) {
-            "Firewalls must accept that port between nodes, and the data path port on the link dwg0.\n"
+            "Firewalls must accept that port between nodes, and the data path port on the link dwg0.\n\
+             If both nodes of a pair have only outgoing connections, remove one, and join it after the switch.\n"
         } else {
             ""
         };
@@ -180,6 +187,7 @@ mod tests {
             (Enabled, json!({"State": "disabling"}), "Cancelled", ""),
             (Enabled, json!({"Phase": "probing", "PendingNodes": many}), "Waiting", "d, e and 2 more"),
             (Enabled, json!({"Errors": ["a cannot reach b"]}), "Blocked", "stopped: a cannot reach b"),
+            (Enabled, json!({"Phase": "probing", "Errors": ["x"]}), "Blocked", "join it after the switch"),
             (Enabled, json!({"DownNodes": ["a"]}), "Blocked", "but a is down"),
             (Enabled, json!({"DownNodes": ["a"], "PendingNodes": ["b"]}), "Waiting", "for b"),
             (Disabled, json!({"State": "disabling", "Errors": ["x"]}), "Waiting", "removing tunnels"),
