@@ -162,6 +162,6 @@ impl Plugin {
 impl NetworkSpec {
     /// Returns `true` with the option `encrypted`. As in Docker, its value does not matter.
     pub fn requires_encryption(&self) -> bool {
-        self.driver_opts.contains_key("encrypted")
+        self.driver_opts.contains_key(Self::ENCRYPTED_OPTION)
     }
 }

@@ -195,11 +195,14 @@ impl NetworkSpec {
     pub const MTU_OPTION: &str = "com.docker.network.driver.mtu";
     /// The driver option with which a user chooses the VNI.
     pub const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
+    /// The driver option that requires an encrypted cluster.
+    pub const ENCRYPTED_OPTION: &str = "encrypted";
 
     /// Returns the driver options that have no effect.
     pub fn ignored_options(&self) -> impl Iterator<Item = &str> {
         let options = self.driver_opts.keys().map(String::as_str);
-        options.filter(|option| ![Self::MTU_OPTION, Self::VNI_OPTION].contains(option))
+        options
+            .filter(|option| ![Self::MTU_OPTION, Self::VNI_OPTION, Self::ENCRYPTED_OPTION].contains(option))
     }
 
     /// Validates everything that does not depend on the state of the cluster.
@@ -278,6 +281,15 @@ impl FromStr for Subnet {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn encrypted_is_not_an_ignored_option() {
+        let driver_opts = ["encrypted", "parent"].map(|name| (name.to_owned(), String::new())).into();
+
+        let spec = NetworkSpec { driver_opts, ..NetworkSpec::default() };
+
+        assert_eq!(spec.ignored_options().collect::<Vec<_>>(), ["parent"]);
+    }
 
     fn check(pool: &str) -> Result<(), String> {
         let mut spec = NetworkSpec { name: "net".into(), ..NetworkSpec::default() };
