@@ -6,6 +6,7 @@ set -euo pipefail
 suite=$1 dir=$2
 root=$dir/root
 packages=linux-image-cloud-amd64,systemd-sysv,udev,dbus,kmod,apparmor,iproute2,nftables,procps,curl
+packages+=,wireguard-tools,iperf3,tcpdump
 
 rm -rf --one-file-system "$dir"
 mkdir -p "$dir"

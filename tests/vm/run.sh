@@ -15,11 +15,12 @@ fi
 work=$(mktemp -d -p "$1")
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work/files/checks"
-cp "$here/guest.sh" "$here/assertions.sh" "$work/files/"
+cp "$here/guest.sh" "$here/assertions.sh" "$here/lab.sh" "$work/files/"
 cp "$3" "$work/files/drover.deb"
 cp "$4" "$work/files/drover.tar"
 cp "$5" "$work/files/busybox.tar"
 cp "$(command -v docker)" "$work/files/docker"
+cp "$(command -v busybox)" "$work/files/busybox"
 shift 5
 [ $# -gt 0 ] || set -- "$here"/checks/*.sh
 # All other checks need the package.
