@@ -28,7 +28,7 @@ start_capture() {
 }
 
 expect_no_clear_text() {
-    wait_for grep -F '.4790: UDP' capture
+    wait_for grep -F '.4790: ' capture
     expect_failure grep -F -m 3 -e overlay-marker -e '.4789: VXLAN' capture
 }
 
