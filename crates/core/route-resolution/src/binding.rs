@@ -104,6 +104,9 @@ impl<'v> Binder<'v> {
 
     /// Returns the origin for a name that is not bound yet.
     fn choose(&self, scope: &Scope, reference: &Reference) -> Option<MiddlewareOrigin> {
+        if let Some(origin) = scope.defining_origin(self.view, reference) {
+            return Some(origin);
+        }
         let candidates = scope.candidates(self.view, reference);
         let first = MiddlewareOrigin::of(candidates.first()?);
         let is_ambiguous = candidates.iter().any(|spec| MiddlewareOrigin::of(spec) != first)

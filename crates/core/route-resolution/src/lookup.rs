@@ -139,6 +139,12 @@ impl<'v> Lookup<'v> {
     fn definer(&self, scope: &Scope, name: String) -> Result<&'v ServiceSpec, Unresolved> {
         let (view, key, reference) = (self.view, scope.use_of(&name), &Reference::Middleware(name.clone()));
         let (candidates, bound) = (scope.candidates(view, reference), self.bindings.get(&key).cloned());
+        if let Some(origin) = scope.defining_origin(view, reference)
+            && bound.as_ref().is_none_or(|bound| *bound == origin)
+            && scope.definers_in(view, &origin, reference).is_empty()
+        {
+            return Err(self.missing(name, Some(origin)));
+        }
         let Some(&candidate) = candidates.first() else { return Err(self.missing(name, bound)) };
         if let Some(services) = conflict(view, &candidates, reference) {
             return Err(Unresolved::Ambiguous { name, services });

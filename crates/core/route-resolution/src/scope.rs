@@ -43,6 +43,11 @@ impl Scope {
         specs.filter(|spec| is_own || spec.endpoint.shares_middlewares).collect()
     }
 
+    /// Returns the own origin if it defines a middleware, shared or not. A namesake never replaces that definition.
+    pub(crate) fn defining_origin(&self, view: &View, reference: &Reference) -> Option<MiddlewareOrigin> {
+        view.services_defining_in(&self.origin, reference).next().map(|_| self.origin.clone())
+    }
+
     /// Returns the services that define a middleware in the own origin, or else those that share one.
     pub(crate) fn candidates<'v>(&self, view: &'v View, reference: &Reference) -> Vec<&'v ServiceSpec> {
         let own = self.definers_in(view, &self.origin, reference);

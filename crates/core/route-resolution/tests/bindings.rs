@@ -13,7 +13,7 @@ use store::{Key, Touched};
 use testkit::{TestCluster, notation};
 
 /// Returns the service `STACK_NAME` or `NAME`. The word `m` defines a middleware that adds the prefix `/ORIGIN/m`,
-/// `c=a,b` a chain, and `>a,b` a router.
+/// `c=a,b` a chain, and `>a,b` a router. `STACK_private` shares nothing.
 fn service(name: &str, words: &str) -> Service {
     let mut service = notation::service(name);
     let stack = name.split_once('_').map(|(stack, _)| stack);
@@ -35,7 +35,7 @@ fn service(name: &str, words: &str) -> Service {
     }
     service.spec.labels = labels.into();
     service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
-    service.spec.endpoint.shares_middlewares = true;
+    service.spec.endpoint.shares_middlewares = !name.ends_with("private");
     service
 }
 
@@ -114,6 +114,13 @@ fn name_keeps_its_binding_on_another_path() {
     check("a_x m | shop_web >m | b_x m | a_x | e_x c=m | shop_web >c", "m is bound to stack a");
     check("shop_x m | e_x c=m m | shop_web >m,c | shop_x", "m is bound to stack shop");
     check("e_x n | a_x c=m m=n | b_x d=m m=n | shop_web >c,d", "/e/n/e/n");
+}
+
+#[test]
+fn namesake_does_not_replace_a_member_that_is_not_shared() {
+    check("a_x c=m | a_private m | b_x m | shop_web >c", "a_private does not share");
+    check("a_x c=m | a_private m | shop_web >c | b_x m | a_private", "bound to stack a");
+    check("a_x c=m | b_x m | shop_web >c | a_private m", "/b/m");
 }
 
 #[test]
