@@ -44,6 +44,7 @@ impl NodeRecord {
 
 /// The state found in the directory.
 #[derive(Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a return value that is never kept")]
 pub enum Stored {
     /// The host is not part of a cluster.
     Absent,
