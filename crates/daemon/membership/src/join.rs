@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
 use super::error::{Error, NodeError, StateError};
-use super::reachability::{check_ip_version, check_managers};
+use super::reachability::{check_ip_version, check_managers, needs_advertised_address};
 use super::reconnect::Reconnect;
 use super::role_controller::ManagerStatus;
 use super::state_dir::NodeRecord;
@@ -47,7 +47,9 @@ impl Member {
             if request.data_path_addr.is_empty() {
                 check_ip_version(addresses.data_path, &joined.managers)?;
             }
-            check_managers(&contacted, &joined.managers).await?;
+            if needs_advertised_address(joined.identity.role(), addresses.advertise.ip(), &contacted) {
+                check_managers(&contacted, &joined.managers).await?;
+            }
             self.save_and_start(joined, addresses, remotes).await
         };
         match start.await {

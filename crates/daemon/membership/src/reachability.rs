@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use identity::Role;
 
 use super::error::NodeError;
 
@@ -21,8 +22,15 @@ pub fn check_ip_version(own: IpAddr, managers: &[String]) -> Result<(), NodeErro
     }
 }
 
-/// Refuses a node that has reached the cluster at `contacted`, but reaches none of the advertised addresses, which it
-/// needs from now on. One is enough, since managers may be down.
+/// Returns `false` for a worker that has reached the cluster over its own IP version, or by name. It keeps using that
+/// address, which may be the only one that it reaches, such as that of a load balancer.
+pub fn needs_advertised_address(role: Role, own: IpAddr, contacted: &str) -> bool {
+    role == Role::Manager
+        || contacted.parse::<SocketAddr>().is_ok_and(|address| address.is_ipv4() != own.is_ipv4())
+}
+
+/// Refuses a node that has reached the cluster at `contacted`, but reaches none of the advertised addresses.
+/// One is enough, since managers may be down.
 pub async fn check_managers(contacted: &str, managers: &[String]) -> Result<(), NodeError> {
     // Managers of earlier versions send no addresses.
     if managers.is_empty() || managers.iter().any(|manager| manager == contacted) {
@@ -42,5 +50,20 @@ async fn connection_failure(manager: String) -> Option<String> {
         Ok(Ok(_)) => None,
         Ok(Err(error)) => Some(format!("{manager}: {error}")),
         Err(_) => Some(format!("{manager}: no answer within {} s", CONNECT_TIMEOUT.as_secs())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_workers_may_depend_on_a_load_balancer() {
+        let own = IpAddr::from([192, 0, 2, 2]);
+
+        assert!(!needs_advertised_address(Role::Worker, own, "192.0.2.9:2377"));
+        assert!(!needs_advertised_address(Role::Worker, own, "managers.example:2377"));
+        assert!(needs_advertised_address(Role::Worker, own, "[fd00::9]:2377"));
+        assert!(needs_advertised_address(Role::Manager, own, "192.0.2.9:2377"));
     }
 }
