@@ -32,7 +32,8 @@ pub enum Unresolved {
     )]
     Replaced { name: String, origin: MiddlewareOrigin, other: String, user: String },
     #[error(
-        "the middleware {name} is bound to {origin}, and service {other} also defines it: rename that of {other}. To use \
+        "the middleware {name} is bound to {origin}, and service {other} also defines it: rename that of {other}, \
+         also in each router and chain that is to use it, since the others get that of {origin}. To use \
          it under this name, check its restrictions and create service {user} again"
     )]
     Shadowed { name: String, origin: MiddlewareOrigin, other: String, user: String },
