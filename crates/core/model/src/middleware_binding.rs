@@ -18,7 +18,7 @@ pub enum MiddlewareOrigin {
 /// The name of a middleware in a router or a chain.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MiddlewareUse {
-    /// The origin of the router or the chain.
+    /// The origin of the service with the router.
     pub referrer: MiddlewareOrigin,
     pub name: String,
 }
