@@ -74,8 +74,12 @@ pub fn check_recovery(cluster: &mut Cluster) {
 /// Adds a route, and waits for its certificate and for backups of the present state.
 fn check_progress(cluster: &mut Cluster, limit: Duration) {
     let index = history::with(|history| history.latest_view().index());
-    let name = routes::add(cluster);
+    let (mut name, mut added_at) = (routes::add(cluster), crate::clock::now());
     convergence::wait(cluster, limit, |cluster| {
+        // The chosen manager may have been about to be demoted.
+        if crate::clock::now() > added_at + Duration::from_secs(10) && !routes::exists(&name) {
+            (name, added_at) = (routes::add(cluster), crate::clock::now());
+        }
         routes::check_certificate(&name)?;
         history::with(|history| tunnel::check_convergence(history))?;
         check_managers(cluster, index)

@@ -23,7 +23,11 @@ pub(crate) use require;
 
 /// Runs until the cluster has converged and meets a further condition. The operator cleans up meanwhile, since an
 /// operation from the time of the faults may take effect late.
-pub fn wait(cluster: &mut Cluster, limit: Duration, condition: impl Fn(&Cluster) -> Result<(), String>) {
+pub fn wait(
+    cluster: &mut Cluster,
+    limit: Duration,
+    mut condition: impl FnMut(&mut Cluster) -> Result<(), String>,
+) {
     let mut clean_up_at = clock::now();
     cluster.run_until(limit, |cluster| {
         if clock::now() >= clean_up_at {

@@ -28,6 +28,11 @@ pub fn add(cluster: &mut Cluster) -> String {
     name
 }
 
+/// Returns `true` if the service of a host name is stored.
+pub fn exists(name: &str) -> bool {
+    history::with(|history| history.latest_view()).service_by_name(name.trim_end_matches(".test")).is_some()
+}
+
 /// Checks that a name has a certificate, and that all nodes have received it.
 pub fn check_certificate(name: &str) -> Result<(), String> {
     let view = history::with(|history| history.latest_view());
