@@ -87,6 +87,8 @@ async fn middleware_of_a_deploy_user_neither_preempts_nor_shadows_that_of_others
 
     define(&cluster, "sso_x").await;
     check(&cluster, "/sso_x");
+    // The planner, which binds the name in a cluster, does not run here. A write binds it too.
+    update(&cluster, |spec| spec.task.force_update += 1).await;
 
     set_deployers(&cluster, &["edge", "sso"]).await;
     define(&cluster, "edge_x").await;
