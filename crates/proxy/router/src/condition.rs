@@ -1,11 +1,12 @@
 //! Evaluates the conditions of routes for one request. Pure.
 
-use std::cell::{Cell, RefCell};
+use std::borrow::Cow;
+use std::cell::{Cell, OnceCell, RefCell};
 
 use percent_encoding::percent_decode;
 use route::{Budget, Condition, Matcher, PathMatch, Pattern, Scheme, ValueMatch};
 
-use crate::{Fields, Request, host, path};
+use crate::{Fields, Request, host, path, percent};
 
 /// The way in which the letters of paths are compared.
 #[derive(Clone, Copy)]
@@ -17,6 +18,7 @@ pub(crate) enum Case {
 /// A request while its route is searched, with the cost of that search.
 pub(crate) struct Evaluation<'r, F> {
     request: &'r Request<'r, F>,
+    routing_path: OnceCell<Cow<'r, [u8]>>,
     budget: RefCell<Budget>,
     is_exhausted: Cell<bool>,
 }
@@ -36,7 +38,12 @@ impl Case {
 
 impl<'r, F: Fields> Evaluation<'r, F> {
     pub(crate) fn new(request: &'r Request<'r, F>) -> Self {
-        Self { request, budget: RefCell::default(), is_exhausted: Cell::new(false) }
+        Self {
+            request,
+            routing_path: OnceCell::new(),
+            budget: RefCell::default(),
+            is_exhausted: Cell::new(false),
+        }
     }
 
     /// Returns the scheme that the client has used.
@@ -47,6 +54,18 @@ impl<'r, F: Fields> Evaluation<'r, F> {
     /// Returns `true` if a condition was too costly. All results are void then, and the request must be refused.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.is_exhausted.get()
+    }
+
+    /// Returns `true` if the conditions select the request, which has this decoded path. Patterns see Traefik's reading.
+    pub(crate) fn is_selected_by(&self, conditions: &[Condition], decoded: &[u8]) -> bool {
+        conditions.iter().all(|condition| {
+            let path: &[u8] = if matches!(condition.matcher, Matcher::PathPattern { .. }) {
+                self.routing_path.get_or_init(|| percent::routing_path(self.request.target))
+            } else {
+                decoded
+            };
+            self.holds([condition], path, Case::Exact)
+        })
     }
 
     /// Returns `true` if all conditions hold for the request, with this reading of its path.
@@ -174,13 +193,16 @@ mod tests {
             ("secret", "Host(`b`) && PathRegexp(`^/Admin`) | middlewares=auth"),
             ("open", "Host(`c`) && !PathRegexp(`^/app/admin`) | middlewares=strip"),
             ("fallback", "Host(`c`) | priority=1"),
+            ("secret", "Host(`b`) && PathRegexp(`^/a%40`) | middlewares=auth"),
+            ("secret", "Host(`b`) && PathRegexp(`^/p/[^/]+/x`) | middlewares=auth"),
         ]);
 
         for (urls, expected) in [
             (r"a/ADMIN a/;x/admin a/\admin b/admin b/;x/Admin c/appadmin c/app/Admin", "400"),
             ("a/admin a//%61dmin", "404"),
             ("a/Other;x b/Other c/app/x", "open"),
-            ("b/Admin b//%41dmin", "secret"),
+            ("b/Admin b//%41dmin b/a%40 b/%61%40 b/p/a%2fb/x", "secret"),
+            ("b/p%2Fa%2Fx c/app%2Fadmin", "400"),
         ] {
             for url in urls.split(' ') {
                 assert_eq!(outcome(&router, &format!("https://{url}")), expected, "{url}");

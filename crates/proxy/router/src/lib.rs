@@ -19,6 +19,7 @@ mod host;
 mod message;
 mod middleware;
 mod path;
+mod percent;
 mod rate_limit;
 mod readings;
 mod reply;

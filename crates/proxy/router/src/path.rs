@@ -23,11 +23,15 @@ pub(crate) fn normalize(target: &[u8]) -> Option<Cow<'_, [u8]>> {
 
 /// Does the same, but keeps `.` and `..` segments.
 pub(crate) fn normalize_with_dots(target: &[u8]) -> Option<Cow<'_, [u8]>> {
-    let mut path = Cow::from(percent_decode(without_query(target)));
+    let path = merge_slashes(percent_decode(without_query(target)).into());
+    (!path.contains(&0)).then_some(path)
+}
+
+pub(crate) fn merge_slashes(mut path: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
     if path.windows(2).any(|pair| pair == b"//") {
         path.to_mut().dedup_by(|second, first| *first == b'/' && *second == b'/');
     }
-    (!path.contains(&0)).then_some(path)
+    path
 }
 
 /// Returns what follows a prefix in a target, if its normalized path begins with that.

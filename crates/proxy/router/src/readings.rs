@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use percent_encoding::percent_decode;
+use crate::{path, percent};
 
 /// The limit of all readings of a target, which may be 64 times its size.
 const READINGS_BYTES_MAX: usize = 256 << 10;
@@ -21,10 +21,10 @@ const STEPS: [Step; 6] = [
     Step { trigger: b"%", apply: |path| decode(path, |_| true) },
     Step { trigger: b"\\", apply: replace_backslashes },
     Step { trigger: b";", apply: remove_parameters },
-    Step { trigger: b"//", apply: merge_slashes },
+    Step { trigger: b"//", apply: |path| path::merge_slashes(path.into()).into_owned() },
 ];
 
-/// Returns the results of all combinations of the steps; `None` if they exceed the limit.
+/// Returns the results of all combinations of the steps, and Traefik's reading; `None` if they exceed the limit.
 pub(crate) fn readings(path: &[u8]) -> Option<Vec<Cow<'_, [u8]>>> {
     // Clients have to encode these bytes, so that a backend cannot tell two spellings apart.
     let is_always_encoded = |byte: u8| !byte.is_ascii_graphic() || b"\"<>[]^`|".contains(&byte);
@@ -46,6 +46,7 @@ pub(crate) fn readings(path: &[u8]) -> Option<Vec<Cow<'_, [u8]>>> {
             }
         }
     }
+    readings.extend(Some(percent::routing_path(path)).filter(|path| !readings.contains(path)));
     Some(readings)
 }
 
@@ -53,10 +54,10 @@ pub(crate) fn readings(path: &[u8]) -> Option<Vec<Cow<'_, [u8]>>> {
 fn decode(mut path: &[u8], is_decoded: impl Fn(u8) -> bool) -> Vec<u8> {
     let mut decoded = Vec::with_capacity(path.len());
     while let [first, rest @ ..] = path {
-        let triple = path.get(..3).filter(|it| it[0] == b'%' && it[1..].iter().all(u8::is_ascii_hexdigit));
-        let byte = triple.and_then(|triple| percent_decode(triple).next()).filter(|byte| is_decoded(*byte));
-        decoded.push(byte.unwrap_or(*first));
-        path = if byte.is_some() { &path[3..] } else { rest };
+        let encoded = percent::split_encoded(path).filter(|(byte, _)| is_decoded(*byte));
+        let (byte, rest) = encoded.unwrap_or((*first, rest));
+        decoded.push(byte);
+        path = rest;
     }
     decoded
 }
@@ -73,12 +74,6 @@ fn replace_backslashes(path: &[u8]) -> Vec<u8> {
     path.iter().map(|byte| if *byte == b'\\' { b'/' } else { *byte }).collect()
 }
 
-fn merge_slashes(path: &[u8]) -> Vec<u8> {
-    let mut merged = path.to_vec();
-    merged.dedup_by(|second, first| *first == b'/' && *second == b'/');
-    merged
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -87,7 +82,8 @@ mod tests {
     fn each_step_is_applied_or_not() {
         for (path, expected) in [
             ("/a/b", "/a/b"),
-            ("/%C3%A4%zz%", "/ä%zz%"),
+            ("/%C3%A4%zz%", "/ä%zz% /ä%25zz%25"),
+            ("/%61%40", "/%61%40 /a@ /a%40"),
             ("/%61%2Fb", "/%61%2Fb /a%2Fb /a/b"),
             ("/;x/a", "/;x/a //a /a"),
             ("/\\a", "/\\a //a /a"),

@@ -121,7 +121,7 @@ impl<U> Router<U> {
             .or_else(|| path::normalize_with_dots(request.target))
             .ok_or_else(|| PathRefusal::Invalid.reply())?;
         let found = candidates.find(scheme, |group| {
-            group.path.matches(&path) && evaluation.holds(&group.conditions, &path, Case::Exact)
+            group.path.matches(&path) && evaluation.is_selected_by(&group.conditions, &path)
         });
         if has_dots && !found.is_some_and(|group| candidates.allows_dot_segments(group, request.scheme)) {
             let is_ignored = found

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::Context;
 use super::headers::{is_reserved, is_spelling_of, remove_from_request};
-use crate::{FieldList, Fields, Reply, Request, RequestHead};
+use crate::{FieldList, Fields, Reply, Request, RequestHead, percent};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The limit of concurrent checks for one route, each of which may need a connection. Further ones wait.
@@ -121,12 +121,13 @@ fn describe<F: Fields>(
         return Err(Reply::new(508, "the authentication server is itself behind forward authentication\n"));
     }
     let client = request.client.to_canonical().to_string();
+    let target = percent::normalize(request.target);
     // Servers decide by these. A trusted proxy may have passed on those of a client.
     let description = [
         ("X-Forwarded-Method", request.method),
         ("X-Forwarded-Proto", request.scheme.as_str().as_bytes()),
         ("X-Forwarded-Host", request.authority),
-        ("X-Forwarded-Uri", request.target),
+        ("X-Forwarded-Uri", &target),
         ("X-Forwarded-For", client.as_bytes()),
     ];
     let is_sent = |name: &str| {

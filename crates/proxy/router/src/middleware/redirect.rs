@@ -3,7 +3,7 @@
 use route::{Budget, Redirect, Route, Scheme};
 
 use crate::router::https_url;
-use crate::{Reply, Request, path};
+use crate::{Reply, Request, path, percent};
 
 /// Returns the redirect as an error, if it applies to the request.
 pub(crate) fn check<F>(
@@ -29,8 +29,8 @@ pub(crate) fn check<F>(
             Err(Reply::redirect(308, [url.as_bytes(), &rest].concat()))
         }
         Redirect::Regex { substitution, is_permanent } => {
-            let url =
-                [request.scheme.as_str().as_bytes(), b"://", request.authority, request.target].concat();
+            let target = percent::normalize(request.target);
+            let url = [request.scheme.as_str().as_bytes(), b"://", request.authority, &target].concat();
             let url = String::from_utf8_lossy(&url);
             let Some(mut location) = substitution.apply(&url, budget)?.filter(|location| *location != url)
             else {

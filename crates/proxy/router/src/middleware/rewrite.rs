@@ -4,7 +4,7 @@ use route::Rewrite;
 
 use super::Context;
 use super::headers::{is_spelling_of, remove_from_request};
-use crate::{Fields, Reply, RequestHead, path};
+use crate::{Fields, Reply, RequestHead, path, percent};
 
 const REPLACED_PATH: &str = "X-Replaced-Path";
 
@@ -37,7 +37,10 @@ impl<H: RequestHead> Context<'_, H> {
         let changed = match rewrite {
             Rewrite::AddPrefix(prefix) => Some(format!("{prefix}{path}")),
             Rewrite::Replace(path) => Some(path.clone()),
-            Rewrite::Regex(substitution) => substitution.apply(path, &mut self.budget)?,
+            Rewrite::Regex(substitution) => {
+                let normalized = percent::normalize(path.as_bytes());
+                substitution.apply(&String::from_utf8_lossy(&normalized), &mut self.budget)?
+            }
         };
         let Some(changed) = changed else { return Ok(()) };
         self.has_empty_path = false;

@@ -77,6 +77,7 @@ async fn redirects_keep_the_method_and_let_no_client_choose_the_host() {
 
     for (redirect, line, expected) in [
         (url(), "GET /old", "308|Location: https://b|"),
+        (regex("^http://a/admin", "/x"), "GET /%61dmin%2f?%61", "302|Location: /x%2F?%61|"),
         (url(), "GET /old?x", "308|Location: https://b?x|"),
         (url(), "GET /old/c?x", "308|Location: https://b/c?x|"),
         (url(), "GET /old;@c", "308|Location: https://b/;@c|"),
@@ -95,6 +96,7 @@ async fn rewrites_keep_the_query_and_create_no_dot_segments() {
     for (rewrite, line, expected) in [
         (Rewrite::add_prefix("/v1"), "GET /a?b", "GET /v1/a?b||"),
         (Rewrite::replace("x"), "GET /a?b", "GET /x?b|X-Replaced-Path: /a||"),
+        (Rewrite::regex("^/~(.*)", "/p/$1"), "GET /%7ea", "GET /p/a|X-Replaced-Path: /%7ea||"),
         (Rewrite::regex("^/a(.*)", "/p/$1"), "GET /a%3F?a", "GET /p/%3F?a|X-Replaced-Path: /a%3F||"),
         (Rewrite::regex("^/a(.*)", "/p/$1"), "GET /a%2e./secret", "400|"),
         (Rewrite::regex("a{900}", "b"), &format!("GET /{}", "a".repeat(3000)), "414|"),
@@ -137,7 +139,7 @@ async fn pattern_of_headers_covers_other_spellings_but_not_the_length_of_the_bod
 #[tokio::test]
 async fn silent_authentication_server_closes_the_route() {
     let route = routes("a forward_auth=http://auth").remove(0);
-    let (mut chain, mut head) = (Chain::new(&route.policy, None), b"GET /hang HTTP/1.1\r\n\r\n".to_vec());
+    let (mut chain, mut head) = (Chain::new(&route.policy, None), b"GET /h%61ng HTTP/1.1\r\n\r\n".to_vec());
     let State::ForwardAuth(authenticator) = &mut chain.0[0] else { panic!() };
     authenticator.timeout = Duration::from_millis(1);
     let client = Client { scheme: Scheme::Https, address: [192, 0, 2, 1].into() };
