@@ -50,7 +50,7 @@ pub(crate) enum Error {
     NoExternalAccount,
     #[error("the cluster no longer has its account at the issuer")]
     NoAccount,
-    #[error("the ACME server lacks the profile {profile}: remove --acme-profile, or use one of [{}]", sanitize(&offered.join(", ")))]
+    #[error("the ACME server lacks the profile {profile}: change or remove --acme-profile (offered: {})", if offered.is_empty() { "none".into() } else { sanitize(&offered.join(", ")) })]
     UnknownProfile { profile: String, offered: Vec<String> },
     #[error("the ACME server offers none of the enabled challenges")]
     NoChallenge,
