@@ -1,4 +1,4 @@
-//! A cluster with 300 ms in each direction, jitter and loss between all hosts.
+//! An encrypted cluster with 300 ms in each direction, jitter and loss between all hosts.
 
 use crate::support::{Lab, Service, eventually, format_duration};
 
@@ -7,6 +7,7 @@ fn distant_nodes_join_serve_update_and_fail_over() {
     let lab = Lab::start("far", 3, 1);
     lab.drover("w1", "swarm leave").success();
     lab.drover("m1", "node rm --force w1").success();
+    lab.drover("m1", "swarm update --data-path-encryption").success();
     let token = lab.drover("m1", "swarm join-token -q worker").success();
     let flags = "--constraint node.hostname==w1 --publish 8080:8080 --update-monitor 1s drover/whoami";
     let web = Service::create(&lab, "m2", "web", flags);
@@ -15,7 +16,8 @@ fn distant_nodes_join_serve_update_and_fail_over() {
     let (web, first_term) = (web.on_host(follower), term(&lab, &leader));
     invalid_delays_are_refused(&lab);
 
-    lab.run_lab("delay", &["300ms", "--jitter", "50ms", "--loss", "1"]).success();
+    lab.run_lab("delay", &["300ms", "--jitter", "50ms", "--loss", "1%"]).success();
+    lab.run_lab("ps", &[]).prints(&["m2, m3, w1 (300ms, jitter 50ms, loss 1%)"]);
     let (own, remote) = (lab.address("w1"), lab.address(follower));
     lab.drover("w1", &format!("swarm join --advertise-addr {own} --token {} {remote}:2377", token.trim()))
         .success();

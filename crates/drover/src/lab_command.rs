@@ -1,5 +1,6 @@
 //! The commands of `drover lab`: a whole cluster on one machine, with a network namespace for each host.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Stdio};
@@ -125,7 +126,7 @@ pub enum Command {
         #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = format::duration::parse_unsigned)]
         jitter: Duration,
         /// The percentage of packets that are lost in each direction.
-        #[arg(long, value_name = "PERCENT", default_value_t = 0.0)]
+        #[arg(long, value_name = "PERCENT", default_value_t = 0.0, value_parser = parse_percent)]
         loss: f64,
         /// The hosts that are distant from the others [default: each host from all others].
         hosts: Vec<String>,
@@ -364,6 +365,19 @@ fn wait_until_ready(host: &LabHost) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn parse_percent(text: &str) -> Result<f64, std::num::ParseFloatError> {
+    text.strip_suffix('%').unwrap_or(text).parse()
+}
+
+/// Formats each delay once, with the hosts to which it applies.
+fn format_delays(delays: &BTreeMap<String, Delay>) -> String {
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (host, Delay { time, jitter, loss_percent }) in delays {
+        groups.entry(format!("{time:?}, jitter {jitter:?}, loss {loss_percent}%")).or_default().push(host);
+    }
+    Vec::from_iter(groups.iter().map(|(delay, hosts)| format!("{} ({delay})", hosts.join(", ")))).join("; ")
+}
+
 fn ps(lab: &Lab, format: Option<&str>) -> anyhow::Result<()> {
     let rows = lab.status()?.into_iter().map(|status| {
         serde_json::json!({
@@ -372,6 +386,7 @@ fn ps(lab: &Lab, format: Option<&str>) -> anyhow::Result<()> {
             "State": status.state.as_str(),
             "PID": status.pid.map(|pid| pid.to_string()).unwrap_or_default(),
             "Unreachable": status.unreachable_hosts.join(", "),
+            "Delayed": format_delays(&status.delays),
         })
     });
     let columns = &[
@@ -380,6 +395,7 @@ fn ps(lab: &Lab, format: Option<&str>) -> anyhow::Result<()> {
         ("State", "STATE"),
         ("PID", "PID"),
         ("Unreachable", "UNREACHABLE"),
+        ("Delayed", "DELAYED"),
     ];
     print!("{}", format::Listing { columns, extra: &[], rows: rows.collect() }.render(format)?);
     Ok(())

@@ -1,10 +1,12 @@
 //! The hosts of a lab, with their addresses and paths.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::delay::Delay;
 use crate::spec::Role;
 
 /// The name of the directory of all hosts, in the lab's directory.
@@ -100,6 +102,8 @@ pub struct HostStatus {
     pub pid: Option<i32>,
     /// The hosts that do not receive traffic of this one, because of a partition.
     pub unreachable_hosts: Vec<String>,
+    /// The delays of its traffic, by receiver.
+    pub delays: BTreeMap<String, Delay>,
 }
 
 /// Returns the directory of a host.

@@ -92,7 +92,7 @@ impl Lab {
 
     /// Returns the state of all hosts.
     pub fn status(&self) -> Result<Vec<HostStatus>> {
-        let blocked = State::load(&self.directory)?.cuts;
+        let State { cuts: blocked, delays, .. } = State::load(&self.directory)?;
         let status_of = |host: &LabHost| {
             let blocked_to = blocked.iter().filter(|(from, _)| *from == host.name).map(|(_, to)| to.clone());
             let daemon = Process::of_daemon(host);
@@ -100,6 +100,7 @@ impl Lab {
                 state: self.state_of(host, daemon),
                 pid: daemon.map(Process::pid),
                 unreachable_hosts: blocked_to.collect(),
+                delays: delays.get(&host.name).cloned().unwrap_or_default(),
                 host: host.clone(),
             }
         };
