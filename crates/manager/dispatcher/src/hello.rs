@@ -86,12 +86,23 @@ pub(crate) fn tunnel_to_store(
     let has_key = |node: &Node, key: &TunnelKey| {
         node.tunnel().is_some_and(|tunnel| tunnel.keys.values().any(|own| own == key))
     };
-    // WireGuard identifies peers by their keys, so that a copy would disconnect its owner.
-    let is_taken = |key| !has_key(node, key) && view.nodes().any(|other| has_key(other, key));
-    if status.keys.len() > KEYS_MAX || status.keys.values().any(is_taken) {
+    if status.keys.len() > KEYS_MAX {
         status.keys.clear();
-        status.error = "its keys are not its own: run 'drover swarm update --rotate-data-path-keys'".into();
+        status.error = format!("it reports more than {KEYS_MAX} keys");
     }
+    // WireGuard identifies peers by their keys, so that a copy would disconnect its owner. The other key is kept, since
+    // a replacement waits for it.
+    status.keys.retain(|_, key| {
+        if has_key(node, key) {
+            return true;
+        }
+        let Some(owner) = view.nodes().find(|other| has_key(other, key)) else { return true };
+        status.error = format!(
+            "it reports the key of {}: run 'drover swarm update --rotate-data-path-keys'",
+            owner.name()
+        );
+        false
+    });
     Some(status)
 }
 
@@ -121,10 +132,13 @@ mod tests {
     fn key_of_another_node_is_not_stored() {
         let view = cluster_in(Enforced, "node a | node b");
         let (owner, other) = (node(&view, "a"), node(&view, "b"));
+        let (mut reported, next_key) = (owner.tunnel().unwrap().clone(), (9, TunnelKey([9; 32])));
+        reported.keys.extend([next_key]);
 
-        let copied = tunnel_to_store(&view, &other, owner.tunnel()).unwrap();
+        let stored = tunnel_to_store(&view, &other, Some(&reported)).unwrap();
 
-        assert!(copied.keys.is_empty() && copied.error.contains("not its own"), "{copied:?}");
+        assert_eq!(stored.keys, [next_key].into());
+        assert!(stored.error.starts_with("it reports the key of a:"), "{stored:?}");
         assert_eq!(tunnel_to_store(&view, &owner, owner.tunnel()).as_ref(), owner.tunnel());
     }
 }

@@ -127,15 +127,19 @@ impl Batch {
     fn changes(&self, view: &View) -> Vec<Change> {
         let statuses =
             self.statuses.iter().filter_map(|(id, (node, status))| status_change(view, *id, *node, status));
+        // Includes the earlier reports of this batch, so that two nodes do not get the same key.
+        let mut updated = view.clone();
         let hellos = self.hellos.iter().filter_map(|(id, (description, address))| {
             let mut node = (**view.node(*id)?).clone();
-            let tunnel = crate::hello::tunnel_to_store(view, &node, description.tunnel.as_ref());
+            let tunnel = crate::hello::tunnel_to_store(&updated, &node, description.tunnel.as_ref());
             let description = NodeDescription { tunnel, ..description.clone() };
             let is_unchanged =
                 node.description.as_deref() == Some(&description) && node.status.address == *address;
             node.description = Some(Box::new(description));
             node.status.address = *address;
-            (!is_unchanged).then(|| Change::Put(Object::from(node)))
+            let change = (!is_unchanged).then(|| Change::Put(Object::from(node)))?;
+            updated.apply_unchecked(&change);
+            Some(change)
         });
         statuses.chain(hellos).filter(has_valid_size).collect()
     }
