@@ -12,8 +12,9 @@ use crate::upgrade::{OtherBuild, start_lab, upgrade, wait_until_ready};
 const INGRESS: &str = "ingress-marker";
 const OVERLAY: &str = "overlay-marker";
 const ROUTE: &str = "route-marker";
+const VXLAN: &str = ".4789: VXLAN";
 /// What tcpdump prints for unencrypted traffic.
-const CLEAR_TEXT: [&str; 4] = [INGRESS, OVERLAY, ROUTE, ".4789: VXLAN"];
+const CLEAR_TEXT: [&str; 4] = [INGRESS, OVERLAY, ROUTE, VXLAN];
 const STACK: &str = "
 version: '3.8'
 services: {api: {image: drover/whoami, networks: [cards], deploy: {replicas: 0}}}
@@ -39,6 +40,7 @@ fn connections_survive_and_no_clear_text_leaves_an_encrypted_node() {
     broken_tunnel_is_repaired(lab, &traffic);
     network_keeps_encryption_on(lab);
     assert_eq!(traffic.clear_text(), [""; 0]);
+    blocked_port_stops_switching_off(lab, &mut traffic);
 
     lab.drover("m1", DISABLE).prints(&["Traffic between nodes is not encrypted."]);
     traffic.assert_open("switching off");
@@ -52,9 +54,14 @@ fn connections_survive_and_no_clear_text_leaves_an_encrypted_node() {
     }
 }
 
+/// Drops a UDP port in front of `w1`, as the firewall of a provider does.
+fn block_port(lab: &Lab, port: u16) {
+    let chain = format!("type filter hook ingress device eth0 priority 0; udp dport {port} drop;");
+    lab.sh("w1", &format!("nft 'table netdev provider {{ chain filter {{ {chain} }}; }}'")).success();
+}
+
 fn blocked_port_stops_the_switch(lab: &Lab, traffic: &mut Traffic<'_>) {
-    let chain = "chain filter { type filter hook ingress device eth0 priority 0; udp dport 4790 drop; }";
-    lab.sh("w1", &format!("nft 'table netdev provider {{ {chain}; }}'")).success();
+    block_port(lab, 4790);
 
     lab.drover("m1", ENABLE).fails_with(&["m1 cannot reach w1 on port 4790/udp", DISABLE]);
 
@@ -70,6 +77,20 @@ fn blocked_port_stops_the_switch(lab: &Lab, traffic: &mut Traffic<'_>) {
     eventually(60, "the switch continues by itself", || {
         let state = lab.drover("m1", "swarm inspect --format {{.DataPathEncryption.State}}").into_result()?;
         if state == "enabled" { Ok(()) } else { Err(state) }
+    });
+}
+
+fn blocked_port_stops_switching_off(lab: &Lab, traffic: &mut Traffic<'_>) {
+    block_port(lab, 4789);
+
+    lab.drover("m1", DISABLE).fails_with(&["cannot reach", "m1", "w1", "on port 4789/udp", ENABLE]);
+
+    traffic.assert_open("a blocked switch to clear text");
+    assert_eq!(traffic.clear_text(), [VXLAN], "only probes are outside of the tunnel");
+    lab.sh("w1", "nft delete table netdev provider").success();
+    eventually(60, "the switch continues by itself", || {
+        let swarm = lab.drover("m1", "swarm inspect").into_result()?;
+        if swarm.contains("cannot reach") { Err(swarm) } else { Ok(()) }
     });
 }
 

@@ -39,8 +39,11 @@ impl FakeTunnel {
                 former.get(&generation).copied().unwrap_or_else(|| TunnelKey(rand::random())),
             );
         }
-        let unreachable =
-            peers.iter().filter(|peer| peer.is_probed && (peer.key.is_none() || Some(peer.node) == blocked));
+        // Clear text is never blocked.
+        let tests_tunnel = settings.phase == EncryptionPhase::Probing;
+        let unreachable = peers.iter().filter(|peer| {
+            tests_tunnel && peer.is_probed && (peer.key.is_none() || Some(peer.node) == blocked)
+        });
         Some(TunnelStatus {
             epoch: settings.epoch,
             keys: self.keys.clone(),

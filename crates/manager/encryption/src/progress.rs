@@ -3,7 +3,10 @@
 use model::{Encryption, EncryptionPhase, Node};
 use store::View;
 
-use crate::nodes::{down_after_failure, has_applied, has_reported, is_down, live, members, upgrade_advice};
+use crate::nodes::{
+    down_after_failure, has_applied, has_reported, is_down, is_testing_clear_text, live, members,
+    unreachable_peers, upgrade_advice, without_clear_path,
+};
 
 /// The maximum length of [`Progress::errors`].
 const ERRORS_MAX: usize = 10;
@@ -30,7 +33,7 @@ pub struct Progress {
     pub pending: Vec<String>,
     /// The names of the nodes that are down, and may still send clear text after the last step or lack the current keys.
     pub down: Vec<String>,
-    /// The first failures of nodes and of pairs of nodes.
+    /// The first failures of nodes and of pairs of nodes. While clear text is tested, only those that stop the switch.
     pub errors: Vec<String>,
 }
 
@@ -69,11 +72,11 @@ fn of_phase(view: &View, state: State, encryption: &Encryption) -> Progress {
         State::Enabled => node.tunnel_key(tunnel.key_generation).is_none(),
         State::Enabling | State::Disabling => is_last_step && !has_applied(node, encryption),
     };
-    let errors_of_down_nodes = down_after_failure(view, encryption).map(Node::name).map(|name| {
-        format!(
-            "{name} is down, and its tunnel did not work before: start it, or run 'drover node rm {name}'"
-        )
-    });
+    let errors = if state == State::Disabling && tunnel.phase == EncryptionPhase::Sending {
+        clear_text_errors(view, encryption)
+    } else {
+        tunnel_errors(view, encryption)
+    };
     Progress {
         state,
         phase: Some(tunnel.phase),
@@ -81,21 +84,46 @@ fn of_phase(view: &View, state: State, encryption: &Encryption) -> Progress {
         is_replacing_keys: tunnel.next_key_generation.is_some() || live(view).any(is_replacing_key),
         pending: names(live(view).filter(|node| !has_applied(node, encryption) || is_replacing_key(node))),
         down: names(members(view).filter(|node| is_down(node) && is_outdated(node))),
-        errors: errors_of_down_nodes
-            .chain(live(view).flat_map(|node| errors(view, node, encryption)))
-            .take(ERRORS_MAX)
-            .collect(),
+        errors,
     }
 }
 
-fn errors(view: &View, node: &Node, encryption: &Encryption) -> Vec<String> {
+fn clear_text_errors(view: &View, encryption: &Encryption) -> Vec<String> {
+    let Some(port) = view.cluster().map(|cluster| cluster.data_path_port) else { return Vec::new() };
+    let errors = without_clear_path(view, encryption).flat_map(|node| {
+        if is_down(node) {
+            return vec![down_error(node, "path for clear text")];
+        }
+        // The other peers may not accept clear text yet.
+        let peers = unreachable_peers(view, node).filter(|peer| has_reported(peer, encryption));
+        peers.map(|peer| pair_error(node, peer, port)).collect()
+    });
+    errors.take(ERRORS_MAX).collect()
+}
+
+fn tunnel_errors(view: &View, encryption: &Encryption) -> Vec<String> {
+    let down = down_after_failure(view, encryption).map(|node| down_error(node, "tunnel"));
+    down.chain(live(view).flat_map(|node| tunnel_errors_of(view, node, encryption)))
+        .take(ERRORS_MAX)
+        .collect()
+}
+
+fn tunnel_errors_of(view: &View, node: &Node, encryption: &Encryption) -> Vec<String> {
     let Some(status) = node.tunnel().filter(|_| has_reported(node, encryption)) else { return Vec::new() };
     if !status.error.is_empty() {
         return vec![format!("the tunnel of {} has failed: {}", node.name(), status.error)];
     }
-    let port = encryption.tunnel.port;
-    let peers = status.unreachable.iter().filter_map(|peer| view.node(*peer));
-    peers.map(|peer| format!("{} cannot reach {} on port {port}/udp", node.name(), peer.name())).collect()
+    let peers = unreachable_peers(view, node).filter(|_| !is_testing_clear_text(encryption));
+    peers.map(|peer| pair_error(node, peer, encryption.tunnel.port)).collect()
+}
+
+fn pair_error(node: &Node, peer: &Node, port: u16) -> String {
+    format!("{} cannot reach {} on port {port}/udp", node.name(), peer.name())
+}
+
+fn down_error(node: &Node, path: &str) -> String {
+    let name = node.name();
+    format!("{name} is down, and its {path} did not work before: start it, or run 'drover node rm {name}'")
 }
 
 fn names<'a>(nodes: impl Iterator<Item = &'a Node>) -> Vec<String> {

@@ -4,7 +4,7 @@ use model::EncryptionPhase::{Enforced, Prepared, Probing, Sending};
 use model::{Encryption, EncryptionPhase, Node, TunnelSettings};
 use store::View;
 
-use crate::nodes::{down_after_failure, has_applied, has_reported, live, members};
+use crate::nodes::{down_after_failure, has_applied, has_reported, live, members, without_clear_path};
 
 /// Returns the value that `Cluster::encryption` should have next, which is the current one while nodes are awaited.
 pub fn next_state(view: &View) -> Option<Encryption> {
@@ -52,6 +52,7 @@ fn disable(view: &View, current: Encryption) -> Option<Encryption> {
     }
     match current.tunnel.phase {
         Enforced => Some(enter(view, current, Sending)),
+        Sending if without_clear_path(view, &current).next().is_some() => Some(current),
         Sending => Some(enter(view, current, Prepared)),
         Probing | Prepared => None,
     }

@@ -4,7 +4,7 @@ use store::{Change, View};
 use testkit::encryption::{EPOCH, change_cluster, cluster_in, node, report, request};
 use testkit::notation;
 
-use crate::{State, next_state, progress};
+use crate::{State, is_probing, next_state, progress};
 
 /// Stores the next state, and returns its phase.
 fn step(view: &mut View) -> Option<EncryptionPhase> {
@@ -107,6 +107,32 @@ fn failed_tunnel_stops_switching_on_but_not_off() {
     assert_eq!(step(&mut view), Some(Prepared));
     acknowledge(&mut view, "a");
     assert_eq!(step(&mut view), None);
+}
+
+#[test]
+fn pair_without_a_clear_path_stops_switching_off_but_not_its_cancellation() {
+    for (nodes, error) in [
+        ("node a | node b", "b cannot reach a on port 4789/udp"),
+        ("node a | node b down", "b is down, and its path for clear text did not work"),
+    ] {
+        let mut view = cluster_in(Enforced, nodes);
+        let peer = node(&view, "a").id;
+        request(&mut view, "false");
+        step(&mut view);
+        acknowledge(&mut view, "a");
+        acknowledge(&mut view, "b");
+        report(&mut view, "b", |status| status.unreachable = vec![peer]);
+
+        assert_eq!((step(&mut view), is_probing(&view)), (Some(Sending), true));
+        assert!(progress(&view).unwrap().errors[0].starts_with(error));
+
+        let mut cancelled = view.clone();
+        request(&mut cancelled, "true");
+        assert_eq!(progress(&cancelled).unwrap().errors, [""; 0]);
+        assert_eq!(step(&mut cancelled), Some(Enforced));
+        report(&mut view, "b", |status| status.unreachable.clear());
+        assert_eq!((step(&mut view), is_probing(&view)), (Some(Prepared), false));
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tunnels that cannot be set up, or whose test stops the switch to encryption.
+//! Tunnels that cannot be set up, and tests that stop a switch of encryption.
 
 use std::time::Duration;
 
@@ -18,25 +18,39 @@ pub(crate) fn port_in_use(view: &View) -> Option<u16> {
 }
 
 pub(crate) fn problem(view: &View) -> Option<Detected> {
-    let encryption::Progress { port, errors, .. } = encryption::progress(view)?;
+    let encryption::Progress { state, phase, port, errors, .. } = encryption::progress(view)?;
     let (first, others) = errors.split_first()?;
-    let (severity, cause) = match port_in_use(view) {
-        Some(_) => (Severity::Critical, first.clone()),
-        None => (Severity::Warning, format!("traffic between nodes is not encrypted: {first}")),
-    };
     let vxlan_port = view.cluster()?.data_path_port;
+    let (severity, cause, remedy) =
+        if state == encryption::State::Disabling && phase == Some(EncryptionPhase::Sending) {
+            (
+                Severity::Warning,
+                format!("the switch to clear text has stopped: {first}"),
+                clear_text_remedy(vxlan_port),
+            )
+        } else if port_in_use(view).is_some() {
+            (Severity::Critical, first.clone(), tunnel_remedy(port, vxlan_port))
+        } else {
+            let cause = format!("traffic between nodes is not encrypted: {first}");
+            (Severity::Warning, cause, tunnel_remedy(port, vxlan_port))
+        };
+    let detected = Detected::new("tunnel-failed", severity, Object::cluster(), cause, remedy)
+        .evidence(others)
+        .related(view.ingress_network().map(|network| network_object(network)));
+    Some(detected.delay(DELAY))
+}
+
+fn tunnel_remedy(port: u16, vxlan_port: u16) -> Remedy {
     let text = format!(
         "remove this cause; nodes retry by themselves. Tunnels need {port}/udp free on each node and open between \
          nodes, and {vxlan_port}/udp open on the link dwg0"
     );
-    let detected = Detected::new(
-        "tunnel-failed",
-        severity,
-        Object::cluster(),
-        cause,
-        Remedy::new(text, "none: WireGuard answers only the keys of nodes"),
-    )
-    .evidence(others)
-    .related(view.ingress_network().map(|network| network_object(network)));
-    Some(detected.delay(DELAY))
+    Remedy::new(text, "none: WireGuard answers only the keys of nodes")
+}
+
+fn clear_text_remedy(vxlan_port: u16) -> Remedy {
+    let text = format!(
+        "allow {vxlan_port}/udp between nodes, or cancel the switch with 'drover swarm update --data-path-encryption'"
+    );
+    Remedy::new(text, "once the port is open, traffic between nodes is not encrypted")
 }

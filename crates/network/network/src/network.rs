@@ -391,12 +391,19 @@ impl Network {
         self.controller.path_mtu()
     }
 
-    /// Returns for each tunnel address whether it answers VXLAN packets of full size. Both nodes must be in
-    /// [`tunnel::Phase::Prepared`].
-    pub async fn probe_tunnel(&self, addresses: Vec<Ipv4Addr>) -> Result<Vec<bool>, Error> {
+    /// Returns for each tunnel address whether its node answers VXLAN packets of full size on the path that overlays do
+    /// not use: the tunnel if both nodes are in [`tunnel::Phase::Prepared`], and clear text in [`tunnel::Phase::Sending`].
+    pub async fn probe_next_path(&self, addresses: Vec<Ipv4Addr>) -> Result<Vec<bool>, Error> {
         let controller = self.controller.clone();
-        let operation = move || controller.probe_tunnel(&addresses);
-        run_on_thread(self.controller.namespace(), "probe the tunnel", operation).await
+        let operation = move || controller.probe_next_path(&addresses);
+        run_on_thread(self.controller.namespace(), "probe nodes", operation).await
+    }
+
+    /// Returns for each address in an overlay whether it answers small packets.
+    pub async fn ping(&self, network_id: String, addresses: Vec<Ipv4Addr>) -> Result<Vec<bool>, Error> {
+        let controller = self.controller.clone();
+        let operation = move || controller.ping(&network_id, &addresses);
+        run_on_thread(self.controller.namespace(), "probe nodes", operation).await
     }
 
     /// Removes everything that belongs to the node's cluster: overlays, containers on [`Bridge::Isolated`],

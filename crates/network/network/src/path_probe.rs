@@ -13,6 +13,8 @@ use crate::{Error, Peer};
 
 /// A node is unreachable only if this many measurements in a row get no answer.
 const ATTEMPTS: usize = 3;
+/// A packet size below the MTU of any overlay.
+const PING_BYTES: u32 = 84;
 
 /// What is wrong with the path to another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,9 +65,14 @@ impl NetworkController {
             .min()
     }
 
-    pub(crate) fn probe_tunnel(&self, addresses: &[Ipv4Addr]) -> Result<Vec<bool>, Error> {
+    pub(crate) fn probe_next_path(&self, addresses: &[Ipv4Addr]) -> Result<Vec<bool>, Error> {
         let (namespace, mtu) = self.namespace_and_mtu(PROBE_OVERLAY)?;
         in_parallel(addresses, |address| Ok(measure_inside(&namespace, *address, mtu)? == Some(mtu)))
+    }
+
+    pub(crate) fn ping(&self, id: &str, addresses: &[Ipv4Addr]) -> Result<Vec<bool>, Error> {
+        let (namespace, _) = self.namespace_and_mtu(id)?;
+        in_parallel(addresses, |address| Ok(measure_inside(&namespace, *address, PING_BYTES)?.is_some()))
     }
 
     fn mtu_fault(&self, path_mtu: u32, overhead_bytes: u32) -> Option<PathFault> {

@@ -13,8 +13,8 @@ use crate::plan::Underlay;
 use crate::underlay::header_bytes;
 use crate::{Error, Ipv4Net, Overlay, Peer, mac_of};
 
-/// The id of an overlay through the tunnel, which exists while the others do not use it yet. Probes in it meet the
-/// same firewall rules as those will.
+/// The id of an overlay that exists during a switch, on the path that the others do not use: the tunnel or clear text.
+/// Probes in it meet the same firewall rules as those will.
 pub(crate) const PROBE_OVERLAY: &str = "tunnel-probe";
 /// WireGuard pads packets to a multiple of this, up to the MTU of its link.
 const PADDING_BYTES: u32 = 16;
@@ -59,8 +59,22 @@ impl Transport {
 
     /// Returns the [`PROBE_OVERLAY`], in which nodes have their tunnel addresses, and what carries it.
     pub(crate) fn probe_overlay(&self, link: Underlay) -> Option<(Overlay, Underlay)> {
-        let tunnel = self.tunnel.as_ref().filter(|tunnel| tunnel.phase == Phase::Prepared)?;
-        let peer = |&address: &Ipv4Addr| Peer { address, mac: mac_of(address), node: address.into() };
+        let tunnel = self.tunnel.as_ref()?;
+        let through_tunnel = self.through(tunnel, link);
+        let carrier = match tunnel.phase {
+            Phase::Prepared => through_tunnel,
+            // With a larger MTU than the other overlays, it would be reported as too large for the tunnel.
+            Phase::Sending => Underlay { mtu: through_tunnel.mtu, ..link },
+            Phase::Enforced => return None,
+        };
+        let peer = |(&address, peer): (&Ipv4Addr, &tunnel::Peer)| {
+            let node = if carrier == through_tunnel { address.into() } else { peer.node };
+            (node.is_ipv4() == carrier.address.is_ipv4()).then(|| Peer {
+                address,
+                mac: mac_of(address),
+                node,
+            })
+        };
         let overlay = Overlay {
             network_id: PROBE_OVERLAY.to_owned(),
             // No network can have it.
@@ -71,12 +85,12 @@ impl Transport {
             mtu: None,
             node_addresses: Vec::from_iter(Ipv4Net::new(tunnel.address, 32)),
             routes: Vec::new(),
-            peers: tunnel.peers.keys().map(peer).collect(),
+            peers: tunnel.peers.iter().filter_map(peer).collect(),
             virtual_ips: Vec::new(),
             is_isolated: false,
             transparent_proxies: None,
         };
-        Some((overlay, self.through(tunnel, link)))
+        Some((overlay, carrier))
     }
 }
 

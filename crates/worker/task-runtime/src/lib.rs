@@ -29,6 +29,7 @@ mod overlays;
 mod port_failures;
 mod proxied_services;
 mod reserved_ports;
+mod switch_probes;
 mod volumes;
 
 use std::sync::Arc;

@@ -534,6 +534,6 @@ fn virtual_ips(overlay: &agent::Overlay) -> Vec<VirtualIp> {
 }
 
 /// Returns the address of a node's proxy on the ingress network.
-fn node_address(number: u32) -> Ipv4Addr {
+pub(crate) fn node_address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from_bits(NODE_SUBNET.0.to_bits() + number)
 }

@@ -15,13 +15,11 @@ use tokio::time::Instant;
 use tunnel::{Implementation, Phase};
 
 use crate::NetworkError;
+use crate::networks::node_address;
+use crate::switch_probes::{Answer, SwitchProbes};
 
 /// The pause between two updates of the status.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which nodes that answer no probe are reported. WireGuard repeats a lost handshake every 5 s.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(12);
-/// The number of nodes that are probed at once, each on a thread.
-const PROBES_MAX: usize = 32;
 
 /// The tunnel of this node; clones share it.
 #[derive(Clone)]
@@ -35,16 +33,10 @@ struct Applied {
     settings: TunnelSettings,
     number: u32,
     peers: BTreeMap<NodeId, TunnelPeer>,
+    /// The id of the ingress network, in which every node has an address.
+    ingress: Option<String>,
     /// Why the overlays are not in the phase of the settings.
     failure: Option<String>,
-}
-
-/// The probes of one epoch.
-struct Probes {
-    epoch: u64,
-    answered: BTreeSet<NodeId>,
-    /// The last time at which a further node has answered.
-    progress_at: Instant,
 }
 
 impl NodeTunnel {
@@ -77,6 +69,7 @@ impl NodeTunnel {
             settings: tunnel.settings,
             number: tunnel.number.unwrap_or(0),
             peers: tunnel.peers.iter().map(|peer| (peer.node, *peer)).collect(),
+            ingress: state.overlays.iter().find(|it| it.ingress_number.is_some()).map(|it| it.id.to_string()),
             failure: result.as_ref().err().map(|error| format::error_chain(error)),
         }));
         Ok(result?)
@@ -114,7 +107,7 @@ impl NodeTunnel {
         Ok(peers.into_iter().map(|peer| peer.node).collect())
     }
 
-    /// Keeps the status current, and probes the other nodes in the phase for that.
+    /// Keeps the status current, and probes the other nodes before traffic moves.
     pub(crate) async fn report_forever(&self) -> Infallible {
         let (mut changes, mut probes) = (self.applied.subscribe(), None);
         loop {
@@ -131,7 +124,10 @@ impl NodeTunnel {
         }
     }
 
-    async fn read_status(&self, probes: &mut Option<Probes>) -> Result<Option<TunnelStatus>, network::Error> {
+    async fn read_status(
+        &self,
+        probes: &mut Option<SwitchProbes>,
+    ) -> Result<Option<TunnelStatus>, network::Error> {
         let applied =
             self.applied.borrow().as_ref().map(|applied| (applied.settings, applied.failure.clone()));
         let Some((TunnelSettings { phase, epoch, .. }, overlay_failure)) = applied else { return Ok(None) };
@@ -148,48 +144,66 @@ impl NodeTunnel {
             error: failure.or(overlay_failure).unwrap_or_default(),
         };
         probes.take_if(|probes| probes.epoch != epoch);
-        if phase == EncryptionPhase::Probing && status.error.is_empty() {
-            let probes = probes.get_or_insert_with(|| Probes {
-                epoch,
-                answered: BTreeSet::new(),
-                progress_at: Instant::now(),
-            });
-            let silent = self.probe(probes).await?;
-            if silent.is_empty() || probes.progress_at.elapsed() >= PROBE_TIMEOUT {
-                status.unreachable = silent.into_iter().take(TunnelStatus::UNREACHABLE_MAX).collect();
-            } else {
-                // The keys are reported meanwhile, since the other nodes may still lack them.
+        // A tunnel that is in use may work despite its error, as on a full disk.
+        if !status.error.is_empty() && phase < EncryptionPhase::Sending {
+            return Ok(Some(status));
+        }
+        match self.probe(probes.get_or_insert_with(|| SwitchProbes::new(epoch, phase))).await {
+            Ok(Some(nodes)) => {
+                status.unreachable = nodes.into_iter().take(TunnelStatus::UNREACHABLE_MAX).collect()
+            }
+            // The keys are reported meanwhile, since the other nodes may still lack them.
+            Ok(None) => {
                 status.epoch =
                     self.status.borrow().as_ref().map(|it| it.epoch).filter(|it| *it < epoch).unwrap_or(0);
             }
+            Err(error) if status.error.is_empty() => return Err(error),
+            // The error in the status is the likely cause, and the other nodes test the same paths.
+            Err(_) => {}
         }
         Ok(Some(status))
     }
 
-    /// Probes the nodes that have not answered yet, until a round brings no further answer. Returns the nodes of that
-    /// round.
-    async fn probe(&self, probes: &mut Probes) -> Result<Vec<NodeId>, network::Error> {
+    /// Probes until a round brings no further answer on the next path. Returns [`SwitchProbes::blocking`].
+    async fn probe(&self, probes: &mut SwitchProbes) -> Result<Option<Vec<NodeId>>, network::Error> {
         loop {
-            let (nodes, addresses) = self.next_targets(probes);
-            let answers = self.network.probe_tunnel(addresses).await?;
-            if !answers.contains(&true) {
-                return Ok(nodes);
+            let Some(numbers) = self.probed_peers(probes.epoch) else { return Ok(None) };
+            let targets = probes.targets(numbers.keys().copied());
+            let answers = self.send_probes(&Vec::from_iter(targets.iter().map(|node| numbers[node]))).await?;
+            for (node, answer) in targets.into_iter().zip(&answers) {
+                probes.record(node, *answer, Instant::now());
             }
-            probes.answered.extend(
-                nodes
-                    .into_iter()
-                    .zip(answers)
-                    .filter_map(|(node, has_answered)| has_answered.then_some(node)),
-            );
-            probes.progress_at = Instant::now();
+            if !answers.contains(&Answer::NextPath) {
+                return Ok(probes.blocking(numbers.into_keys()));
+            }
         }
     }
 
-    fn next_targets(&self, probes: &Probes) -> (Vec<NodeId>, Vec<Ipv4Addr>) {
+    /// Returns the numbers of the peers to probe, unless the epoch has ended.
+    fn probed_peers(&self, epoch: u64) -> Option<BTreeMap<NodeId, u32>> {
         let applied = self.applied.borrow();
-        let peers = applied.iter().flat_map(|applied| applied.peers.values());
-        let pending = peers.filter(|peer| peer.is_probed && !probes.answered.contains(&peer.node));
-        pending.take(PROBES_MAX).map(|peer| (peer.node, tunnel_address(peer.number))).unzip()
+        let peers = applied.as_ref().filter(|applied| applied.settings.epoch == epoch)?.peers.values();
+        Some(peers.filter(|peer| peer.is_probed).map(|peer| (peer.node, peer.number)).collect())
+    }
+
+    async fn send_probes(&self, numbers: &[u32]) -> Result<Vec<Answer>, network::Error> {
+        if numbers.is_empty() {
+            return Ok(Vec::new());
+        }
+        let ingress = self.applied.borrow().as_ref().and_then(|applied| applied.ingress.clone());
+        let next =
+            self.network.probe_next_path(numbers.iter().copied().map(tunnel_address).collect()).await?;
+        let current = match ingress.filter(|_| next.contains(&false)) {
+            Some(id) => self.network.ping(id, numbers.iter().copied().map(node_address).collect()).await?,
+            // A path that is not tested may carry traffic.
+            None => vec![true; numbers.len()],
+        };
+        let answers = next.into_iter().zip(current).map(|answers| match answers {
+            (true, _) => Answer::NextPath,
+            (false, true) => Answer::CurrentPath,
+            (false, false) => Answer::None,
+        });
+        Ok(answers.collect())
     }
 }
 

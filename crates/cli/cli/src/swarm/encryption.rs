@@ -60,12 +60,6 @@ pub(super) async fn wait(context: &mut Context, goal: Goal, output: Output) -> R
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
-    if goal == Goal::Disabled && !last_line.is_empty() {
-        context.console.write_error_line(
-            "warning: nodes behind NAT or with a closed data path port are cut off without encryption: check with \
-             'drover network doctor'",
-        );
-    }
     if !down_nodes.is_empty() {
         context.console.write_error_line(&format!(
             "warning: these nodes are down and lack the current keys, so their containers are cut off until they \
@@ -112,6 +106,16 @@ fn status(goal: Goal, encryption: Option<&DataPathEncryption>) -> Status {
             Some(reason) => return Status::Blocked(reason),
             None => enabling_step(encryption.phase),
         },
+        (Goal::Disabled, EncryptionState::Disabling)
+            if encryption.phase == Some(EncryptionPhase::Sending) && !errors.is_empty() =>
+        {
+            return Status::Blocked(format!(
+                "the switch to clear text has stopped, and traffic stays in the tunnels: {errors}\n\
+                 Firewalls must accept the data path port between nodes, and nodes behind NAT need encryption.\n\
+                 The switch continues as soon as that is fixed. To cancel it, run \
+                 'drover swarm update --data-path-encryption'"
+            ));
+        }
         (Goal::Disabled, EncryptionState::Disabling) => disabling_step(encryption.phase),
         (Goal::Enabled, EncryptionState::Disabling)
         | (Goal::Disabled, EncryptionState::Enabling | EncryptionState::Enabled) => return Status::Cancelled,
@@ -126,8 +130,7 @@ fn obstacle(encryption: &DataPathEncryption) -> Option<String> {
     let DataPathEncryption { errors, pending_nodes, down_nodes, .. } = encryption;
     if !errors.is_empty() {
         let advice = if encryption.phase == Some(EncryptionPhase::Probing) {
-            "Firewalls must accept that port between nodes, and the data path port on the link dwg0.\n\
-             If both nodes of a pair have only outgoing connections, remove one, and join it after the switch.\n"
+            "Firewalls must accept that port between nodes, and the data path port on the link dwg0.\n"
         } else {
             ""
         };
@@ -158,7 +161,7 @@ fn enabling_step(phase: Option<EncryptionPhase>) -> &'static str {
 
 fn disabling_step(phase: Option<EncryptionPhase>) -> &'static str {
     match phase {
-        Some(EncryptionPhase::Enforced | EncryptionPhase::Sending) => "accepting clear text",
+        Some(EncryptionPhase::Enforced | EncryptionPhase::Sending) => "testing clear text",
         Some(EncryptionPhase::Prepared) => "moving traffic out of tunnels",
         None | Some(EncryptionPhase::Probing) => "removing tunnels",
     }
@@ -187,11 +190,12 @@ mod tests {
             (Enabled, json!({"State": "disabling"}), "Cancelled", ""),
             (Enabled, json!({"Phase": "probing", "PendingNodes": many}), "Waiting", "d, e and 2 more"),
             (Enabled, json!({"Errors": ["a cannot reach b"]}), "Blocked", "stopped: a cannot reach b"),
-            (Enabled, json!({"Phase": "probing", "Errors": ["x"]}), "Blocked", "join it after the switch"),
+            (Enabled, json!({"Phase": "probing", "Errors": ["x"]}), "Blocked", "Firewalls must accept"),
             (Enabled, json!({"DownNodes": ["a"]}), "Blocked", "but a is down"),
             (Enabled, json!({"DownNodes": ["a"], "PendingNodes": ["b"]}), "Waiting", "for b"),
             (Disabled, json!({"State": "disabling", "Errors": ["x"]}), "Waiting", "removing tunnels"),
             (Disabled, json!({"State": "enabled"}), "Cancelled", ""),
+            (Disabled, json!({"State": "disabling", "Phase": "sending", "Errors": ["x"]}), "Blocked", ": x"),
             (Disabled, json!(null), "Reached", ""),
             (KeysReplaced, json!({"KeyRotationInProgress": true}), "Waiting", "replacing keys"),
             (KeysReplaced, json!({"State": "enabled"}), "Reached", ""),

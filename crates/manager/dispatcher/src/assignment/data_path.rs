@@ -1,6 +1,6 @@
 //! The tunnel of a node, the keys of its peers, and the path MTU.
 
-use model::{EncryptionPhase, Node, NodeId, NodeState};
+use model::{Node, NodeId, NodeState};
 use store::View;
 use wire::assignment::{AssignedDataPath, AssignedTunnel};
 
@@ -15,7 +15,7 @@ pub(super) fn item(view: &View, node: &Node, receiver: NodeId) -> AssignedDataPa
     let Some(tunnel) = cluster.tunnel() else { return AssignedDataPath::default() };
     AssignedDataPath {
         tunnel_key: node.tunnel_key(tunnel.key_generation),
-        is_probed: tunnel.phase == EncryptionPhase::Probing && node.status.state != NodeState::Down,
+        is_probed: encryption::is_probing(view) && node.status.state != NodeState::Down,
         ..AssignedDataPath::default()
     }
 }
@@ -24,7 +24,7 @@ pub(super) fn item(view: &View, node: &Node, receiver: NodeId) -> AssignedDataPa
 pub(super) fn affects_all_peers(before: &View, after: &View) -> bool {
     let inputs = |view: &View| {
         let tunnel = view.cluster()?.tunnel()?;
-        Some((tunnel.key_generation, tunnel.phase == EncryptionPhase::Probing))
+        Some((tunnel.key_generation, encryption::is_probing(view)))
     };
     inputs(before) != inputs(after) && !mutant::is_active("peer-keys-not-resent")
 }

@@ -119,7 +119,7 @@ impl<'a> Pair<'a> {
     }
 
     pub fn passes_probe(&self) -> bool {
-        wait(self.network(1).probe_tunnel(vec![tunnel_address(2)])).unwrap() == [true]
+        wait(self.network(1).probe_next_path(vec![tunnel_address(2)])).unwrap() == [true]
     }
 }
 

@@ -45,7 +45,7 @@ pub fn connection_survives_the_switch_between_ipv6_addresses(lab: &Lab) {
     for (phase, mtu) in [(Prepared, 1430), (Sending, 1370), (Enforced, 1370), (Prepared, 1430)] {
         pair.switch(phase);
 
-        eventually("the tunnel works", || phase != Prepared || pair.passes_probe());
+        eventually("the next path works", || phase == Enforced || pair.passes_probe());
         assert_open(&mut connection);
         pair.assert_mtu(mtu);
     }
