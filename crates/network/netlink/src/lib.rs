@@ -1,5 +1,5 @@
 //! A netlink client for one network namespace: links, addresses, routes, neighbours, conntrack entries,
-//! sockets, WireGuard and nftables.
+//! sockets, WireGuard, XFRM policies and nftables.
 //!
 //! A [`Socket`] belongs to the namespace it was opened in. A [`Batch`] sends many rtnetlink requests in one
 //! system call; an [`nft::Transaction`] changes nftables atomically, and [`nft::diff`] returns the
@@ -24,6 +24,7 @@ mod socket;
 pub mod tcp;
 pub mod wireguard;
 mod writer;
+pub mod xfrm;
 
 pub use address::{Ipv4Net, Mac, ParseNetError};
 pub use difference::{Difference, Differences};

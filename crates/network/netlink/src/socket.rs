@@ -33,6 +33,8 @@ pub enum Protocol {
     SockDiag,
     /// Generic netlink: WireGuard.
     Generic,
+    /// XFRM: IPsec policies.
+    Xfrm,
 }
 
 /// A netlink socket; it stays in the network namespace it was opened in, whichever thread uses it.
@@ -55,6 +57,8 @@ impl Socket {
             Protocol::Netfilter => SockProtocol::NetlinkNetFilter,
             Protocol::SockDiag => SockProtocol::NetlinkSockDiag,
             Protocol::Generic => SockProtocol::NetlinkGeneric,
+            // nix has no name for `NETLINK_XFRM`, which has the same number.
+            Protocol::Xfrm => SockProtocol::Tcp,
         };
         let fd = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
         nix::sys::socket::bind(fd.as_raw_fd(), &NetlinkAddr::new(0, 0))?;

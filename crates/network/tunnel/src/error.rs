@@ -20,6 +20,8 @@ pub enum Error {
     LinkExists,
     #[error("the link {LINK} was removed while it was set up")]
     LinkRemoved,
+    #[error("the kernel is older than Linux 6.1")]
+    KernelTooOld,
 }
 
 impl Error {

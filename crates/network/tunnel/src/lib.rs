@@ -1,4 +1,4 @@
-//! The tunnel of a node: one WireGuard link to all other nodes, with its keys, peers and nftables rules.
+//! The tunnel of a node: one WireGuard link to all other nodes, with its keys, peers, nftables rules and XFRM policies.
 //!
 //! [`Tunnel::apply`] takes the desired [`Settings`], and [`Tunnel::diff`] finds what others have changed. The link is
 //! the kernel's where that has WireGuard, and otherwise a TUN link that `userspace-wireguard` serves. Both outlive the
@@ -10,6 +10,7 @@ mod device;
 mod error;
 mod link;
 mod peers;
+mod policies;
 mod settings;
 mod storage;
 mod tunnel;

@@ -10,6 +10,7 @@ use packet_filter::tunnel::Rules;
 use userspace_wireguard::WireGuard;
 
 use crate::device::Driver;
+use crate::policies::Policies;
 use crate::storage::Storage;
 use crate::{Config, Error, Implementation, Key, LINK, Phase, Settings, link, peers};
 
@@ -30,6 +31,7 @@ pub struct Tunnel {
     process: WireGuard,
     routing: Socket,
     netfilter: Socket,
+    policies: Policies,
     desired: Option<Desired>,
     /// The peers whose new data path address WireGuard does not have yet.
     moved: BTreeSet<Ipv4Addr>,
@@ -60,6 +62,7 @@ impl Tunnel {
             }),
             routing: Socket::open(Protocol::Route).map_err(Error::Socket)?,
             netfilter: Socket::open(Protocol::Netfilter).map_err(Error::Socket)?,
+            policies: Policies::default(),
             desired: None,
             moved: BTreeSet::new(),
             verified: None,
@@ -126,10 +129,10 @@ impl Tunnel {
         }
     }
 
-    /// Returns the differences of the rules, at the cost of one system call while nftables is unchanged.
+    /// Returns the differences of the rules and policies, at the cost of a few system calls while nftables is unchanged.
     pub fn diff_rules(&mut self) -> Result<Vec<Difference>, Error> {
         let Some(desired) = &self.desired else { return Ok(Vec::new()) };
-        Ok(desired.rules.diff(&self.netfilter, &mut self.verified)?)
+        Ok([desired.rules.diff(&self.netfilter, &mut self.verified)?, self.policies.diff()?].concat())
     }
 
     /// Returns the differences of the rules, the link and its peers.
@@ -155,8 +158,8 @@ impl Tunnel {
 
     /// Applies the last settings again, with failures as in [`Tunnel::apply`].
     pub fn repair(&mut self) -> Result<(), Error> {
-        if !self.diff_rules()?.is_empty()
-            && let Some(desired) = &self.desired
+        if let Some(desired) = &self.desired
+            && !desired.rules.diff(&self.netfilter, &mut self.verified)?.is_empty()
         {
             desired.rules.install(&self.netfilter)?;
         }
@@ -171,12 +174,13 @@ impl Tunnel {
         Ok(settings.peers.keys().filter(|address| !sessions.contains_key(address)).copied().collect())
     }
 
-    /// Removes the process, the link and the rules, as a reboot does.
+    /// Removes the process, the link, the rules and the policies, as a reboot does.
     pub fn stop(&mut self) -> Result<(), Error> {
         (self.desired, self.status) = (None, Status::default());
         let stopped = self.process.stop();
         link::remove(&self.routing)?;
         packet_filter::tunnel::remove(&self.netfilter)?;
+        self.policies.remove()?;
         Ok(stopped?)
     }
 
@@ -199,12 +203,21 @@ impl Tunnel {
         let stored =
             self.storage.set_phase(settings.phase).and(self.storage.set_generations(&settings.generations()));
         // A full disk must not keep a removed node among the peers.
-        let failure = self.configure_link().and(stored).err().map(|error| format::error_chain(&error));
+        let configured = self.configure_link().and(self.configure_policies());
+        let failure = configured.and(stored).err().map(|error| format::error_chain(&error));
         if let Some(error) = failure.as_ref().filter(|_| failure != self.status.failure) {
             tracing::warn!(error, "cannot set up the tunnel; the next check retries");
         }
         self.status.failure = failure;
         self.status.public_keys = self.storage.public_keys();
+    }
+
+    fn configure_policies(&mut self) -> Result<(), Error> {
+        match self.settings().map(|settings| (settings.phase, settings.vxlan_port)) {
+            Some((Phase::Enforced, vxlan_port)) => self.policies.install(vxlan_port),
+            Some((Phase::Prepared | Phase::Sending, _)) | None => self.policies.remove()?,
+        }
+        Ok(())
     }
 
     fn configure_link(&mut self) -> Result<(), Error> {

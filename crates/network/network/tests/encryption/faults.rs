@@ -1,6 +1,6 @@
 //! Damage to the tunnel, packets that do not belong into it, and reboots.
 
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::Path;
 
 use tunnel::Phase::{Enforced, Sending};
@@ -27,6 +27,8 @@ pub fn damaged_tunnel_leaks_nothing_and_is_repaired(lab: &Lab) {
         "ip addr flush dev dwg0",
         "nft delete table inet drover_tunnel",
         "ip route del 198.19.0.0/16; nft delete table inet drover_tunnel",
+        "ip xfrm policy flush",
+        "echo 0 > /proc/sys/net/ipv4/conf/dwg0/disable_policy",
         "ip link del dwg0",
     ] {
         lab.run_on(1, damage);
@@ -70,14 +72,56 @@ pub fn only_vxlan_of_peers_passes(lab: &Lab) {
     assert!(!has_counted(lab, 2));
 }
 
+pub fn clear_text_is_dropped_without_nftables(lab: &Lab) {
+    let pair = Pair::new(lab);
+    pair.switch(Enforced);
+    let mut connection = pair.connect();
+    lab.run_on(2, "nft flush ruleset; ip addr add fd00::2/64 dev u0 nodad");
+    lab.run_on(2, "for link in all u0; do echo 0 > /proc/sys/net/ipv4/conf/$link/rp_filter; done");
+    let outsider = lab.path("switch");
+    lab.run_in(&outsider, "ip addr add fd00::fe/64 dev sw nodad; ip addr add 198.19.0.1/32 dev sw");
+    lab.run_in(&outsider, &format!("ip route add 198.19.0.2 via {}", node(2)));
+    lab.run_in(&outsider, "echo 2 > /proc/sys/net/ipv4/conf/sw/arp_announce");
+    let blocked = || lab.run_on(2, "awk '/XfrmInPolBlock/ { print $2 }' /proc/net/xfrm_stat");
+
+    for (count, (from, to)) in (1..).zip([
+        ("192.0.2.254:0", (IpAddr::from(node(2)), 4789)),
+        ("198.19.0.1:0", (tunnel_address(2).into(), 4789)),
+        ("198.19.0.1:4789", (tunnel_address(2).into(), 7)),
+        ("[fd00::fe]:0", ("fd00::2".parse().unwrap(), 4789)),
+    ]) {
+        inside(&outsider, move || UdpSocket::bind(from).unwrap().send_to(b"marker", to).unwrap());
+
+        eventually(from, || blocked().trim().parse() == Ok(count));
+        assert_open(&mut connection);
+    }
+}
+
+pub fn policies_of_the_host_are_kept(lab: &Lab) {
+    let pair = Pair::new(lab);
+    lab.run_on(1, "ip xfrm policy add src 203.0.113.0/24 dst 0.0.0.0/0 dir in tmpl proto esp");
+    // This selector is that of the tunnel, which then does without its policies.
+    lab.run_on(2, "ip xfrm policy add src 0.0.0.0/0 dst 0.0.0.0/0 proto udp dport 4789 dir in");
+    let policies = || [1, 2].map(|host| lab.run_on(host, "ip xfrm policy"));
+    let before = policies();
+
+    pair.switch(Enforced);
+    assert_open(&mut pair.connect());
+    assert_eq!(differences(pair.network(2)), "");
+    assert_ne!(policies(), before);
+
+    pair.switch(Sending);
+    assert_eq!(policies(), before);
+}
+
 pub fn phase_and_keys_survive_a_reboot_but_not_leaving(lab: &Lab) {
     let mut pair = Pair::new(lab);
     pair.switch(Enforced);
     let (status, current) = (pair.status(1), pair.settings(1, Enforced));
     let has_tunnel = || {
-        lab.run_on(1, "ip link; nft list tables")
+        lab.run_on(1, "ip link; nft list tables; ip xfrm policy")
             .split([' ', ':', '\n'])
-            .any(|word| ["dwg0", "drover_tunnel"].contains(&word))
+            .any(|word| ["dwg0", "drover_tunnel", "block"].contains(&word))
     };
 
     wait(pair.network(1).destroy()).unwrap();

@@ -28,6 +28,8 @@ const TESTS: &[harness::Test<Lab>] = tests![
     switch::overlays_in_the_tunnel_adapt_to_the_path,
     faults::damaged_tunnel_leaks_nothing_and_is_repaired,
     faults::only_vxlan_of_peers_passes,
+    faults::clear_text_is_dropped_without_nftables,
+    faults::policies_of_the_host_are_kept,
     faults::phase_and_keys_survive_a_reboot_but_not_leaving,
     faults::thousands_of_peers_are_configured,
 ];
