@@ -2,6 +2,7 @@
 //!
 //! Libraries keep counters and random state per process, which would make a run depend on those before it.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::process::Command;
 use std::sync::Mutex;
@@ -50,6 +51,7 @@ pub fn run_seeds(seeds: Range<u64>, arguments: ArgumentsOf<'_>) -> Result<()> {
 /// Prints the first seed that detects each mutant.
 pub fn run_mutants() -> Result<()> {
     let (mutants, mut survivors) = (mutants::all(), Vec::new());
+    let mut unmutated_runs = BTreeSet::new();
     for mutant in &mutants {
         let (model, workload) = (mutant.model.name(), mutant.workload.name());
         let arguments = ["--mutant", mutant.name, "--model", model, "--workload", workload].map(String::from);
@@ -60,7 +62,7 @@ pub fn run_mutants() -> Result<()> {
             continue;
         };
         println!("{:<28} seed {seed:<4} {}\n{:<38} {message}", mutant.name, mutant.description, "");
-        if run_one(seed, &arguments[2..])?.is_some() {
+        if unmutated_runs.insert((seed, model, workload)) && run_one(seed, &arguments[2..])?.is_some() {
             bail!("seed {seed} also fails without the mutant {}", mutant.name);
         }
     }

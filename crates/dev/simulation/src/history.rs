@@ -27,6 +27,8 @@ pub struct History {
     pub leaders: BTreeMap<u64, u64>,
     /// The views that any manager has published, by their index.
     pub views: BTreeMap<u64, View>,
+    /// The log index of each backup that has been verified, by the content of its file. Decrypting it at each check is slow.
+    pub verified_backups: BTreeMap<Vec<u8>, u64>,
     /// The highest index that a user has seen, in a read or after a write.
     pub acknowledged_index: u64,
     /// The names of the configs whose creation was acknowledged, with an index that has them.

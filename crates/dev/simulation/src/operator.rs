@@ -1,5 +1,7 @@
 //! The operations of an operator on nodes: init, join, promote, demote, drain, remove and leave.
 
+use std::time::Duration;
+
 use control::Control;
 use engine_json::{InitRequest, JoinRequest};
 use model::{Availability, NodeId, NodeSpec, Role};
@@ -7,7 +9,7 @@ use rand::Rng;
 use rand::seq::IteratorRandom;
 
 use crate::cluster::Cluster;
-use crate::host::{Host, HostId};
+use crate::host::{Crash, Host, HostId};
 use crate::network::address_of;
 use crate::workload::{log, read};
 use crate::{clock, controllers, faults, history, probes, volume};
@@ -83,14 +85,24 @@ pub fn start_operation(cluster: &mut Cluster) {
     leave_if_removed(cluster);
     if let Some(id) = affected.filter(|_| cluster.rng.random_ratio(2, 3)) {
         // The most delicate moment is when the leader has changed the group, and the host does not know it yet.
-        let voter_count = |cluster: &Cluster| {
-            let members = cluster.leader().map(|(_, control)| control.proposer().status().members);
-            members.unwrap_or_default().iter().filter(|member| member.is_voter()).count()
-        };
         let (before, deadline) = (voter_count(cluster), clock::now() + cluster.millis(0..500));
         cluster.run_while(|cluster| voter_count(cluster) == before && clock::now() < deadline);
         faults::inject_into(cluster, id);
     }
+}
+
+/// Lets a host join as a manager, and kills its daemon as soon as it has a vote. Random faults rarely hit that moment.
+pub fn crash_joining_manager(cluster: &mut Cluster) {
+    let Some(id) = cluster.choose(Host::is_inactive) else { return };
+    let before = voter_count(cluster);
+    join(cluster, id, Role::Manager);
+    cluster.run_while(|cluster| voter_count(cluster) == before);
+    cluster.crash(id, Crash::Process, Duration::ZERO);
+}
+
+fn voter_count(cluster: &Cluster) -> usize {
+    let members = cluster.leader().map(|(_, control)| control.proposer().status().members);
+    members.unwrap_or_default().iter().filter(|member| member.is_voter()).count()
 }
 
 /// Does what an operator does after an incident: activates drained nodes, lets removed ones leave, reconnects those

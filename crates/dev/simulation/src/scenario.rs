@@ -58,7 +58,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
         }
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Wan => wan::run(&mut cluster, operation_count),
-        Workload::Controllers => run_controllers(&mut cluster, operation_count),
+        Workload::Controllers => run_controllers(&mut cluster, operation_count, Procedure::of_seed(seed)),
     };
     cluster.hosts.iter().for_each(invariants::check_disk);
     let (entries, terms) = history::with(|history| (history.latest_view().index(), history.leaders.len()));
@@ -99,15 +99,23 @@ fn run_services(cluster: &mut Cluster, operation_count: u32) -> Duration {
             cluster.run_for(Duration::from_millis(500));
             converge(cluster);
         }
+        3 | 4 => {
+            operator::crash_joining_manager(cluster);
+            converge(cluster);
+        }
+        5 | 6 => {
+            cluster.on_manager(workload::exhaust_host_port);
+            cluster.run_for(Duration::from_millis(500));
+            converge(cluster);
+        }
         _ => {}
     }
     convergence
 }
 
 /// Has half of the operations, since it also waits for controllers.
-fn run_controllers(cluster: &mut Cluster, operation_count: u32) -> Duration {
+fn run_controllers(cluster: &mut Cluster, operation_count: u32, procedure: Procedure) -> Duration {
     controllers::run_without_faults(cluster);
-    let procedure = Procedure::choose(cluster);
     if let Procedure::BeforeFaults(run) = procedure {
         run(cluster);
     }

@@ -66,6 +66,13 @@ pub fn start_operation(cluster: &mut Cluster) {
     }
 }
 
+/// Creates a service with a host port, and with more replicas than there are nodes.
+pub async fn exhaust_host_port(control: Control) {
+    let view = control.view();
+    let notation = format!("gateway x{} host=8081:80 delay=0s", view.node_count() + 1);
+    log("create a service", control.create_service(service_spec(&view, &notation)).await);
+}
+
 /// Starts to create a config on a random manager.
 pub fn start_write(cluster: &mut Cluster) {
     let name = format!("config-{:x}", cluster.rng.random::<u64>());

@@ -6,7 +6,6 @@ use control::Rotation;
 use identity::UnlockKey;
 use membership::LocalState;
 use model::{ClusterSpec, Role};
-use rand::seq::IndexedRandom;
 use tokio::sync::oneshot;
 use tokio_stream::StreamExt;
 use wire::pb;
@@ -39,8 +38,9 @@ const PROCEDURES: [Procedure; 7] = [
 ];
 
 impl Procedure {
-    pub fn choose(cluster: &mut Cluster) -> Self {
-        *PROCEDURES.choose(&mut cluster.rng).expect("there are procedures")
+    /// Returns the procedures in turn, so that the first seeds cover all of them.
+    pub fn of_seed(seed: u64) -> Self {
+        PROCEDURES[(seed % PROCEDURES.len() as u64) as usize]
     }
 }
 
