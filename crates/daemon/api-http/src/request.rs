@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 
 use crate::access::Access;
 use crate::ignored_input::IgnoredInput;
-use crate::shared_body::DRAIN_TIMEOUT;
+use crate::shared_body;
 
 /// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.
 const JSON_BYTES_MAX: usize = 2 << 20;
@@ -284,9 +284,8 @@ struct DrainOnDrop(Option<BodyDataStream>);
 
 impl Drop for DrainOnDrop {
     fn drop(&mut self) {
-        if let (Some(mut body), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            let drain = async move { while let Some(Ok(_)) = body.next().await {} };
-            runtime.spawn(async move { tokio::time::timeout(DRAIN_TIMEOUT, drain).await });
+        if let (Some(body), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
+            runtime.spawn(shared_body::drain(Body::from_stream(body)));
         }
     }
 }

@@ -6,10 +6,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-/// Timeout for draining a body that is no longer needed; a local upload of a few GB takes less.
-pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which a response waits for the rest of its request; a local upload of a few GB takes less.
+const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 10 });
+/// The silence after which a body is no longer drained, which closes its connection.
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request body that is shared with its handler.
 #[derive(Clone)]
@@ -41,14 +44,14 @@ impl SharedBody {
 
     /// Drains the body. A client that is still writing when the connection is closed reports a broken pipe, and never
     /// reads the response.
-    pub async fn drain(mut self) {
-        let rest = async {
-            while let Some(Ok(_)) =
-                std::future::poll_fn(|context| Pin::new(&mut self).poll_frame(context)).await
-            {}
-        };
-        // After the timeout, the connection is closed.
-        drop(tokio::time::timeout(DRAIN_TIMEOUT, rest).await);
+    ///
+    /// A long upload is drained in the background, so that its client can read the response and stop.
+    pub async fn drain(self) {
+        let mut rest = Box::pin(drain(axum::body::Body::new(self)));
+        if tokio::time::timeout(RESPONSE_DELAY_MAX, &mut rest).await.is_err() {
+            // Ends with the connection.
+            tokio::spawn(rest);
+        }
     }
 
     fn with_state<T>(&self, operation: impl FnOnce(&mut BodyState) -> T) -> T {
@@ -79,5 +82,38 @@ impl Body for SharedBody {
             Some(_) => SizeHint::default(),
             None => state.body.size_hint(),
         })
+    }
+}
+
+/// Reads a body until it ends, fails or stalls.
+pub(crate) async fn drain(mut body: axum::body::Body) {
+    while let Ok(Some(Ok(_))) = tokio::time::timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await {}
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use hyper_util::rt::TokioIo;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn connection_stays_open_for_an_upload_that_outlasts_its_refusal() {
+        let (mut client, server) = tokio::io::duplex(4096);
+        let refuse = service_fn(async |request: http::Request<Incoming>| {
+            SharedBody::new(request.into_body()).drain().await;
+            http::Response::builder().status(500).body(String::new())
+        });
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(server), refuse));
+        client.write_all(b"POST / HTTP/1.1\r\nContent-Length: 1048576\r\n\r\n").await.unwrap();
+        let mut status = [0; 12];
+        client.read_exact(&mut status).await.unwrap();
+
+        let upload = client.write_all(&vec![0; 1 << 20]).await;
+
+        assert_eq!(&status, b"HTTP/1.1 500");
+        assert!(upload.is_ok(), "{upload:?}");
     }
 }

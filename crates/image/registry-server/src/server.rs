@@ -27,8 +27,10 @@ use crate::routes;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Limit for the headers of a request, and for the part of its body that is read ahead.
 const READ_BUFFER_BYTES_MAX: usize = 128 << 10;
-/// Timeout for draining a body that is no longer needed.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which an error response waits for the rest of its request.
+const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(10);
+/// The silence after which a body is no longer drained, which closes its connection.
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for requests in progress at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -130,8 +132,10 @@ async fn handle_request(
     response.headers_mut().insert("docker-distribution-api-version", version);
     if !response.status().is_success() {
         // A client that is still writing when the connection is closed never reads the error response.
-        let rest = async { while let Some(Ok(_)) = body.frame().await {} };
-        drop(tokio::time::timeout(DRAIN_TIMEOUT, rest).await);
+        let drain = tokio::spawn(async move {
+            while let Ok(Some(Ok(_))) = tokio::time::timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await {}
+        });
+        let _continues_in_background = tokio::time::timeout(RESPONSE_DELAY_MAX, drain).await;
     }
     response
 }
