@@ -45,8 +45,16 @@ fn only_nodes_send_into_overlays() {
         (0..3).try_for_each(|_| receiver.check_dropped(&worker, &manager))
     });
 
-    lab.drover("m1", DISABLE).success();
+    // No daemon restores the rules.
+    lab.run_lab("kill", &["--daemon", "w1"]).success();
+    lab.sh("w1", "nft flush ruleset").success();
     lab.sh("w2", "nft delete table inet drover_tunnel").success();
+    for sender in outsiders.iter().chain([&forged]) {
+        receiver.check_dropped(sender, &manager).unwrap();
+    }
+    lab.run_lab("start", &["w1"]).success();
+
+    lab.drover("m1", DISABLE).success();
     for sender in &outsiders {
         receiver.check_dropped(sender, &on_host("m1", &w1)).unwrap();
     }
