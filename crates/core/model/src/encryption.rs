@@ -83,7 +83,7 @@ pub struct TunnelStatus {
     /// The public keys, by generation.
     pub keys: BTreeMap<u64, TunnelKey>,
     pub implementation: Option<TunnelImplementation>,
-    /// The first nodes that do not answer in [`EncryptionPhase::Probing`].
+    /// The first nodes that do not answer on the path that the next phase uses.
     pub unreachable: Vec<NodeId>,
     /// The reason why the epoch is not applied; otherwise empty.
     pub error: String,

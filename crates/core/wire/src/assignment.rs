@@ -196,7 +196,7 @@ pub struct AssignedNode {
 pub struct AssignedDataPath {
     /// Only for other nodes: the public key in use.
     pub tunnel_key: Option<model::TunnelKey>,
-    /// The receiver tests its tunnel to this node.
+    /// The receiver tests the path to this node that the next phase uses.
     pub is_probed: bool,
     /// Only for the node itself. Boxed, so that other items do not grow.
     pub tunnel: Option<Box<AssignedTunnel>>,

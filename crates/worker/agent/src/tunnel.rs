@@ -26,7 +26,7 @@ pub struct TunnelPeer {
     pub address: IpAddr,
     /// Absent until the node has reported a key of the generation in use.
     pub key: Option<TunnelKey>,
-    /// It has to answer through the tunnel before the phase is complete.
+    /// It has to answer on the path of the next phase before the phase is complete.
     pub is_probed: bool,
 }
 
