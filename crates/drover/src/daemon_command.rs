@@ -183,7 +183,7 @@ impl Tasks {
             self.running.spawn(endpoint.serve(daemon.clone(), self.stop.subscribe()));
         }
         let connections =
-            ReceiverStream::new(manager_connections).map(|tunnel| Box::new(tunnel) as Connection);
+            ReceiverStream::new(manager_connections).map(|stream| Box::new(stream) as Connection);
         let managers = (Listener::Managers(connections.boxed()), Access::Forwarded);
         for (listener, access) in listeners.unix.drain(..).chain([managers]) {
             self.running.spawn(docker_api::serve(listener, access, daemon.clone(), self.stop.subscribe()));

@@ -13,7 +13,7 @@ use content_exchange::{ContentExchange, ContentProvider};
 use daemon::registry::{ClusterLink, NodeRegistry, RegistryOptions};
 use daemon::{BuildHost, Daemon, MissingAddresses, NodeParts};
 use dataplane::Dataplane;
-use identity::{AnyManager, Tunnel};
+use identity::{AnyManager, GrpcStream};
 use image::{ImageStore, LocalRegistry};
 use local_network::LocalNetworks;
 use membership::{ControllerResources, Member};
@@ -43,7 +43,7 @@ pub struct Assembly {
     pub registry: Option<NodeRegistry>,
     pub dataplane: Dataplane,
     /// The connections of managers to the Engine API of this host.
-    pub manager_connections: mpsc::Receiver<Tunnel>,
+    pub manager_connections: mpsc::Receiver<GrpcStream>,
 }
 
 /// Opens all components, and resumes the membership of this host.
@@ -85,7 +85,7 @@ async fn open_node_parts(
     id: &str,
     cluster: &ClusterLink,
     managers: watch::Sender<Option<AnyManager>>,
-    api_connections: mpsc::Sender<Tunnel>,
+    api_connections: mpsc::Sender<GrpcStream>,
 ) -> anyhow::Result<(NodeParts, Option<NodeRegistry>)> {
     let host = detect_host(config);
     let content_exchange = ContentExchange::default();

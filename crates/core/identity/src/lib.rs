@@ -8,7 +8,7 @@
 //! * [`serve`], and [`channel`] to managers or [`node_channel`] to any node, are the ends of gRPC connections. Handlers
 //!   authorize callers with [`require_manager`] or [`require_node`].
 //! * [`AnyManager`] sends a request to one manager after the other until one answers.
-//! * [`Tunnel`] is a byte stream over such a connection.
+//! * [`GrpcStream`] is a byte stream over such a connection.
 //! * [`Latency`] has the round-trip times of these connections, by which timeouts between distant nodes are extended.
 //! * [`KeyStore`] encrypts the secrets on a node's disk if the cluster has autolock, which requires an
 //!   [`UnlockKey`] after a restart.
@@ -27,6 +27,7 @@ mod caller;
 mod certificate;
 mod chain;
 mod channel;
+mod grpc_stream;
 mod join;
 mod key_store;
 mod latency;
@@ -40,7 +41,6 @@ pub mod tcp;
 mod tls;
 mod tls_state;
 mod token;
-mod tunnel;
 mod unlock_key;
 mod user;
 mod verify;
@@ -51,6 +51,7 @@ pub use ca_server::{Authority, CaServer, CaSource, CertifyError, NewNode, Tokens
 pub use caller::{NODE_REMOVED_DETAILS, require_manager, require_node};
 pub use certificate::{Error as CertificateError, Issuer};
 pub use channel::{channel, node_channel, small_window_channel};
+pub use grpc_stream::GrpcStream;
 pub use join::{JoinError, Joined, RenewError, cancel_join, join, renew};
 pub use key_store::KeyStore;
 pub use latency::Latency;
@@ -61,7 +62,6 @@ pub use root::{Error as RootError, RootCa, Subject, VALIDITY_DEFAULT};
 pub use serve::serve;
 pub use tls::Tls;
 pub use token::{InvalidToken, JoinToken};
-pub use tunnel::Tunnel;
 pub use unlock_key::{InvalidUnlockKey, UnlockKey};
 pub use user::{UserCertificate, UserCredentials, accept_user};
 

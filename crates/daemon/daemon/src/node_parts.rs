@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
 use dataplane::Dataplane;
 use engine::Engine;
-use identity::{AnyManager, Role, Tls, Tunnel};
+use identity::{AnyManager, GrpcStream, Role, Tls};
 use image::ImageStore;
 use membership::{
     BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment,
@@ -44,7 +44,7 @@ pub struct NodeParts {
     /// The content that other nodes can read from this one.
     pub content_providers: Arc<[Box<dyn ContentProvider>]>,
     /// Receives the connections of managers to the Engine API of this host.
-    pub api_connections: mpsc::Sender<Tunnel>,
+    pub api_connections: mpsc::Sender<GrpcStream>,
     /// The managers, for components that ask them; set while the host is part of a cluster.
     pub managers: watch::Sender<Option<AnyManager>>,
     pub engine: Engine,
@@ -81,7 +81,7 @@ impl NodeEnvironment for NodeParts {
         (self.host.cpus * STARTS_PER_CPU) as usize
     }
 
-    fn api_connections(&self) -> mpsc::Sender<Tunnel> {
+    fn api_connections(&self) -> mpsc::Sender<GrpcStream> {
         self.api_connections.clone()
     }
 

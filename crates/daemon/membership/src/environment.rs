@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use agent::Agent;
-use identity::{Tls, Tunnel};
+use identity::{GrpcStream, Tls};
 use model::{NodeDescription, NodeId};
 use tokio::sync::mpsc;
 
@@ -25,7 +25,7 @@ pub trait NodeEnvironment: Send + Sync {
     fn start_concurrency(&self) -> usize;
 
     /// Returns the receiver of the connections of managers to the Engine API of this host.
-    fn api_connections(&self) -> mpsc::Sender<Tunnel>;
+    fn api_connections(&self) -> mpsc::Sender<GrpcStream>;
 
     /// Returns the part of this host that a worker uses. `manager_port` is where the node listens while it is a manager.
     fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerEnvironment>;

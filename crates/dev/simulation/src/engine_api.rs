@@ -10,7 +10,7 @@ use axum::{Json, Router};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use identity::Tunnel;
+use identity::GrpcStream;
 use problem_monitor::{ProblemState, Snapshot};
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
@@ -18,17 +18,17 @@ use tokio_stream::StreamExt;
 use crate::host::HostId;
 
 /// Serves the connections that an agent accepts, until it has stopped.
-pub fn serve(host: HostId, problems: Arc<ProblemState>) -> mpsc::Sender<Tunnel> {
+pub fn serve(host: HostId, problems: Arc<ProblemState>) -> mpsc::Sender<GrpcStream> {
     let (sender, mut connections) = mpsc::channel(1);
     tokio::spawn(async move {
-        while let Some(tunnel) = connections.recv().await {
+        while let Some(stream) = connections.recv().await {
             let routes = Router::new()
                 .route("/drover/volumes/{name}/import", post(import))
                 .route("/drover/load", post(crate::controllers::report_load))
                 .route("/drover/problems/state", get(problem_state).with_state(problems.clone()))
                 .with_state(host);
             let service = TowerToHyperService::new(routes);
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(tunnel), service));
+            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
     sender

@@ -10,7 +10,7 @@ use agent::{
     RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
 };
 use bytes::Bytes;
-use identity::{Tls, Tunnel};
+use identity::{GrpcStream, Tls};
 use membership::{BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, WorkerEnvironment};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
 use problem_monitor::ProblemState;
@@ -245,7 +245,7 @@ impl membership::NodeEnvironment for FakeHost {
         4
     }
 
-    fn api_connections(&self) -> mpsc::Sender<Tunnel> {
+    fn api_connections(&self) -> mpsc::Sender<GrpcStream> {
         engine_api::serve(self.0.host, self.0.state().problems.clone())
     }
 

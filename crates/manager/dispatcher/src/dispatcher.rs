@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use consensus::Proposer;
 use futures_util::{Stream, StreamExt};
-use identity::{Tls, Tunnel};
+use identity::{GrpcStream, Tls};
 use model::{NodeId, TaskId, Timestamp};
 use store::View;
 use tokio::sync::{mpsc, watch};
@@ -190,7 +190,7 @@ impl Dispatcher {
     }
 
     /// Connects to the Engine API of a node. The crate `node-client` sends requests over such connections.
-    pub async fn connect_node(&self, node: NodeId) -> Result<Tunnel, ConnectError> {
+    pub async fn connect_node(&self, node: NodeId) -> Result<GrpcStream, ConnectError> {
         let request = pb::ConnectionRequest { id: identity::random_id(), node_id: node.to_string() };
         let NodeStream { incoming, outgoing } = match self.logs.outbox_of(node) {
             Some(agent) => {
@@ -205,7 +205,7 @@ impl Dispatcher {
                 stream_broker::open_through_managers(managers, &self.tls, open).await?
             }
         };
-        Ok(Tunnel::new(incoming, outgoing))
+        Ok(GrpcStream::new(incoming, outgoing))
     }
 }
 

@@ -10,7 +10,7 @@ use http::Uri;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::rt::TokioIo;
-use identity::Tunnel;
+use identity::GrpcStream;
 
 use crate::Error;
 
@@ -43,7 +43,7 @@ impl tower::Service<Uri> for Connector {
 }
 
 /// A connection to the Engine API of a node.
-pub(crate) struct NodeConnection(TokioIo<Tunnel>);
+pub(crate) struct NodeConnection(TokioIo<GrpcStream>);
 
 impl Connection for NodeConnection {
     fn connected(&self) -> Connected {

@@ -20,7 +20,7 @@ use agent::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use identity::{JoinToken, KeyStore, NodeIdentity, Tls, Tunnel};
+use identity::{GrpcStream, JoinToken, KeyStore, NodeIdentity, Tls};
 use model::{EngineDescription, NodeDescription, Platform, TaskId, Timestamp, TlsInfo};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc, watch};
@@ -84,8 +84,8 @@ async fn main() -> Result<()> {
 }
 
 /// Responds to requests of a manager for containers and for resource usage, as the Engine API of a node does.
-fn serve_containers() -> mpsc::Sender<Tunnel> {
-    let (sender, mut connections) = mpsc::channel::<Tunnel>(1);
+fn serve_containers() -> mpsc::Sender<GrpcStream> {
+    let (sender, mut connections) = mpsc::channel::<GrpcStream>(1);
     tokio::spawn(async move {
         while let Some(mut connection) = connections.recv().await {
             tokio::spawn(async move {

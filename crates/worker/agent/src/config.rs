@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use file_system::FileSystem;
-use identity::{Role, Tls, Tunnel};
+use identity::{GrpcStream, Role, Tls};
 use model::{NodeId, Timestamp};
 use tokio::sync::mpsc;
 
@@ -20,7 +20,7 @@ pub struct Config {
     pub concurrency: usize,
     pub clock: fn() -> Timestamp,
     /// Receives the connections of managers to the Engine API of this node.
-    pub api_connections: mpsc::Sender<Tunnel>,
+    pub api_connections: mpsc::Sender<GrpcStream>,
 }
 
 /// The parameters of connections to managers.

@@ -1,7 +1,7 @@
 //! Connections that managers open to the Engine API of this node.
 
 use bytes::Bytes;
-use identity::Tunnel;
+use identity::GrpcStream;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
@@ -15,12 +15,12 @@ const MESSAGE_QUEUE_CAPACITY: usize = 8;
 /// Accepts the connections of managers.
 pub(crate) struct Connections {
     /// Receives the connections that were opened.
-    accepted: mpsc::Sender<Tunnel>,
+    accepted: mpsc::Sender<GrpcStream>,
     opening: JoinSet<()>,
 }
 
 impl Connections {
-    pub fn new(accepted: mpsc::Sender<Tunnel>) -> Self {
+    pub fn new(accepted: mpsc::Sender<GrpcStream>) -> Self {
         Self { accepted, opening: JoinSet::new() }
     }
 
@@ -35,7 +35,7 @@ impl Connections {
             debug_assert!(sent.is_ok(), "a new queue has room for its first message");
             match client.accept_connection(ReceiverStream::new(messages)).await {
                 Ok(response) => {
-                    let _api_stopped = accepted.send(Tunnel::new(response.into_inner(), outgoing)).await;
+                    let _api_stopped = accepted.send(GrpcStream::new(response.into_inner(), outgoing)).await;
                 }
                 Err(status) => tracing::debug!(%status, "a manager has canceled a connection"),
             }

@@ -8,7 +8,7 @@ use agent::{Agent, Connection};
 use consensus::{ClusterState, Config, Proposer, Raft, Start};
 use control::Control;
 use dispatcher::{Dispatcher, ManagerAddresses};
-use identity::{Role, Tls, Tunnel};
+use identity::{GrpcStream, Role, Tls};
 use model::{Meta, Node, NodeId, NodeState, Task, TaskId, TaskState, Timestamp};
 use store::Change;
 use tempfile::TempDir;
@@ -68,7 +68,7 @@ pub struct Server {
 pub struct Worker {
     pub host: Arc<FakeRuntime>,
     /// The connections of managers to its Engine API.
-    pub connections: mpsc::Receiver<Tunnel>,
+    pub connections: mpsc::Receiver<GrpcStream>,
     pub managers: watch::Receiver<Vec<String>>,
     pub assigned_managers: watch::Receiver<Vec<String>>,
     stop: watch::Sender<bool>,

@@ -31,9 +31,9 @@ async fn start(version: FormatVersion, api: Router) -> NodeClient {
     let client = NodeClient::new(cluster.dispatcher.clone());
     tokio::spawn(async move {
         let (_cluster, _server, mut worker) = (cluster, server, worker);
-        while let Some(tunnel) = worker.connections.recv().await {
+        while let Some(stream) = worker.connections.recv().await {
             let service = TowerToHyperService::new(api.clone());
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(tunnel), service));
+            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));
         }
     });
     client

@@ -19,21 +19,21 @@ const MESSAGE_BYTES_MAX: usize = 256 << 10;
 ///
 /// The end of the messages is the end of that direction. If the call is aborted, reading fails.
 #[derive(Debug)]
-pub struct Tunnel {
+pub struct GrpcStream {
     incoming: Streaming<pb::ConnectionData>,
     /// The rest of the last message.
     unread: Bytes,
     outgoing: PollSender<pb::ConnectionData>,
 }
 
-impl Tunnel {
+impl GrpcStream {
     /// Creates a connection from the messages of a call.
     pub fn new(incoming: Streaming<pb::ConnectionData>, outgoing: mpsc::Sender<pb::ConnectionData>) -> Self {
         Self { incoming, unread: Bytes::new(), outgoing: PollSender::new(outgoing) }
     }
 }
 
-impl AsyncRead for Tunnel {
+impl AsyncRead for GrpcStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -53,7 +53,7 @@ impl AsyncRead for Tunnel {
     }
 }
 
-impl AsyncWrite for Tunnel {
+impl AsyncWrite for GrpcStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
