@@ -27,11 +27,17 @@ pub fn changed_definitions<'o>(
         if let Some(Object::Service(service)) = object { chains(&service.spec) } else { Vec::new() }
     });
     let has_other_chains = old_chains != new_chains;
-    sides.into_iter().flatten().flat_map(|(all, ..)| all.keys()).filter(move |name| {
+    let pending = [before, after].map(|object| {
+        let Some(Object::Service(service)) = object else { return None };
+        service.pending.as_ref().map(|update| (update.spec.middlewares(), update.spec.stack()))
+    });
+    let pending = pending.into_iter().flatten().filter(move |_| pending[0] != pending[1]);
+    let current = sides.into_iter().flatten().flat_map(|(all, ..)| all.keys()).filter(move |name| {
         let [before, after] =
             sides.map(|side| side.map(|(all, stack, is_shared)| (all.get(*name), stack, is_shared)));
         has_other_chains || before != after
-    })
+    });
+    current.chain(pending.flat_map(|(all, _)| all.keys()))
 }
 
 /// Returns the services that may use these references, also through chains.

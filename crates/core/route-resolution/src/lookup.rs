@@ -22,6 +22,8 @@ pub enum Unresolved {
          it: use an option set, or remove that user, check the definition and run `drover service update --force {service}`"
     )]
     NotShared { name: String, service: String },
+    #[error("the middleware {name} is only in a pending update: see `drover service why {service}`")]
+    Pending { name: String, service: String },
     #[error("the services {} and {} define the middleware {name} differently: rename one", services[0], services[1])]
     Ambiguous { name: String, services: [String; 2] },
     #[error("the middleware {name} is bound to {origin}, which does not provide it: define it there")]
@@ -111,6 +113,9 @@ impl<'v> Lookup<'v> {
         }
         let mut definers = vec![definer];
         definers.extend(self.view.services_defining_in(&own, &reference).map(|service| &service.spec));
+        // A pending update of the service itself moves the binding when it starts.
+        let pending = self.view.pending_specs_defining_in(&own, &reference);
+        definers.extend(pending.filter(|spec| spec.name != self.spec.name));
         conflict(self.view, &definers, &reference)
             .map_or(Ok(()), |services| Err(Unresolved::Ambiguous { name: name.to_owned(), services }))
     }
@@ -168,12 +173,16 @@ impl<'v> Lookup<'v> {
     }
 
     fn missing(&self, name: String, bound: Option<MiddlewareOrigin>) -> Unresolved {
-        let mut unshared = self.view.services_defining(&Reference::Middleware(name.clone()));
+        let reference = Reference::Middleware(name.clone());
+        let mut unshared = self.view.services_defining(&reference);
         let unshared =
             unshared.find(|it| bound.as_ref().is_none_or(|origin| *origin == MiddlewareOrigin::of(&it.spec)));
         match (unshared, bound) {
             (Some(service), _) => Unresolved::NotShared { name, service: service.spec.name.clone() },
-            (None, Some(origin)) => Unresolved::Removed { name, origin },
+            (None, Some(origin)) => match self.view.pending_specs_defining_in(&origin, &reference).next() {
+                Some(spec) => Unresolved::Pending { name, service: spec.name.clone() },
+                None => Unresolved::Removed { name, origin },
+            },
             (None, None) => Unresolved::NoMiddleware(name),
         }
     }

@@ -32,5 +32,5 @@ fn closing_warning(before: &View, after: &View, Service { spec, .. }: &Service) 
     let (_, route) =
         old.iter().zip(new.iter()).find(|(old, new)| !old.policy.is_closed() && new.policy.is_closed())?;
     let cause = Resolution::of(after, spec).failure(route)?;
-    Some(format!("this closes the route {route} of service {} while {cause}", spec.name))
+    Some(format!("this closes the route {route} of service {}, because {cause}", spec.name))
 }

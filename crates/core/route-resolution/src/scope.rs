@@ -43,9 +43,12 @@ impl Scope {
         specs.filter(|spec| is_own || spec.endpoint.shares_middlewares).collect()
     }
 
-    /// Returns the own origin if it defines a middleware, shared or not. A namesake never replaces that definition.
+    /// Returns the own origin if it defines a middleware, shared or not, or will after a pending update. A namesake
+    /// never replaces that definition.
     pub(crate) fn defining_origin(&self, view: &View, reference: &Reference) -> Option<MiddlewareOrigin> {
-        view.services_defining_in(&self.origin, reference).next().map(|_| self.origin.clone())
+        let is_defined = view.services_defining_in(&self.origin, reference).next().is_some()
+            || view.pending_specs_defining_in(&self.origin, reference).next().is_some();
+        is_defined.then(|| self.origin.clone())
     }
 
     /// Returns the services that define a middleware in the own origin, or else those that share one.

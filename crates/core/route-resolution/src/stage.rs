@@ -29,8 +29,8 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
         .iter()
         .filter(|(_, extent)| **extent == ServiceExtent::Whole)
         .filter_map(|(id, _)| view.service(*id));
-    let mut affected =
-        crate::dependents(view, written.clone().flat_map(|service| service.spec.middlewares().keys()));
+    let specs = written.clone().flat_map(|service| service.active_specs());
+    let mut affected = crate::dependents(view, specs.flat_map(|spec| spec.middlewares().keys()));
     affected.extend(written.map(|service| service.id));
     affected
 }

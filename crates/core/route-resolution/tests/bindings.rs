@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{LabelFormat, STACK_LABEL, Service};
+use model::{LabelFormat, PendingUpdate, STACK_LABEL, Service};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use route::{Middleware, Reference};
@@ -40,12 +40,21 @@ fn service(name: &str, words: &str) -> Service {
 }
 
 /// Replaces the spec of a service as an automatic rollback does, or removes a service without words. Then plans.
+/// With `later` before the name, the spec becomes a pending update.
 fn apply(cluster: &mut TestCluster, step: &str) {
+    let pending_step = step.strip_prefix("later ");
+    let step = pending_step.unwrap_or(step);
     let (name, words) = step.split_once(' ').unwrap_or((step, ""));
     let (before, next) = (cluster.view.clone(), service(name, words));
     cluster.edit(|draft| match before.service(next.id) {
         _ if words.is_empty() => draft.delete(Key::Service(next.id)),
-        Some(current) => draft.put(Service { spec: next.spec, ..Service::clone(current) }),
+        Some(current) if pending_step.is_some() => {
+            let Service { spec, spec_version, .. } = next;
+            let update =
+                PendingUpdate { spec, spec_version, since: Default::default(), blockers: Vec::new() };
+            draft.put(Service { pending: Some(update.into()), ..Service::clone(current) });
+        }
+        Some(current) => draft.put(Service { spec: next.spec, pending: None, ..Service::clone(current) }),
         None => draft.put(next),
     });
     let planned = cluster.plan_incremental(plan, &Touched::between(&before, &cluster.view));
@@ -86,6 +95,20 @@ fn route_closes_instead_of_taking_a_namesake() {
     check("a_x m | shop_web >m >no | shop_web >m >no m | shop_web >m >no", "bound to stack shop");
     check("a_x m | shop_web >m m | shop_web >m", "bound to stack shop");
     check("a_x m | shop_web >m | shop_web >n n | a_x | b_x m | shop_web >m", "bound to stack a");
+}
+
+#[test]
+fn pending_definition_of_the_own_stack_excludes_a_namesake() {
+    for (steps, expected) in [
+        ("later shop_x m | shop_web >m", "only in a pending update"),
+        ("later shop_x m | shop_web >m | shop_x m", "/shop/m"),
+        ("later shop_x m | shop_web >m | shop_x n", "bound to stack shop"),
+        ("shop_web >m | later shop_x m", "differently"),
+        ("shop_web >c | later shop_x m", "differently"),
+        ("shop_web >m | later shop_web >m m", "/a/m"),
+    ] {
+        check(&format!("a_x m c=m | shop_x n | {steps}"), expected);
+    }
 }
 
 #[test]
@@ -175,9 +198,11 @@ fn bindings_are_limited_and_unused_ones_are_dropped() {
 fn step() -> impl Strategy<Value = String> {
     let names = select(vec!["a_x", "a_y", "b_x", "shop_x", "a"]);
     let words = subsequence(vec!["m", "c=m", "d=c"], 0..=2);
-    (names, words, prop::bool::weighted(0.2)).prop_map(|(name, words, is_upper_case)| {
-        format!("{name} {}", if is_upper_case { "M".to_owned() } else { words.join(" ") })
-    })
+    (names, words, prop::bool::weighted(0.2), select(vec!["", "", "later "])).prop_map(
+        |(name, words, is_upper_case, time)| {
+            format!("{time}{name} {}", if is_upper_case { "M".to_owned() } else { words.join(" ") })
+        },
+    )
 }
 
 const ROUTERS: &str = "shop_web >m >M >c >d";
@@ -198,7 +223,7 @@ proptest! {
         let (mut former, mut last) = (BTreeMap::new(), Vec::new());
 
         for step in [ROUTERS.to_owned()].iter().chain(&after) {
-            let key = || Key::Service(service(step.split(' ').next().unwrap(), "").id);
+            let key = || Key::Service(service(step.split(' ').find(|word| *word != "later").unwrap(), "").id);
             let old = cluster.view.get(key());
             apply(&mut cluster, step);
 
@@ -216,7 +241,7 @@ proptest! {
                 prop_assert_eq!(prefix.ends_with('M'), index == 1);
                 prop_assert!(index == 1 || !has_own_definition || prefix == "/shop/m");
                 let name = if index == 1 { "M" } else { "m" };
-prop_assert_eq!(&*former.entry(name).or_insert(prefix.clone()), prefix);
+                prop_assert_eq!(&*former.entry(name).or_insert(prefix.clone()), prefix);
             }
             last = prefixes;
         }

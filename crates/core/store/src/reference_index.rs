@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{MiddlewareOrigin, Service, ServiceId};
+use model::{MiddlewareOrigin, Service, ServiceId, ServiceSpec};
 use route::Reference;
 
 use crate::View;
@@ -13,6 +13,8 @@ use crate::table::Set;
 enum Relation {
     Defines,
     DefinesIn(MiddlewareOrigin),
+    /// The definition is in a pending update.
+    WillDefineIn(MiddlewareOrigin),
     RefersTo,
 }
 
@@ -38,12 +40,19 @@ impl ReferenceIndex {
     }
 }
 
-fn entries(Service { id, spec, .. }: &Service) -> BTreeSet<Entry> {
+fn entries(Service { id, spec, pending, .. }: &Service) -> BTreeSet<Entry> {
     let defined = spec.middlewares().keys().flat_map(|name| {
         [Relation::Defines, Relation::DefinesIn(MiddlewareOrigin::of(spec))]
             .map(|relation| (relation, name.clone(), *id))
     });
-    defined.chain(spec.references().into_iter().map(|name| (Relation::RefersTo, name, *id))).collect()
+    let pending = pending.iter().flat_map(|update| {
+        let names = update.spec.middlewares().keys();
+        names.map(|name| (Relation::WillDefineIn(MiddlewareOrigin::of(&update.spec)), name.clone(), *id))
+    });
+    defined
+        .chain(pending)
+        .chain(spec.references().into_iter().map(|name| (Relation::RefersTo, name, *id)))
+        .collect()
 }
 
 impl View {
@@ -68,6 +77,16 @@ impl View {
             .references
             .services(Relation::DefinesIn(origin.clone()), reference.clone())
             .filter_map(|id| self.service(id))
+    }
+
+    /// Returns the specs of one origin's pending updates that define the middleware of a reference.
+    pub fn pending_specs_defining_in<'a>(
+        &'a self,
+        origin: &MiddlewareOrigin,
+        reference: &Reference,
+    ) -> impl Iterator<Item = &'a ServiceSpec> + use<'a> {
+        let ids = self.indexes.references.services(Relation::WillDefineIn(origin.clone()), reference.clone());
+        ids.filter_map(|id| Some(self.service(id)?.requested_spec()))
     }
 
     /// Returns the services whose routes or middlewares have a reference.
