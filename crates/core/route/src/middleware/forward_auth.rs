@@ -23,6 +23,9 @@ pub struct ForwardAuth {
     /// The limit of the body of the server's response. The proxy's own limit applies too.
     #[serde(default)]
     pub body_limit_bytes: Option<usize>,
+    /// The server gets the `X-Forwarded-*` headers that earlier middlewares set, instead of the proxy's own.
+    #[serde(default)]
+    pub trusts_custom_headers: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +54,7 @@ impl ForwardAuth {
             cookies: Vec::new(),
             preserves_method: false,
             body_limit_bytes: None,
+            trusts_custom_headers: false,
         }
     }
 

@@ -87,7 +87,7 @@ fn compress(object: &mut Object<'_>) -> Option<Middleware> {
 
 fn forward_auth(object: &mut Object<'_>, stack: Option<&str>) -> Option<Middleware> {
     // The trusted proxies of the cluster decide whose headers are believed.
-    object.flag("forwardauth.trustforwardheader");
+    let trusts_custom_headers = object.flag("forwardauth.trustforwardheader");
     let names = |text| Ok(values::list(text).map(str::to_owned).collect());
     Some(Middleware::ForwardAuth(Box::new(ForwardAuth {
         request_headers: object
@@ -98,6 +98,7 @@ fn forward_auth(object: &mut Object<'_>, stack: Option<&str>) -> Option<Middlewa
             .unwrap_or_default(),
         response_header_pattern: object.take("forwardauth.authresponseheadersregex", Pattern::new),
         cookies: object.take("forwardauth.addauthcookiestoresponse", names).unwrap_or_default(),
+        trusts_custom_headers,
         preserves_method: object.flag("forwardauth.preserverequestmethod"),
         body_limit_bytes: object
             .take("forwardauth.maxresponsebodysize", values::go_integer::<i64>)

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use http::{HeaderMap, Method, Response};
-use route::{AuthServer, Budget, BudgetExceeded, ForwardAuth, Route};
+use route::{AuthServer, Budget, BudgetExceeded, ForwardAuth, Middleware, Route};
 use tokio::sync::Semaphore;
 
 use super::Context;
@@ -79,7 +79,8 @@ impl Authenticator {
         context: &mut Context<'_, impl RequestHead>,
         transport: &impl AuthTransport,
     ) -> Result<(), Reply> {
-        let (method, fields) = describe(&self.options, &context.head.request(context.client))?;
+        let earlier = &context.route.policy.middlewares[..context.index];
+        let (method, fields) = describe(&self.options, earlier, &context.head.request(context.client))?;
         let asking = async {
             let _permit = self.permits.acquire().await;
             transport.send(&self.options.server, method, fields).await
@@ -115,6 +116,7 @@ impl Authenticator {
 /// Returns the method and the fields with which the server is asked about a request.
 fn describe<F: Fields>(
     options: &ForwardAuth,
+    earlier: &[Middleware],
     request: &Request<'_, F>,
 ) -> Result<(Method, HeaderMap), Reply> {
     if request.fields.first(LOOP_MARKER).is_some() {
@@ -130,6 +132,8 @@ fn describe<F: Fields>(
         ("X-Forwarded-Uri", &target),
         ("X-Forwarded-For", client.as_bytes()),
     ];
+    let trusted = if options.trusts_custom_headers { earlier } else { &[] };
+    let description = description.map(|(name, own)| (name, custom_value(trusted, name).unwrap_or(own)));
     let is_sent = |name: &str| {
         let listed = &options.request_headers;
         (listed.is_empty() || listed.iter().any(|it| name.eq_ignore_ascii_case(it.as_str())))
@@ -154,6 +158,15 @@ fn describe<F: Fields>(
     }
     let method = Method::from_bytes(request.method).ok().filter(|_| options.preserves_method);
     Ok((method.unwrap_or(Method::GET), fields))
+}
+
+/// Returns the value that some middlewares give to a header of each request.
+fn custom_value<'m>(middlewares: &'m [Middleware], name: &str) -> Option<&'m [u8]> {
+    let lists = middlewares
+        .iter()
+        .filter_map(|it| if let Middleware::RequestHeaders(headers) = it { Some(headers) } else { None });
+    let header = lists.flatten().rfind(|header| header.name().eq_ignore_ascii_case(name))?;
+    Some(header.value().as_bytes()).filter(|value| !value.is_empty())
 }
 
 /// Replaces the headers that the server may set, whether or not it has.

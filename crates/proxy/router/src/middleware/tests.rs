@@ -7,7 +7,7 @@ use super::*;
 use crate::router::tests::routes;
 use crate::{AuthError, Router, Target};
 
-/// Admits all requests as `ann`, and never answers those for `/hang`.
+/// Admits requests as `ann` unless their host is `admin`, and never answers those for `/hang`.
 struct Server;
 
 impl AuthTransport for Server {
@@ -21,6 +21,7 @@ impl AuthTransport for Server {
             std::future::pending::<()>().await;
         }
         Ok(Response::builder()
+            .status(if fields["x-forwarded-host"] == "admin" { 401 } else { 200 })
             .header("x-auth-user", "ann")
             .header("content-length", "2")
             .body(b"ok".to_vec())
@@ -134,6 +135,22 @@ async fn pattern_of_headers_covers_other_spellings_but_not_the_length_of_the_bod
     let head = run(&[Middleware::ForwardAuth(auth.into())], "PUT /", fields).await;
 
     assert_eq!(head, "PUT /|X-Other: a|Content-Length: 5|x-auth-user: ann||");
+}
+
+#[tokio::test]
+async fn authentication_server_gets_the_host_of_a_trusted_middleware_and_never_that_of_a_client() {
+    for (trusts_custom_headers, name, expected) in
+        [(true, "X-Forwarded-Host", "401"), (false, "X-Forwarded-Host", "GET"), (true, "X-Other", "GET")]
+    {
+        let server = AuthServer::parse("http://auth", None).unwrap();
+        let auth = ForwardAuth { trusts_custom_headers, ..ForwardAuth::new(server) };
+        let headers = Middleware::RequestHeaders(vec![Header::new(name, "admin").unwrap()]);
+
+        let outcome =
+            run(&[headers, Middleware::ForwardAuth(auth.into())], "GET /", "X-Forwarded-Host: admin|").await;
+
+        assert!(outcome.starts_with(expected), "{outcome}");
+    }
 }
 
 #[tokio::test]
