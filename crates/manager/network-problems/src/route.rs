@@ -58,8 +58,10 @@ fn route_problem(
             Detected::new("route-without-backend", Severity::Warning, Object::service(service), cause, remedy)
         }
         RouteFault::Closed => {
-            let remedy =
-                Remedy::new("follow the advice in the cause", "another definition may admit more clients");
+            let remedy = Remedy::new(
+                "restore what the route needs; it then opens by itself",
+                "a replacement may admit more clients",
+            );
             Detected::new("route-closed", Severity::Critical, route, text, remedy)
         }
         RouteFault::Conflict => {
