@@ -107,6 +107,8 @@ pub fn port_in_use_is_reported_and_retried(lab: &Lab) {
 pub fn overlays_in_the_tunnel_adapt_to_the_path(lab: &Lab) {
     let mut pair = Pair::new(lab);
     pair.path_mtu = Some(1380);
+    // A veth passes a batch of datagrams on as one packet, which the rule would drop.
+    lab.run_on(1, "ip link set u0 gso_max_segs 1");
     set_rule(lab, 2, "prerouting", "iifname u0 ip length > 1380 drop");
 
     pair.switch(Prepared);
