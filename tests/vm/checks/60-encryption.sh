@@ -137,5 +137,5 @@ test_tunnel_returns_after_a_reboot_and_goes_with_the_package() {
     apt-get remove --yes drover
 
     expect_failure ip link show dwg0
-    expect_eq "$(nft list tables)$(ip route show 198.19.0.0/16)" ""
+    expect_eq "$(nft list tables)$(ip route show table all 198.19.0.0/16)" ""
 }

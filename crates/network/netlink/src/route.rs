@@ -158,13 +158,17 @@ impl Batch {
         );
     }
 
-    /// Adds a route that discards the packets to a prefix while it has no other route; idempotent.
-    pub fn add_blackhole_route(&mut self, net: Ipv4Net) {
-        let message = Message::NewRoute(blackhole_route(net));
-        self.push(format!("add a blackhole route to {net}"), NLM_F_CREATE, IgnoredError::Exists, message);
+    /// Routes a prefix to a link in the table `local`, which precedes policy routing. A blackhole route discards the
+    /// packets while the link is down or missing. Idempotent.
+    pub fn add_exclusive_route(&mut self, link: u32, net: Ipv4Net) {
+        let on_link = in_local_table(net).output_interface(link).scope(RouteScope::Link).build();
+        for route in [blackhole_route(net), on_link] {
+            let action = format!("add a route to {net} to the table local");
+            self.push(action, NLM_F_CREATE, IgnoredError::Exists, Message::NewRoute(route));
+        }
     }
 
-    /// Removes that route; idempotent.
+    /// Removes that blackhole route; idempotent.
     pub fn remove_blackhole_route(&mut self, net: Ipv4Net) {
         let message = Message::DelRoute(blackhole_route(net));
         self.push(format!("remove the blackhole route to {net}"), 0, IgnoredError::Missing, message);
@@ -319,12 +323,20 @@ fn link_route(link: u32, net: Ipv4Net) -> RouteMessage {
         .build()
 }
 
-fn blackhole_route(net: Ipv4Net) -> RouteMessage {
+fn in_local_table(net: Ipv4Net) -> RouteMessageBuilder<Ipv4Addr> {
     RouteMessageBuilder::<Ipv4Addr>::new()
         .destination_prefix(net.address(), net.prefix())
-        .kind(RouteType::BlackHole)
-        .priority(u32::MAX)
-        .build()
+        .table_id(libc::RT_TABLE_LOCAL.into())
+}
+
+fn blackhole_route(net: Ipv4Net) -> RouteMessage {
+    in_local_table(net).kind(RouteType::BlackHole).priority(u32::MAX).build()
+}
+
+/// Returns `true` if both routes of [`Batch::add_exclusive_route`] exist.
+pub fn has_exclusive_route(socket: &Socket, link: u32, net: Ipv4Net) -> Result<bool, Error> {
+    let found = list_routes(socket, |table, _| table == libc::RT_TABLE_LOCAL)?;
+    Ok([Some(link), None].into_iter().all(|link| found.contains(&Route { net, link, gateway: None })))
 }
 
 /// An address of a link.

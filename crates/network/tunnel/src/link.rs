@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 
 use netlink::link::{self, Link, links};
-use netlink::route::{addresses, routes};
+use netlink::route::{addresses, has_exclusive_route, routes};
 use netlink::{Batch, Differences, Ipv4Net, Socket};
 
 use crate::{Error, Implementation, LINK, SUBNET, Settings};
@@ -38,8 +38,6 @@ pub(crate) fn create(socket: &Socket) -> Result<Implementation, Error> {
 pub(crate) fn configure(socket: &Socket, settings: &Settings, mtu: u32) -> Result<(), Error> {
     let link = find(socket)?.ok_or(Error::LinkRemoved)?;
     let mut batch = Batch::default();
-    // Without it, packets would take the default route while the link is down and a firewall has flushed the rules.
-    batch.add_blackhole_route(SUBNET);
     batch.set_link("set the MTU", link::with_mtu(link.index, mtu));
     for other in addresses_of(socket, &link)?.into_iter().filter(|net| *net != own_address(settings)) {
         batch.remove_address(link.index, other);
@@ -47,6 +45,9 @@ pub(crate) fn configure(socket: &Socket, settings: &Settings, mtu: u32) -> Resul
     batch.add_address(link.index, own_address(settings));
     // The kernel binds the port when the link goes up.
     batch.set_link(format!("listen on port {}/udp", settings.port), link::up(link.index));
+    // Without it, packets could take the default route or that of a VPN after a firewall has flushed the rules.
+    batch.add_exclusive_route(link.index, SUBNET);
+    // Other programs look for free subnets in the main table.
     batch.add_link_route(link.index, SUBNET);
     Ok(batch.send(socket, SUBJECT)?)
 }
@@ -67,6 +68,9 @@ pub(crate) fn diff(
     all.compare_sets(&[own_address(settings)].into(), &found, |net| format!("the address {net} of {LINK}"));
     if !routes(socket)?.iter().any(|route| route.is_on_link(link.index, SUBNET)) {
         all.add_missing(format!("the route to {SUBNET} over {LINK}"));
+    }
+    if !has_exclusive_route(socket, link.index, SUBNET)? {
+        all.add_missing(format!("a route to {SUBNET} in the table local"));
     }
     Ok(())
 }
