@@ -29,6 +29,12 @@ pub enum Unresolved {
     #[error("the middleware {name} is bound to {origin}, which does not provide it: define it there")]
     Removed { name: String, origin: MiddlewareOrigin },
     #[error(
+        "the services {} and {} define the middleware {name} differently, and it is bound to {origin}: define it there, \
+         or use one of theirs under a new name",
+        services[0], services[1]
+    )]
+    AmbiguousReplacement { name: String, origin: MiddlewareOrigin, services: [String; 2] },
+    #[error(
         "the middleware {name} is bound to {origin}, which does not provide it: define it there. To use that of \
          service {other}, check its restrictions, then give it a new name or create service {user} again"
     )]
@@ -153,7 +159,10 @@ impl<'v> Lookup<'v> {
         }
         let Some(&candidate) = candidates.first() else { return Err(self.missing(name, bound)) };
         if let Some(services) = conflict(view, &candidates, reference) {
-            return Err(Unresolved::Ambiguous { name, services });
+            return Err(match bound.filter(|origin| scope.definers_in(view, origin, reference).is_empty()) {
+                Some(origin) => Unresolved::AmbiguousReplacement { name, origin, services },
+                None => Unresolved::Ambiguous { name, services },
+            });
         }
         let Some(origin) = bound else {
             // The next pass binds it. Waiting for that would close routes during upgrades and changes of chains.

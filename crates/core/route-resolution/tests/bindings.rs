@@ -88,6 +88,7 @@ fn check(steps: &str, expected: &str) -> TestCluster {
 #[test]
 fn route_closes_instead_of_taking_a_namesake() {
     check("a_x m | shop_web >m | b_x m | a_x", "bound to stack a");
+    check("a_x m | shop_web >m | b_x m | e_x m | a_x", "bound to stack a");
     check("shop_web >m | a m | a | a_x m", "bound to service a");
     check("a_x m | b_x m | shop_web >m | a_x", "bound to stack shop");
     check("a_x m | shop_web >m | shop_x m", "shop_x also defines it");
