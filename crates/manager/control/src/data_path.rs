@@ -20,18 +20,19 @@ pub(crate) fn update_settings(view: &View, current: &Cluster, next: &mut Cluster
         }
     }
     next.spec.validate_tunnel_port(next.data_path_port)?;
-    match next.requested_tunnel_port() {
-        port if port == current.requested_tunnel_port() => Ok(()),
-        Some(port) => check_enabling(view, current, port),
-        None => check_disabling(view),
-    }
-}
-
-fn check_enabling(view: &View, current: &Cluster, port: u16) -> Result<(), Error> {
+    let port = next.spec.tunnel_port(next.data_path_port);
     if current.tunnel().is_some_and(|tunnel| tunnel.port != port && tunnel.phase >= EncryptionPhase::Sending)
     {
         return refuse("--data-path-encryption-port cannot be changed while traffic is encrypted".into());
     }
+    match next.requested_tunnel_port() {
+        port if port == current.requested_tunnel_port() => Ok(()),
+        Some(port) => check_enabling(view, port),
+        None => check_disabling(view),
+    }
+}
+
+fn check_enabling(view: &View, port: u16) -> Result<(), Error> {
     for service in view.services() {
         let mut ports =
             service.active_specs().flat_map(|spec| &spec.endpoint.ports).chain(&service.endpoint.ports);

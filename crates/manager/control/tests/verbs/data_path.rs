@@ -72,6 +72,9 @@ async fn only_an_explicit_setting_switches_encryption_off() {
     assert_refused(set(&cluster, PORT, "5000").await, "cannot be changed");
 
     assert_eq!(object(&cluster).requested_tunnel_port(), Some(4790));
+
+    set(&cluster, SETTING, "false").await.unwrap();
+    assert_refused(set(&cluster, PORT, "5000").await, "cannot be changed");
 }
 
 #[tokio::test]
