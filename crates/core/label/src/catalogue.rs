@@ -476,6 +476,28 @@ catalogue! {
         example: "shop_key",
         summary: "on a secret or config of a stack: the name of its first version",
     };
+    IMPORT_ID = Label {
+        name: "drover.import.id",
+        object: Object::Imported,
+        value: Type::Text("an id"),
+        since: FormatVersion::V4,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "ID",
+        summary: "on an imported object: its id in Docker Swarm",
+    };
+    IMPORT_STATE = Label {
+        name: "drover.import.state",
+        object: Object::Imported,
+        value: Type::Text("JSON"),
+        since: FormatVersion::V4,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "{}",
+        summary: "on an object of either cluster: what `swarm import` needs to continue or revert a switch",
+    };
     NODE = Label {
         name: "drover.node",
         object: Object::ListItem,

@@ -102,6 +102,8 @@ pub enum Object {
     Secret,
     /// An item in a list of all nodes' objects. Its label is not stored.
     ListItem,
+    /// An object of any kind that takes part in an import from Docker Swarm.
+    Imported,
     StandaloneContainer,
     Network,
     Node,

@@ -33,7 +33,9 @@ enum Cause {
 /// Returns the first warnings about the labels of an object.
 pub fn warnings(object: Object, labels: &Labels) -> impl Iterator<Item = Warning<'_>> {
     reserved(labels)
-        .filter(move |(name, _)| find(name).is_none_or(|label| label.object != object))
+        .filter(move |(name, _)| {
+            find(name).is_none_or(|label| ![object, Object::Imported].contains(&label.object))
+        })
         .take(WARNINGS_MAX)
         .map(move |(name, _)| Warning { name, object, cause: Cause::UnknownOrMisplaced })
 }
