@@ -95,6 +95,7 @@ mod stale_images;
 mod start_order;
 mod stored_data;
 mod support;
+mod swarm_import;
 mod terminal_interface;
 mod traefik_labels;
 mod tutorials;
