@@ -32,6 +32,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 #[derive(Debug, Clone)]
 pub struct EngineClient {
     host: DaemonHost,
+    version: Option<ApiVersion>,
 }
 
 /// The path and the query of a request, and further headers.
@@ -101,7 +102,12 @@ pub fn percent_encode_path(text: &str) -> String {
 impl EngineClient {
     /// Returns a client of a daemon. It opens a connection for each request.
     pub fn new(host: DaemonHost) -> Self {
-        Self { host }
+        Self { host, version: Some(ApiVersion::DEFAULT) }
+    }
+
+    /// Returns a client that uses the latest API version of its daemon, whichever that is.
+    pub fn unversioned(host: DaemonHost) -> Self {
+        Self { host, version: None }
     }
 
     /// Returns the address of the daemon.
@@ -227,7 +233,7 @@ impl EngineClient {
         route: &Route,
         body: RequestBody,
     ) -> Result<Response<Incoming>, Error> {
-        let request = request(method, route, body)?;
+        let request = request(method, self.version, route, body)?;
         let stream = connect(&self.host).await.map_err(|error| self.unreachable(error))?;
         let response = send_over(stream, request).await?;
         let status = response.status();
@@ -264,10 +270,16 @@ impl RequestBody {
     }
 }
 
-fn request(method: Method, route: &Route, body: RequestBody) -> Result<Request<BoxBody>, Error> {
+fn request(
+    method: Method,
+    version: Option<ApiVersion>,
+    route: &Route,
+    body: RequestBody,
+) -> Result<Request<BoxBody>, Error> {
+    let prefix = version.map(|version| format!("/v{version}")).unwrap_or_default();
     let mut request = Request::builder()
         .method(method)
-        .uri(format!("/v{}{}", ApiVersion::DEFAULT, route.path))
+        .uri(prefix + &route.path)
         .header(header::HOST, "drover")
         .header(header::USER_AGENT, concat!("Drover-Client/", env!("CARGO_PKG_VERSION")));
     for (name, value) in &route.headers {
