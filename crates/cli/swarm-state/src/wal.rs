@@ -23,6 +23,9 @@ const HARD_STATE: u64 = 3;
 const INITIAL_CRC: u64 = 4;
 const SNAPSHOT_MARKER: u64 = 5;
 
+/// The kind of entries that change the store.
+const NORMAL_ENTRY: u64 = 0;
+
 /// The last entry that a snapshot includes.
 #[derive(Clone, Copy, Default)]
 pub struct Position {
@@ -132,6 +135,12 @@ impl Log {
     fn append(&mut self, entry: &[u8], budget: &mut Budget) -> Result<(), Error> {
         let [kind, term, index, sealed] = first_fields(entry)?;
         let index = index.number()?;
+        let sealed = match (kind.number()?, sealed.bytes()?) {
+            (NORMAL_ENTRY, sealed) => sealed,
+            // No checksum covers the type of a record. This is a hard state, which would replace an entry.
+            (_, []) => return Err(Damage::Malformed.into()),
+            _ => &[],
+        };
         // Entries that the snapshot includes are never opened: their key may have been replaced.
         if index <= self.snapshot.index {
             self.entries.clear();
@@ -144,7 +153,6 @@ impl Log {
         if index - 1 > self.last_index() {
             return Err(Damage::MissingEntry(self.last_index() + 1).into());
         }
-        let sealed = if kind.number()? == 0 { sealed.bytes()? } else { &[] };
         budget.deduct(sealed.len() + 2 * size_of::<Vec<u8>>())?;
         self.entries.truncate((index - self.snapshot.index - 1) as usize);
         self.entries.push(sealed.to_vec());
