@@ -1,5 +1,6 @@
 //! All stacks of `tests/stacks` on one lab: deployed together, used, updated under load, and removed.
 
+mod export;
 mod lifecycle;
 mod shop;
 mod usage;
@@ -52,6 +53,9 @@ fn stacks_are_deployed_updated_and_removed() {
     print_elapsed("all stacks were used");
     // The other client detects that nothing has changed.
     stacks.deploy("drover", "echo", "").prints(&["Keeping service echo_echo", "Keeping service echo_proxy"]);
+    for (stack, _) in STACKS {
+        export::deploy_export(&lab, stack, "--resolve-image never");
+    }
     usage::update_under_load(&stacks);
     print_elapsed("stacks were changed at work");
     shop::changes(&lab);

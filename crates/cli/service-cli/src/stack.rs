@@ -3,6 +3,7 @@
 mod config;
 mod deploy;
 mod dry_run;
+mod export;
 mod files;
 mod history;
 mod images;
@@ -43,6 +44,8 @@ pub enum Command {
     /// Deploy a new stack or update an existing stack
     #[command(visible_alias = "up")]
     Deploy(Box<deploy::Arguments>),
+    /// Print a compose file of a running stack
+    Export(export::Arguments),
     /// List the revisions of a stack
     History(history::Arguments),
     /// List stacks
@@ -66,6 +69,7 @@ impl Command {
         match self {
             Self::Config(arguments) => config::run(context, arguments).await,
             Self::Deploy(arguments) => deploy::run(context, *arguments).await,
+            Self::Export(arguments) => export::run(context, arguments).await,
             Self::History(arguments) => history::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Plan(arguments) => plan::run(context, *arguments).await,

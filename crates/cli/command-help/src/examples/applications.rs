@@ -4,6 +4,10 @@ use super::Examples;
 
 pub(super) const EXAMPLES: &[Examples] = &[
     Examples {
+        commands: &["stack export"],
+        lines: &[("Recover the compose file of shop", "drover stack export shop > compose.yaml")],
+    },
+    Examples {
         commands: &["stack history"],
         lines: &[("Show what revision 7 has changed", "drover stack history --revision 7 shop")],
     },

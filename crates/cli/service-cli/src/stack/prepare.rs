@@ -106,6 +106,9 @@ impl DeployOptions {
             let current = current_state.service(&desired.spec.name);
             let mut spec = complete_spec(desired, current, &versions)?;
             images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
+            if let Some(current) = current {
+                stack_export::keep_equivalent(&mut spec, desired, &current.spec);
+            }
             services.push(diff_service(current, spec)?);
         }
         port_transfer::find(&mut services);

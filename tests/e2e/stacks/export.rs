@@ -1,0 +1,78 @@
+//! `stack export`, whose file changes nothing when it is deployed.
+
+use crate::support::{Client, Lab};
+
+const FILE: &str = "
+version: '3.8'
+services:
+  web:
+    image: busybox
+    command: [sh, -c, 'sleep $$TIME']
+    stop_signal: SIGKILL
+    environment: {TIME: 999}
+    extra_hosts: ['b:10.0.0.2', 'a:10.0.0.1']
+    ports: ['8080:80', '81']
+    networks: [default, back]
+    volumes: ['data:/data']
+    secrets: [key]
+    configs: [site]
+  job: {image: busybox, command: 'true', networks: [host], deploy: {mode: replicated-job}}
+networks: {back: {internal: true}, host: {external: true}}
+volumes: {data: {}}
+secrets: {key: {file: key}, unused: {file: key}}
+configs: {site: {file: site}}
+";
+
+/// Deploys the export of a stack with further flags, checks that nothing is written, and returns the file.
+#[track_caller]
+pub fn deploy_export(lab: &Lab, stack: &str, flags: &str) -> String {
+    let export = format!("drover stack export {stack}");
+    let file = lab.sh("m1", &export).success();
+    let output = lab
+        .sh("m1", &format!("{export} | drover stack deploy {flags} --prune -c - {stack}"))
+        .prints(&["Keeping"]);
+    assert!(output.lines().all(|line| line.starts_with("Keeping service")), "{output}\n{file}");
+    assert!(!file.contains("# warning: service"), "{file}");
+    file
+}
+
+#[test]
+fn deployment_of_an_exported_stack_changes_nothing() {
+    const NEVER: &str = "--resolve-image never";
+    let lab = Lab::start("export", 1, 0);
+    Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+    let dir = tempfile::tempdir().unwrap();
+    let sh = |line: &str| lab.sh("m1", &format!("cd {} && {line}", dir.path().display()));
+    std::fs::write(dir.path().join("compose.yaml"), FILE).unwrap();
+    sh("drover stack export s").fails_with(&["stack s has no services"]);
+
+    sh(&format!(
+        "echo confidential >key; echo '$first' >site; docker stack deploy {NEVER} -c compose.yaml s"
+    ))
+    .success();
+    let file = deploy_export(&lab, "s", NEVER);
+    assert!(file.contains("$$first") && !file.contains("confidential"), "{file}");
+
+    // New versions of the secret and the config, and then changes by hand.
+    sh(&format!("echo second | tee key >site; drover stack deploy {NEVER} -c compose.yaml s")).success();
+    sh("docker service update -d --force --env-add A=1 --publish-add 70:70 --mount-add src=more,dst=/a \
+        --secret-add s_unused --limit-memory 64m --label-add drover.import.id=a s_web")
+    .success();
+    let file = deploy_export(&lab, "s", NEVER);
+    assert!(file.contains("second") && !file.contains("first"), "{file}");
+
+    // An edit changes only what was edited.
+    let plan = sh(&format!(
+        "drover stack export s | sed 's/replicas: 1/replicas: 2/' | drover stack plan {NEVER} -c - s"
+    ));
+    let plan = plan.prints(&["update service s_web\n", "Mode.Replicated.Replicas"]);
+    assert!(!plan.contains("TaskTemplate") && !plan.contains("Labels"), "{plan}");
+
+    // Digests need no flag, even if their registry is down.
+    let image = format!("127.0.0.1:1/web:2@sha256:{}", "a".repeat(64));
+    sh(&format!(
+        "drover service rm s_job && drover service update -d --no-resolve-image --image {image} s_web"
+    ))
+    .success();
+    assert!(!deploy_export(&lab, "s", "").contains("warning"));
+}
