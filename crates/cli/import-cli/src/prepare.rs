@@ -1,0 +1,161 @@
+//! `swarm import prepare`: imports everything that does not disturb the running swarm.
+
+use anyhow::{Context as _, Result, bail};
+use clap::Args;
+use client::{Context, Error, Route};
+use format::escape;
+use swarm_import::{Action, Group, Kind, Level, Object, Options, Plan};
+use swarm_state::State;
+
+use crate::source::{Source, SourceArguments};
+use crate::{node, plan, validation};
+
+#[derive(Debug, Args)]
+pub struct Arguments {
+    #[command(flatten)]
+    source: SourceArguments,
+}
+
+pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let state = Source::open(&arguments.source).await?.read().await?;
+    let mut plan = load_with_nodes(context, &state, Options::default()).await?;
+    validation::check(context, &mut plan, None).await?;
+    let groups: Vec<&Group> = plan.groups.iter().filter(|group| !group.is_switched()).collect();
+    let refusals = plan.objects.iter().flat_map(Object::findings).filter(|it| it.level == Level::Refused);
+    refusals.for_each(|refusal| context.console.write_error_line(&format!("warning: skipped {refusal}")));
+    apply(context, &plan, &Vec::from_iter(0..plan.objects.len()), &groups).await?;
+    for group in groups {
+        let status =
+            if group.refusals().is_empty() { "ready" } else { "refused: see 'drover swarm import plan'" };
+        context.console.write_line(&format!("Group {} is {status}", escape::line(&group.name)))?;
+    }
+    Ok(())
+}
+
+/// Prepares one group unless it is refused, and returns a plan with the final specs of its services.
+pub(crate) async fn group(
+    context: &mut Context,
+    state: &State,
+    options: Options,
+    name: &str,
+) -> Result<Plan> {
+    let mut plan = load_with_nodes(context, state, options).await?;
+    let missing = || format!("the swarm has no stack or service {name}");
+    let name = plan.group(name).with_context(missing)?.name.clone();
+    validation::check(context, &mut plan, Some(&name)).await?;
+    let group = plan.group(&name).with_context(missing)?;
+    if let refusals @ [_, ..] = &group.refusals()[..] {
+        bail!("group {} is refused:\n{}", escape::line(&name), refusals.join("\n"));
+    }
+    for finding in group.findings().filter(|finding| matches!(finding.level, Level::Warning | Level::Ignored))
+    {
+        context.console.write_error_line(&format!("warning: {finding}"));
+    }
+    apply(context, &plan, &group.objects, &[group]).await?;
+    plan::load(context, state, options).await
+}
+
+/// Updates the nodes first, since the dry run needs their labels to place tasks.
+async fn load_with_nodes(context: &mut Context, state: &State, options: Options) -> Result<Plan> {
+    let mut plan = plan::load(context, state, options).await?;
+    for node in &mut plan.nodes {
+        let (Some(id), Some((version, spec))) = (&node.id, node.update.take()) else { continue };
+        let name = escape::line(&node.hostname);
+        let route = Route::new(format!("/nodes/{id}/update")).with("version", version.to_string());
+        context.engine.post_raw(route, &spec).await.with_context(|| format!("update node {name}"))?;
+        context.console.write_line(&format!("Updated node {name}"))?;
+    }
+    Ok(plan)
+}
+
+/// Imports the objects with these indexes, and what nodes need for the groups. It continues after errors.
+async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[&Group]) -> Result<()> {
+    let mut failures = Vec::new();
+    for object in plan.objects.iter().filter(|object| object.releases_subnet()) {
+        failures.extend(remove(context, object).await.err());
+    }
+    for (index, object) in plan.objects.iter().enumerate() {
+        if object.releases_subnet() || objects.contains(&index) && !object.is_refused() {
+            failures.extend(write(context, object).await.err());
+        }
+    }
+    for volume in groups.iter().flat_map(|group| &group.external_volumes) {
+        let Some(id) = plan.node(&volume.node).and_then(|node| node.id.as_ref()) else { continue };
+        let result = node::follow(context, node::volume_route(id, &volume.name, "import")).await;
+        failures.extend(result.with_context(|| format!("create volume {}", volume.name)).err());
+    }
+    for (image, nodes) in images(groups) {
+        failures.extend(import_image(context, plan, image, &nodes).await.err());
+    }
+    let lines: Vec<String> = failures.iter().map(|failure| format!("{failure:#}")).collect();
+    if lines.is_empty() { Ok(()) } else { bail!(lines.join("\n")) }
+}
+
+async fn remove(context: &mut Context, object: &Object) -> Result<()> {
+    let (kind, name) = (object.kind.as_str(), escape::line(&object.name));
+    let route = Route::new(format!("/{kind}s/{}", object.id));
+    context.engine.delete(route).await.with_context(|| format!("remove {kind} {name}"))?;
+    Ok(context.console.write_line(&format!("Removed outdated {kind} {name}"))?)
+}
+
+async fn write(context: &mut Context, object: &Object) -> Result<()> {
+    let (kind, name) = (object.kind.as_str(), escape::line(&object.name));
+    let (route, done) = match object.action {
+        Action::Keep | Action::Remove => return Ok(()),
+        Action::Create | Action::Replace => (Route::new(format!("/{kind}s/create")), "Created"),
+        Action::Update => (
+            Route::new(format!("/{kind}s/{}/update", object.id)).with("version", object.version.to_string()),
+            "Updated",
+        ),
+    };
+    if object.action == Action::Replace && object.kind != Kind::Network {
+        remove(context, object).await?;
+    }
+    match context.engine.post_raw(route, &object.body).await {
+        Ok(_) => Ok(context.console.write_line(&format!("{done} {kind} {name}"))?),
+        Err(Error::ErrorResponse { status, .. })
+            if object.action == Action::Update && status.as_u16() == 400 =>
+        {
+            bail!(
+                "{kind} {name} has another content in Drover: remove it there, or use another name in Swarm"
+            )
+        }
+        Err(error) => bail!("{} {kind} {name}: {error}", object.action.as_str()),
+    }
+}
+
+/// Returns each image once, with the nodes that have run it.
+fn images<'a>(groups: &[&'a Group]) -> Vec<(&'a str, Vec<String>)> {
+    let mut images: Vec<(&str, Vec<String>)> = Vec::new();
+    let services = groups.iter().flat_map(|group| &group.services);
+    for service in services.filter(|service| !service.is_skipped && !service.image.is_empty()) {
+        match images.iter_mut().find(|(image, _)| *image == service.image) {
+            Some((_, nodes)) => nodes.extend_from_slice(&service.image_nodes),
+            None => images.push((&service.image, service.image_nodes.clone())),
+        }
+    }
+    images
+}
+
+/// Imports an image on the nodes that have run it, so that no transfer prolongs the outage, or else on any node.
+async fn import_image(context: &mut Context, plan: &Plan, image: &str, preferred: &[String]) -> Result<()> {
+    let mut is_found = false;
+    for is_preferred in [true, false] {
+        for node in plan.nodes.iter().filter(|node| preferred.contains(&node.swarm_id) == is_preferred) {
+            let is_needed = node.dockerd.is_some() && (is_preferred || !is_found);
+            let Some(id) = node.id.as_ref().filter(|_| is_needed) else { continue };
+            let route = Route::new(format!("/drover/nodes/{id}/dockerd/images/import")).with("name", image);
+            match node::follow(context, route).await {
+                Ok(()) => is_found = true,
+                Err(error) if error.downcast_ref().is_some_and(Error::is_not_found) => {}
+                Err(error) => bail!("import image {image} on {}: {error:#}", node.hostname),
+            }
+        }
+    }
+    if !is_found {
+        let warning =
+            format!("warning: no dockerd has the image {}, so its tasks will pull it", escape::line(image));
+        context.console.write_error_line(&warning);
+    }
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! Services that behave differently although their spec stays the same, and those that Drover can replace.
+
+use serde_json::Value;
+
+use crate::json::{at, entries, text};
+use crate::service::is_job;
+use crate::{Cluster, Level, Service};
+
+/// The last part of the name of an image, and what replaces it.
+const REPLACEMENTS: [(&str, &str); 2] = [
+    (
+        "traefik",
+        "Drover can serve the routes of Traefik's labels: remove this service after the switch, then run 'drover swarm \
+         update --traefik-labels', and 'drover service update --force' for the services with such labels",
+    ),
+    (
+        "swarm-cronjob",
+        "it starts only the jobs of the cluster in which it runs. Drover can schedule them instead: run 'drover swarm \
+         update --cronjob-labels', switch the jobs, and remove this service",
+    ),
+];
+
+pub(crate) fn is_cronjob(spec: &Value) -> bool {
+    spec["Labels"]["swarm.cronjob.schedule"].is_string()
+}
+
+pub(crate) fn add(source: &Value, cluster: &Cluster, service: &mut Service) {
+    let Service { spec, findings, image, .. } = service;
+    let is_true =
+        |value: &Value| value.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true);
+    let is_enabled = |setting: &label::Label| is_true(&at(&cluster.settings, "/Spec/Labels")[setting.name]);
+    let program = image.rsplit('/').next().and_then(|name| name.split([':', '@']).next());
+    if let Some((_, hint)) = REPLACEMENTS.iter().find(|(name, _)| program == Some(name)) {
+        findings.add(Level::Hint, hint);
+    }
+    if is_true(&spec["Labels"]["traefik.enable"]) && is_enabled(&label::TRAEFIK_LABELS) {
+        findings.add(Level::Changed, "Labels: those of Traefik become routes");
+    }
+    if is_cronjob(spec) && is_enabled(&label::CRONJOB_LABELS) {
+        findings.add(
+            Level::Changed,
+            "Mode: the labels of swarm-cronjob make it a scheduled job, without update settings",
+        );
+    } else if is_cronjob(spec) {
+        let message = "its schedule needs swarm-cronjob in Drover, or 'drover swarm update --cronjob-labels' before the \
+                       switch. Without that setting, it also runs once at the switch unless it has 0 replicas";
+        findings.add(Level::Warning, message);
+    } else if is_job(spec) {
+        findings.add(Level::Warning, "the job runs again from its start");
+    } else if text(spec, "/TaskTemplate/RestartPolicy/Condition") == "none" {
+        findings.add(Level::Warning, "its tasks start again, also those that have exited");
+    }
+    let labels = entries(spec, "/Labels").chain(entries(spec, "/TaskTemplate/ContainerSpec/Labels"));
+    for (name, _) in labels.filter(|(name, _)| label::find(name).is_some()) {
+        findings.add(Level::Warning, &format!("the label {name} has no effect in Swarm, but in Drover"));
+    }
+    if let state @ ("updating" | "paused" | "rollback_started" | "rollback_paused") =
+        text(source, "/UpdateStatus/State")
+    {
+        let message = format!(
+            "its update is unfinished ({state}): all tasks start with the newest spec, which may be broken"
+        );
+        findings.add(Level::Warning, &message);
+    }
+}

@@ -1,0 +1,99 @@
+//! The objects of a plan as a manager can validate them before anything exists, and the findings from its answers.
+
+use serde_json::Value;
+
+use crate::json::{CONSTRAINTS, MOUNTS, entries, list, remove, text};
+use crate::{Action, Kind, Level, Object, Plan, Service, advice, secret};
+
+impl Plan {
+    /// Returns the body of a network for a dry run, unless it needs none.
+    pub fn network_to_validate(&self, object: &Object) -> Option<Value> {
+        if object.kind != Kind::Network
+            || object.is_refused()
+            || !matches!(object.action, Action::Create | Action::Replace)
+        {
+            return None;
+        }
+        // A dry run cannot remove networks, whose names and subnets would therefore conflict.
+        let mut body = object.body.clone();
+        if object.action == Action::Replace {
+            body["Name"] = object.swarm_id.as_str().into();
+            remove(&mut body, "Ingress");
+        }
+        if self.objects.iter().any(Object::releases_subnet) {
+            remove(&mut body["IPAM"], "Config");
+        }
+        Some(body)
+    }
+
+    /// Returns the spec of a service for a dry run, unless it needs none.
+    pub fn service_to_validate(&self, service: &Service) -> Option<Value> {
+        if service.id.is_some() || service.is_skipped || service.findings.is_refused() {
+            return None;
+        }
+        let mut spec = service.spec.clone();
+        for (pointer, _) in secret::REFERENCES {
+            retain(&mut spec, pointer, &|_| false);
+        }
+        if service.objects.iter().any(|index| self.objects[*index].is_refused()) {
+            remove(&mut spec["TaskTemplate"], "Networks");
+        }
+        if self.has_node_updates() {
+            retain(&mut spec, CONSTRAINTS, &|constraint| !text(constraint, "").contains("node.labels."));
+        }
+        // The volumes are not in Drover yet. A constraint stands for their binding.
+        if let [first, others @ ..] = &service.storage.copies[..] {
+            retain(&mut spec, MOUNTS, &|mount| {
+                mount["Type"] != "volume" || text(mount, "/Source").contains("{{")
+            });
+            let node = self.node(&first.node).and_then(|node| node.id.as_ref());
+            if let Some(id) = node.filter(|_| others.iter().all(|copy| copy.node == first.node)) {
+                let constraints = [list(&spec, CONSTRAINTS), &[format!("node.id=={id}").into()]].concat();
+                spec["TaskTemplate"]["Placement"]["Constraints"] = constraints.into();
+            }
+        }
+        Some(spec)
+    }
+
+    /// Returns `true` if labels or the availability of nodes are yet to be imported.
+    pub fn has_node_updates(&self) -> bool {
+        self.nodes.iter().any(|node| node.update.is_some())
+    }
+
+    /// Refuses one of the objects, and the groups that need it.
+    pub fn refuse_object(&mut self, index: usize, reason: &str) {
+        let findings = &mut self.objects[index].findings;
+        findings.add(Level::Refused, reason);
+        for group in self.groups.iter_mut().filter(|group| group.objects.contains(&index)) {
+            group.findings.extend(findings.list.last().cloned());
+        }
+    }
+}
+
+impl Service {
+    pub fn refuse(&mut self, reason: &str) {
+        self.findings.add(Level::Refused, reason);
+    }
+
+    /// Adds the findings of an `engine_json::DryRunResult`.
+    pub fn add_forecast(&mut self, result: &Value) {
+        for warning in list(result, "/Warnings") {
+            self.findings.add(Level::Warning, text(warning, ""));
+        }
+        let stops =
+            self.running > 0 && entries(result, "/Nodes").next().is_none() && !advice::is_cronjob(&self.spec);
+        if stops {
+            self.refuse("it runs in Swarm, but no node of Drover would run it");
+        }
+        for (reason, count) in entries(result, "/Waiting") {
+            let level = if stops { Level::Refused } else { Level::Warning };
+            self.findings.add(level, &format!("{count} of its tasks would be pending: {reason}"));
+        }
+    }
+}
+
+fn retain(spec: &mut Value, pointer: &str, keeps: &dyn Fn(&Value) -> bool) {
+    if let Some(items) = spec.pointer_mut(pointer).and_then(Value::as_array_mut) {
+        items.retain(keeps);
+    }
+}

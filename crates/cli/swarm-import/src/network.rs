@@ -1,0 +1,130 @@
+//! Conversion of networks.
+
+use engine_json::NetworkCreate;
+use model::{NetworkSpec, Subnet};
+use serde_json::{Value, json};
+use swarm_state::State;
+
+use crate::finding::Findings;
+use crate::json::{NETWORKS, PORTS, entries, import_id, list, remove, text};
+use crate::{Action, Cluster, Kind, Level, Object};
+
+const FIELDS: [&str; 9] =
+    ["Name", "Driver", "Labels", "Options", "IPAM", "EnableIPv6", "Internal", "Attachable", "Ingress"];
+
+/// Returns `true` for the networks `host` and `bridge`.
+pub(crate) fn is_predefined(network: &swarm_state::Object) -> bool {
+    network.json["Labels"]["com.docker.swarm.predefined"].is_string()
+}
+
+pub(crate) fn uses_ingress(service_spec: &Value) -> bool {
+    list(service_spec, PORTS).iter().any(|port| port["PublishMode"] != "host")
+}
+
+pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
+    let networks = state.networks.iter().filter(|network| !is_predefined(network));
+    let mut objects: Vec<Object> = networks.map(|network| convert(network, cluster)).collect();
+    for existing in &cluster.networks {
+        let Some(swarm_id) = import_id(existing) else { continue };
+        let (id, name) = (text(existing, "/Id"), text(existing, "/Name"));
+        if objects.iter().all(|object| object.id != id)
+            && objects.iter().any(|object| overlaps(&object.body, existing))
+            && !is_used(existing, cluster)
+        {
+            objects.push(Object {
+                kind: Kind::Network,
+                swarm_id: swarm_id.into(),
+                name: name.into(),
+                action: Action::Remove,
+                body: Value::Null,
+                id: id.into(),
+                version: 0,
+                findings: Findings::default(),
+            });
+        }
+    }
+    objects
+}
+
+fn convert(network: &swarm_state::Object, cluster: &Cluster) -> Object {
+    let mut findings = Findings::of("network", network);
+    let mut body = json!({"Scope": "swarm"});
+    for field in FIELDS {
+        body[field] = network.json[field].clone();
+    }
+    remove(&mut body["Options"], NetworkSpec::VNI_OPTION);
+    body["Labels"][label::IMPORT_ID.name] = network.id.as_str().into();
+    let key = if body["Ingress"] == true { "Ingress" } else { "Name" };
+    let existing = cluster.networks.iter().find(|existing| existing[key] == body[key]);
+    let action = existing.map_or(Action::Create, |existing| compare(&body, existing, cluster, &mut findings));
+    if action != Action::Keep && !text(&network.json, "/ConfigFrom/Network").is_empty() {
+        findings.add(Level::Refused, "ConfigFrom is not supported");
+    }
+    if action != Action::Keep || existing.and_then(import_id).is_some() {
+        validate(&body, &mut findings);
+    }
+    let id = existing.map_or("", |existing| text(existing, "/Id")).into();
+    let (swarm_id, name) = (network.id.clone(), network.name().into());
+    Object { kind: Kind::Network, swarm_id, name, action, body, id, version: 0, findings }
+}
+
+fn validate(body: &Value, findings: &mut Findings) -> Option<()> {
+    let request: NetworkCreate = findings.decode(body)?;
+    let spec = findings.accept(NetworkSpec::try_from(request))?;
+    findings.accept(spec.unsupported_reason().map_or(Ok(()), Err))?;
+    for option in spec.ignored_options() {
+        findings.add(Level::Ignored, &format!("Options.{option}: it has no effect on overlay networks"));
+    }
+    findings.accept(spec.validate())
+}
+
+/// Decides what happens to the counterpart of a network. A user may have created it, in place of one that is refused.
+fn compare(wanted: &Value, existing: &Value, cluster: &Cluster, findings: &mut Findings) -> Action {
+    if import_id(existing) == import_id(wanted) {
+        return Action::Keep;
+    }
+    if existing["Scope"] != "swarm" {
+        findings.add(Level::Refused, "this host has a local network of this name in Drover: remove it");
+        return Action::Keep;
+    }
+    let is_ingress = wanted["Ingress"] == true;
+    let differences = differences(wanted, existing);
+    let is_outdated = if is_ingress { !differences.is_empty() } else { import_id(existing).is_some() };
+    if is_outdated && !is_used(existing, cluster) {
+        return Action::Replace;
+    }
+    if !is_ingress {
+        findings.add(Level::Warning, "Drover has another network of this name, which is used instead");
+    }
+    for setting in differences {
+        let protects = setting == "Internal" || setting == NetworkSpec::ENCRYPTED_OPTION;
+        let level = if protects { Level::Refused } else { Level::Changed };
+        findings.add(level, &format!("{setting} differs in the network that Drover has: remove that one"));
+    }
+    Action::Keep
+}
+
+fn differences<'a>(wanted: &'a Value, existing: &Value) -> Vec<&'a str> {
+    let mut names = vec!["Internal", "Attachable", "EnableIPv6"];
+    names.retain(|flag| (wanted[flag] == true) != (existing[flag] == true));
+    names.extend((wanted["Driver"] != existing["Driver"]).then_some("Driver"));
+    names.extend((subnet(wanted) != subnet(existing)).then_some("Subnet"));
+    let options = entries(wanted, "/Options").filter(|(name, value)| existing["Options"][name] != **value);
+    names.extend(options.map(|(name, _)| name.as_str()));
+    names
+}
+
+fn subnet(network: &Value) -> Option<Subnet> {
+    text(list(network, "/IPAM/Config").first()?, "/Subnet").parse().ok()
+}
+
+fn overlaps(a: &Value, b: &Value) -> bool {
+    subnet(a).zip(subnet(b)).is_some_and(|(a, b)| a.contains(b.base) || b.contains(a.base))
+}
+
+fn is_used(network: &Value, cluster: &Cluster) -> bool {
+    cluster.services.iter().map(|service| &service["Spec"]).any(|spec| {
+        network["Ingress"] == true && uses_ingress(spec)
+            || list(spec, NETWORKS).iter().any(|attachment| attachment["Target"] == network["Id"])
+    })
+}

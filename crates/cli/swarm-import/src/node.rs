@@ -1,0 +1,130 @@
+//! The counterparts of Swarm's nodes, and their labels and availability.
+
+use import_json::Dockerd;
+use serde_json::Value;
+use swarm_state::State;
+
+use crate::finding::Findings;
+use crate::json::{at, entries, import_id, import_state, number, remove, text};
+use crate::{Cluster, Finding, Level};
+
+const HOSTNAME: &str = "/Description/Hostname";
+
+/// A node of the swarm.
+#[derive(Debug, Clone, Default)]
+pub struct Node {
+    pub swarm_id: String,
+    pub hostname: String,
+    /// Its id in Drover, if its host has joined.
+    pub id: Option<String>,
+    /// Whether it is ready in Swarm.
+    pub is_ready: bool,
+    /// Its version in Drover and its new spec, if that changes.
+    pub update: Option<(u64, Value)>,
+    /// Its dockerd, if that answers.
+    pub dockerd: Option<Dockerd>,
+    pub(crate) architecture: String,
+}
+
+pub(crate) fn pair(state: &State, cluster: &Cluster, all: &mut Vec<Finding>) -> Vec<Node> {
+    let mut nodes = Vec::new();
+    for source in &state.nodes {
+        let mut findings = Findings::of("node", source);
+        let mut node = Node {
+            swarm_id: source.id.clone(),
+            hostname: source.name().into(),
+            is_ready: is_ready(&source.json),
+            architecture: text(&source.json, "/Description/Platform/Architecture").into(),
+            ..Node::default()
+        };
+        if let Some(target) = counterpart(source, state, cluster) {
+            let id = text(target, "/ID");
+            let spec = merge(source, &target["Spec"], cluster);
+            compare(&source.json, target, &spec, &mut findings);
+            node.id = Some(id.into());
+            node.dockerd = cluster.dockerds.get(id).cloned();
+            node.update = (spec != target["Spec"]).then(|| (number(target, "/Version/Index"), spec));
+            if node.dockerd.is_none() {
+                findings.add(
+                    Level::Warning,
+                    "its dockerd does not answer, so its volumes and images are unknown",
+                );
+            }
+        } else {
+            findings.add(
+                Level::Warning,
+                "it is not in Drover, and will neither run tasks nor serve published ports",
+            );
+        }
+        all.extend(findings.list);
+        nodes.push(node);
+    }
+    nodes
+}
+
+fn is_ready(node: &Value) -> bool {
+    text(node, "/Status/State") == "ready"
+}
+
+/// Finds the node on the same host. Its dockerd knows; without one, a host name decides if it is unambiguous.
+fn counterpart<'a>(source: &swarm_state::Object, state: &State, cluster: &'a Cluster) -> Option<&'a Value> {
+    let reported = |node: &Value| cluster.dockerds.get(text(node, "/ID")).map_or("", |it| &it.node_id);
+    if let Some(node) = cluster.nodes.iter().find(|node| reported(node) == source.id) {
+        return Some(node);
+    }
+    let has_name = |node: &Value| text(node, HOSTNAME) == source.name();
+    // A host that has joined the swarm again has left a namesake that is down.
+    let mut namesakes = state.nodes.iter().filter(|other| other.id != source.id && has_name(&other.json));
+    if namesakes.any(|other| is_ready(&other.json) || !is_ready(&source.json)) {
+        return None;
+    }
+    let mut candidates = cluster.nodes.iter().filter(|node| has_name(node) && reported(node).is_empty());
+    candidates.next().filter(|_| candidates.next().is_none())
+}
+
+/// Applies what has changed in Swarm since the last import, so that changes in Drover are kept.
+fn merge(source: &swarm_state::Object, present: &Value, cluster: &Cluster) -> Value {
+    let (wanted, imported) = (&source.json["Spec"], import_state(present));
+    let mut spec = present.clone();
+    for (name, _) in entries(&imported, "/Labels").filter(|(name, _)| wanted["Labels"][name].is_null()) {
+        remove(&mut spec["Labels"], name);
+    }
+    for (name, value) in
+        entries(wanted, "/Labels").filter(|(name, value)| imported["Labels"][name] != **value)
+    {
+        spec["Labels"][name] = value.clone();
+    }
+    if wanted["Name"].is_string() && wanted["Name"] != imported["Name"] {
+        spec["Name"] = wanted["Name"].clone();
+    }
+    // Draining a node before it leaves the swarm must not stop the services that have been switched.
+    let has_switched = || cluster.services.iter().any(|service| import_id(&service["Spec"]).is_some());
+    let availability = text(wanted, "/Availability");
+    if availability != imported["Availability"].as_str().unwrap_or("active")
+        && (availability == "active" || imported.is_null() || !has_switched())
+    {
+        spec["Availability"] = availability.into();
+    }
+    spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
+    spec["Labels"][label::IMPORT_STATE.name] = wanted.to_string().into();
+    spec
+}
+
+/// Reports the differences that remain with the new spec, and that matter to placement.
+fn compare(source: &Value, target: &Value, spec: &Value, findings: &mut Findings) {
+    let mut check = |name: &str, old: &Value, new: &Value| {
+        if old != new {
+            findings.add(Level::Changed, &format!("{name} is {old} in Swarm, and {new} in Drover"));
+        }
+    };
+    check("Hostname", at(source, HOSTNAME), at(target, HOSTNAME));
+    for field in ["Role", "Availability"] {
+        check(field, &source["Spec"][field], &spec[field]);
+    }
+    for (name, value) in entries(source, "/Spec/Labels") {
+        check(&format!("Labels.{name}"), value, &spec["Labels"][name]);
+    }
+    for (name, value) in entries(source, "/Description/Engine/Labels") {
+        check(&format!("Engine.Labels.{name}"), value, &at(target, "/Description/Engine/Labels")[name]);
+    }
+}

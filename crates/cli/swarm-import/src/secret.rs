@@ -1,0 +1,75 @@
+//! Conversion of secrets and configs.
+
+use std::collections::BTreeMap;
+
+use engine_json::{SecretKind, SecretSpec};
+use serde_json::Value;
+use swarm_state::State;
+
+use crate::finding::Findings;
+use crate::json::{import_id, list, number, text};
+use crate::{Action, Cluster, Kind, Level, Object};
+
+/// The lists of references in the spec of a service, each with the field of the id.
+pub(crate) const REFERENCES: [(&str, &str); 2] = [
+    ("/TaskTemplate/ContainerSpec/Secrets", "SecretID"),
+    ("/TaskTemplate/ContainerSpec/Configs", "ConfigID"),
+];
+
+pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
+    let mut objects = Vec::new();
+    for (kind, secrets, existing) in
+        [(Kind::Secret, &state.secrets, &cluster.secrets), (Kind::Config, &state.configs, &cluster.configs)]
+    {
+        let mut by_name = BTreeMap::new();
+        by_name.extend(existing.iter().map(|secret| (text(secret, "/Spec/Name"), secret)));
+        for secret in secrets {
+            objects.push(convert(kind, secret, by_name.get(secret.name()).unwrap_or(&&Value::Null), cluster));
+        }
+    }
+    objects
+}
+
+fn convert(kind: Kind, secret: &swarm_state::Object, existing: &Value, cluster: &Cluster) -> Object {
+    let mut findings = Findings::of(kind.as_str(), secret);
+    let mut body = secret.json["Spec"].clone();
+    body["Labels"][label::IMPORT_ID.name] = secret.id.as_str().into();
+    let (id, present) = (text(existing, "/ID"), &existing["Spec"]);
+    let action = match import_id(present) {
+        None if existing.is_null() => Action::Create,
+        Some(source) if source == secret.id && present["Labels"] == body["Labels"] => Action::Keep,
+        Some(source) if source == secret.id => Action::Update,
+        Some(_) if !is_used(id, cluster) => Action::Replace,
+        None if body["Driver"].is_object() => {
+            findings.add(Level::Changed, "Driver: the secret of this name in Drover is used instead");
+            body = Value::Null;
+            Action::Keep
+        }
+        Some(_) | None => {
+            findings
+                .add(Level::Warning, "Drover has another one of this name, which must have the same content");
+            body["Labels"] = present["Labels"].clone();
+            Action::Update
+        }
+    };
+    if !body.is_null() {
+        validate(kind, &body, &mut findings);
+    }
+    let (swarm_id, name, version) =
+        (secret.id.clone(), secret.name().into(), number(existing, "/Version/Index"));
+    Object { kind, swarm_id, name, action, body, id: id.into(), version, findings }
+}
+
+fn validate(kind: Kind, body: &Value, findings: &mut Findings) -> Option<()> {
+    let request: SecretSpec = findings.decode(body)?;
+    let spec = findings.accept(model::SecretSpec::try_from(request))?;
+    findings.accept(spec.validate(if kind == Kind::Secret { SecretKind::Secret } else { SecretKind::Config }))
+}
+
+fn is_used(id: &str, cluster: &Cluster) -> bool {
+    cluster.services.iter().any(|service| {
+        REFERENCES
+            .iter()
+            .any(|(pointer, field)| list(&service["Spec"], pointer).iter().any(|it| it[field] == id))
+    })
+}

@@ -1,0 +1,278 @@
+//! Conversion of services.
+
+use std::collections::BTreeMap;
+
+use engine_json::ServiceSpec;
+use serde_json::Value;
+use swarm_state::State;
+
+use crate::finding::Findings;
+use crate::json::{
+    CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, list, list_mut, number, remove, text,
+};
+use crate::volume::{self, Storage};
+use crate::{Cluster, Level, Options, Plan, advice, network, secret};
+
+pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
+/// Stands for the id of a secret or config that is yet to be created.
+const PLACEHOLDER_ID: &str = "0000000000000000000000000";
+
+/// A service of the swarm.
+#[derive(Clone, Default)]
+pub struct Service {
+    pub swarm_id: String,
+    pub name: String,
+    /// The body of the request that creates it. It is complete once its secrets and configs exist.
+    pub spec: Value,
+    /// The header `X-Registry-Auth` of that request.
+    pub registry_auth: Option<String>,
+    pub image: String,
+    /// The ids in Swarm of the nodes that have run its tasks.
+    pub image_nodes: Vec<String>,
+    /// Its id in Drover, if it has been created there.
+    pub id: Option<String>,
+    /// Set for a completed job, which is not created.
+    pub is_skipped: bool,
+    /// The number of its running tasks in Swarm.
+    pub(crate) running: usize,
+    /// The nodes on which its tasks have to stop.
+    pub(crate) nodes: Vec<String>,
+    /// The indexes in [`Plan::objects`] of what it refers to.
+    pub(crate) objects: Vec<usize>,
+    pub(crate) storage: Storage,
+    pub(crate) findings: Findings,
+}
+
+/// Converts all services, and returns them in the order of their names.
+pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options: Options) -> Vec<Service> {
+    let mut tasks: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    for task in &state.tasks {
+        tasks.entry(text(&task.json, "/ServiceID")).or_default().push(&task.json);
+    }
+    let (mut objects, mut existing, mut order) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    objects.extend(plan.objects.iter().map(|object| object.swarm_id.as_str()).zip(0..));
+    existing.extend(cluster.services.iter().map(|service| (text(service, "/Spec/Name"), service)));
+    order.extend(state.services.iter().map(swarm_state::Object::name).zip(0_usize..));
+    let converter = Converter { state, cluster, plan, options, tasks, objects, existing };
+    order.into_values().map(|index| converter.convert(&state.services[index])).collect()
+}
+
+struct Converter<'a> {
+    state: &'a State,
+    cluster: &'a Cluster,
+    plan: &'a Plan,
+    options: Options,
+    /// By the id of their service.
+    tasks: BTreeMap<&'a str, Vec<&'a Value>>,
+    /// The indexes in the plan, by the id in Swarm.
+    objects: BTreeMap<&'a str, usize>,
+    /// The services of Drover, by name.
+    existing: BTreeMap<&'a str, &'a Value>,
+}
+
+impl Converter<'_> {
+    fn convert(&self, source: &swarm_state::Object) -> Service {
+        let tasks = self.tasks.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
+        let mut service = Service {
+            swarm_id: source.id.clone(),
+            name: source.name().into(),
+            spec: source.json["Spec"].clone(),
+            registry_auth: source.registry_auth.clone(),
+            image: text(&source.json, "/Spec/TaskTemplate/ContainerSpec/Image").into(),
+            is_skipped: !self.options.completed_jobs && is_completed_job(&source.json, tasks),
+            findings: Findings::of("service", source),
+            ..Service::default()
+        };
+        remove(&mut service.spec["Labels"], label::IMPORT_STATE.name);
+        advice::add(&source.json, self.cluster, &mut service);
+        service.spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
+        match self.existing.get(source.name()) {
+            Some(it) if import_id(&it["Spec"]) == Some(&source.id) => {
+                service.id = Some(text(it, "/ID").into())
+            }
+            Some(_) => service.findings.add(Level::Refused, "Drover has another service of this name"),
+            None => {}
+        }
+        self.convert_networks(&mut service);
+        self.convert_secrets(&mut service);
+        self.convert_constraints(&mut service);
+        keep_assigned_ports(&source.json, &mut service);
+        replace_docker_socket(&mut service);
+        let spec = validate(&mut service);
+        if service.is_skipped {
+            service.findings.list.clear();
+            let message =
+                "the job has completed, and is not created: --completed-jobs creates it, which runs it again";
+            service.findings.add(Level::Ignored, message);
+        }
+        if let Some(spec) = spec {
+            service.storage = volume::locate(&source.json, &spec, tasks, self.plan, &mut service.findings);
+        }
+        self.find_nodes(tasks, &mut service);
+        service
+    }
+
+    /// Refers to networks by name, which is valid before and after they are created.
+    fn convert_networks(&self, service: &mut Service) {
+        if let Some(legacy) = remove(&mut service.spec, "Networks")
+            && list(&service.spec, NETWORKS).is_empty()
+        {
+            service.spec["TaskTemplate"]["Networks"] = legacy;
+        }
+        for attachment in list_mut(&mut service.spec, NETWORKS) {
+            let id = text(attachment, "/Target");
+            service.objects.extend(self.objects.get(id));
+            match self.state.networks.iter().find(|network| network.id == id) {
+                Some(network) => attachment["Target"] = network.name().into(),
+                None => service.findings.add(Level::Refused, &format!("Swarm has no network {id}")),
+            }
+        }
+        if network::uses_ingress(&service.spec) {
+            service
+                .objects
+                .extend(self.plan.objects.iter().position(|object| object.body["Ingress"] == true));
+        }
+    }
+
+    fn convert_secrets(&self, service: &mut Service) {
+        for (pointer, field) in secret::REFERENCES {
+            for reference in list_mut(&mut service.spec, pointer) {
+                let index = reference[field].as_str().and_then(|id| self.objects.get(id));
+                if index.is_none() {
+                    service
+                        .findings
+                        .add(Level::Refused, &format!("Swarm has no {field} {}", reference[field]));
+                }
+                service.objects.extend(index);
+                let id = index.map(|index| self.plan.objects[*index].id.as_str()).filter(|id| !id.is_empty());
+                reference[field] = id.unwrap_or(PLACEHOLDER_ID).into();
+            }
+        }
+    }
+
+    fn convert_constraints(&self, service: &mut Service) {
+        for constraint in list_mut(&mut service.spec, CONSTRAINTS) {
+            let old = text(constraint, "").to_owned();
+            let operator = if old.contains("==") { "==" } else { "!=" };
+            // Swarm compares keys and values in any case.
+            let parts =
+                old.split_once(operator).filter(|(key, _)| key.trim().eq_ignore_ascii_case("node.id"));
+            let Some(node) = parts.and_then(|(_, id)| self.plan.node(&id.trim().to_ascii_lowercase())) else {
+                continue;
+            };
+            let new = match &node.id {
+                Some(id) => format!("node.id{operator}{id}"),
+                None => format!("node.hostname{operator}{}", node.hostname),
+            };
+            let message =
+                format!("TaskTemplate.Placement.Constraints: {old} becomes {new} (node {})", node.hostname);
+            service.findings.add(Level::Changed, &message);
+            *constraint = new.into();
+        }
+    }
+
+    fn find_nodes(&self, tasks: &[&Value], service: &mut Service) {
+        for task in tasks {
+            let Some(node) = self.plan.node(text(task, "/NodeID")) else { continue };
+            service.running += usize::from(is_running(task));
+            if has_started(task) {
+                push_new(&mut service.image_nodes, &node.swarm_id);
+            }
+            // A node that is down may still run a task that was replaced, which matters only if it writes.
+            if !has_ended(task) && (node.is_ready || service.storage.is_used) {
+                push_new(&mut service.nodes, &node.swarm_id);
+            }
+        }
+    }
+}
+
+pub(crate) fn push_new(list: &mut Vec<String>, item: &str) {
+    if !list.iter().any(|other| other == item) {
+        list.push(item.into());
+    }
+}
+
+pub(crate) fn is_running(task: &Value) -> bool {
+    text(task, "/Status/State") == "running" && task["DesiredState"] == "running"
+}
+
+pub(crate) fn has_started(task: &Value) -> bool {
+    matches!(text(task, "/Status/State"), "running" | "complete" | "shutdown" | "failed" | "orphaned")
+        && !text(task, "/Status/ContainerStatus/ContainerID").is_empty()
+}
+
+pub(crate) fn has_ended(task: &Value) -> bool {
+    matches!(
+        text(task, "/Status/State"),
+        "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned"
+    )
+}
+
+pub(crate) fn is_job(spec: &Value) -> bool {
+    at(spec, "/Mode/ReplicatedJob").is_object() || at(spec, "/Mode/GlobalJob").is_object()
+}
+
+fn is_completed_job(service: &Value, tasks: &[&Value]) -> bool {
+    is_job(&service["Spec"])
+        && !advice::is_cronjob(&service["Spec"])
+        && tasks.iter().all(|task| has_ended(task))
+}
+
+/// Writes the ports that Swarm has chosen into the spec, since clients know them.
+fn keep_assigned_ports(source: &Value, service: &mut Service) {
+    let is_ingress = |port: &Value| port["PublishMode"] != "host";
+    let is_same = |a: &Value, b: &Value, field: &str| a[field] == b[field] && a["Protocol"] == b["Protocol"];
+    let ports = list_mut(&mut service.spec, PORTS);
+    for assigned in list(source, "/Endpoint/Ports").iter().filter(|port| is_ingress(port)) {
+        if ports.iter().any(|port| is_same(port, assigned, "PublishedPort")) {
+            continue;
+        }
+        let mut unset =
+            ports.iter_mut().filter(|port| is_ingress(port) && number(port, "/PublishedPort") == 0);
+        if let Some(port) = unset.find(|port| is_same(port, assigned, "TargetPort")) {
+            let (target, published) = (&assigned["TargetPort"], &assigned["PublishedPort"]);
+            port["PublishedPort"] = published.clone();
+            let message =
+                format!("EndpointSpec.Ports: {target} is published on {published}, which Swarm has assigned");
+            service.findings.add(Level::Changed, &message);
+        }
+    }
+    for port in ports.iter().filter(|port| number(port, "/PublishedPort") == 0) {
+        let message = format!("EndpointSpec.Ports: {} is published on a new random port", port["TargetPort"]);
+        service.findings.add(Level::Warning, &message);
+    }
+}
+
+/// While dockerd runs, its socket would show a proxy such as Traefik the stopped services of Swarm.
+fn replace_docker_socket(service: &mut Service) {
+    for mount in list_mut(&mut service.spec, MOUNTS) {
+        if let source @ ("/run/docker.sock" | "/var/run/docker.sock") = text(mount, "/Source") {
+            let message = format!(
+                "TaskTemplate.ContainerSpec.Mounts: the source {source} becomes {DROVER_SOCKET}; change it in compose \
+                 files too, as long as dockerd runs"
+            );
+            service.findings.add(Level::Changed, &message);
+            mount["Source"] = DROVER_SOCKET.into();
+        }
+    }
+}
+
+/// Applies the checks of the API that need no cluster.
+fn validate(Service { spec, findings, .. }: &mut Service) -> Option<model::ServiceSpec> {
+    if at(spec, "/TaskTemplate/ContainerSpec").is_null() {
+        findings.add(Level::Refused, "TaskTemplate.Runtime: only services of containers can be run");
+        return None;
+    }
+    let request: ServiceSpec = findings.decode(spec)?;
+    let converted = findings.accept(model::ServiceSpec::try_from(request))?;
+    findings.accept(converted.unsupported_reason().map_or(Ok(()), Err));
+    let driver = text(spec, "/TaskTemplate/LogDriver/Name");
+    if !driver.is_empty() && !model::LogDriver::NAMES.contains(&driver) {
+        let names = model::LogDriver::NAMES.join(", ");
+        findings.add(
+            Level::Refused,
+            &format!("TaskTemplate.LogDriver: {driver} is not supported: use one of {names}"),
+        );
+    }
+    Some(converted)
+}

@@ -1,0 +1,323 @@
+//! Plans for small swarms with the nodes `a` and `b`, which are `new-a` and `new-b` in Drover.
+
+use import_json::{Container, Dockerd, Location};
+use serde_json::json;
+
+use super::*;
+
+#[derive(Default)]
+struct Sides {
+    state: State,
+    cluster: Cluster,
+}
+
+fn object(id: &str, mut json: Value) -> swarm_state::Object {
+    json["ID"] = id.into();
+    swarm_state::Object { id: id.into(), json, ..Default::default() }
+}
+
+fn mounting(source: &str) -> Value {
+    json!({"TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "volume", "Source": source, "Target": "/data"}]}}})
+}
+
+fn attached(networks: &[&str]) -> Value {
+    json!({"TaskTemplate": {"Networks": Value::from_iter(networks.iter().map(|id| json!({"Target": id})))}})
+}
+
+fn network(name: &str, subnet: &str) -> Value {
+    json!({"Id": name, "Name": name, "Scope": "swarm", "Driver": "overlay", "Ingress": name == "ingress",
+        "IPAM": {"Config": [{"Subnet": subnet}]}})
+}
+
+impl Sides {
+    fn new() -> Self {
+        let mut sides = Self::default();
+        for name in ["a", "b"] {
+            let node = json!({"ID": format!("new-{name}"), "Description": {"Hostname": name},
+                "Status": {"State": "ready"}, "Spec": {"Availability": "active"}});
+            sides.state.nodes.push(object(name, node.clone()));
+            sides.cluster.nodes.push(node);
+            sides.dockerd(name).node_id = name.into();
+        }
+        sides
+    }
+
+    fn dockerd(&mut self, node: &str) -> &mut Dockerd {
+        self.cluster.dockerds.entry(format!("new-{node}")).or_default()
+    }
+
+    fn service(&mut self, name: &str, mut spec: Value) -> &mut Value {
+        spec["Name"] = name.into();
+        spec["TaskTemplate"]["ContainerSpec"]["Image"] = format!("example.com:5000/{name}:1").into();
+        self.state.services.push(object(name, json!({"Spec": spec})));
+        &mut self.state.services.last_mut().unwrap().json
+    }
+
+    /// Adds tasks, oldest first, each as `SLOT:NODE:STATE`.
+    fn tasks(&mut self, service: &str, tasks: &str) {
+        for (age, task) in tasks.split_whitespace().enumerate() {
+            let parts: Vec<&str> = task.split(':').collect();
+            let task = json!({"ServiceID": service, "Slot": parts[0].parse::<u64>().unwrap(), "NodeID": parts[1],
+                "CreatedAt": age.to_string(), "DesiredState": "running",
+                "Status": {"State": parts[2], "ContainerStatus": {"ContainerID": "c"}}});
+            self.state.tasks.push(object("task", task));
+        }
+    }
+
+    /// Adds volumes in the order of their names, each as `NAME@NODE`.
+    fn volumes(&mut self, copies: &str) {
+        for (name, node) in copies.split_whitespace().map(|copy| copy.split_once('@').unwrap()) {
+            let (name, location, reason) = (name.into(), Location::Docker, String::new());
+            self.dockerd(node).volumes.push(import_json::Volume {
+                name,
+                location,
+                needs_copy: false,
+                reason,
+            });
+        }
+    }
+
+    fn plan(&self) -> Plan {
+        plan(&self.state, &self.cluster, Options::default())
+    }
+
+    #[track_caller]
+    fn says(&self, parts: &[&str]) {
+        let text = self.plan().to_text();
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        parts.iter().for_each(|part| assert!(words.contains(part), "{part:?} is not in\n{text}"));
+    }
+}
+
+#[test]
+fn stacks_overlays_and_volumes_connect_services_but_ingress_and_host_do_not() {
+    let mut sides = Sides::new();
+    for name in ["host", "ingress", "front", "back"] {
+        sides.state.networks.push(object(name, network(name, "10.0.0.0/24")));
+    }
+    sides.state.networks[0].json["Labels"] = json!({"com.docker.swarm.predefined": "true"});
+    sides.service("a", attached(&["front"]));
+    sides.service("b", attached(&["back"]))["Spec"]["Labels"] = json!({model::STACK_LABEL: "shop"});
+    sides.service("c", attached(&["front", "back"]));
+    sides.service("d", mounting("e"))["Spec"]["Labels"] = json!({model::STACK_LABEL: "shop"});
+    sides.service("e", mounting("{{.Service.Name}}"));
+    for name in ["x", "y"] {
+        sides.service(name, attached(&["host"]))["Spec"]["EndpointSpec"] =
+            json!({"Ports": [{"TargetPort": 80}]});
+    }
+
+    sides.says(&["Group shop: ready services a, b, c, d, e Group x", "Groups: 3 ready"]);
+    let plan = sides.plan();
+    assert!(plan.group("e").unwrap().has_storage && !plan.group("x").unwrap().has_storage);
+}
+
+#[test]
+fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
+    for (source, tasks, copies, expected) in [
+        ("v", "1:a:failed 1:b:running", "v@a v@b", "db volume v on b, for db.1 Groups: 1 ready"),
+        (
+            "v",
+            "1:a:failed 1:b:running",
+            "v@a v@b",
+            "node a: volumes that no replica uses there stay in Docker: v",
+        ),
+        ("v", "1:a:running 1:b:failed", "v@a v@b", "db volume v on a, for db.1 Groups"),
+        ("v", "1:a:shutdown 1:b:rejected", "v@a v@b", "db volume v on a, for db.1 Groups"),
+        ("v", "2:b:running 5:a:running", "v@a v@b", "v on b, for db.1 volume v on a, for db.2 Groups"),
+        ("v", "", "v@b", "db volume v on b, for db.1 Groups"),
+        ("v", "", "v@a v@b", "refused volume v: no task shows which copy counts"),
+        ("v", "", "", "services db Groups: 1 ready"),
+        ("v{{.Task.Slot}}", "1:a:running", "v1@a v2@b", "v1 on a, for db.1 volume v2 on b, for db.2"),
+        (
+            "v{{.Task.Slot}}",
+            "1:a:running 3:b:running",
+            "v1@a v3@b",
+            "is used in slot 3, but slot 2 is vacant",
+        ),
+        ("v{{.Node.Hostname}}", "1:b:running", "vb@b", "volume vb on b"),
+        ("v{{.Node.ID}}", "1:b:running", "vb@b", "1 refused"),
+        ("v{{.Task.Name}}", "1:b:running", "", "depends on the id of the task"),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("db", mounting(source));
+        sides.tasks("db", tasks);
+        sides.volumes(copies);
+
+        sides.says(&[expected]);
+    }
+}
+
+#[test]
+fn global_service_takes_all_copies_and_reports_their_obstacles() {
+    let mut sides = Sides::new();
+    sides.service("agent", mounting("v"))["Spec"]["Mode"] = json!({"Global": {}});
+    sides.tasks("agent", "0:a:running");
+    sides.volumes("v@a v@b");
+    sides.dockerd("a").volumes[0].needs_copy = true;
+    sides.dockerd("b").containers = vec![
+        Container {
+            name: "backup".into(),
+            service_id: String::new(),
+            started: true,
+            volumes: vec!["v".into()],
+        },
+        Container {
+            name: "task".into(),
+            service_id: "agent".into(),
+            started: true,
+            volumes: vec!["f".repeat(64)],
+        },
+    ];
+
+    sides.says(&[
+        "v on a: it is copied",
+        "refused volume v on b: the container backup",
+        "anonymous volume ffff",
+    ]);
+}
+
+#[test]
+fn node_ids_assigned_ports_and_the_socket_are_rewritten() {
+    let mut sides = Sides::new();
+    let port = |published: u16| json!({"Protocol": "tcp", "TargetPort": 80, "PublishedPort": published});
+    let socket = json!({"Type": "bind", "Source": "/var/run/docker.sock", "Target": "/var/run/docker.sock"});
+    let spec = json!({"EndpointSpec": {"Ports": [port(0), port(80), port(0)]}, "TaskTemplate": {
+        "Placement": {"Constraints": ["Node.ID == A", "node.id!=b", "node.labels.id==a"]},
+        "ContainerSpec": {"Mounts": [socket]}}});
+    sides.service("traefik", spec)["Endpoint"] = json!({"Ports": [port(80), port(30000), port(30001)]});
+
+    let plan = sides.plan();
+
+    let spec = &plan.groups[0].services[0].spec;
+    assert_eq!(
+        json::list(spec, json::CONSTRAINTS),
+        ["node.id==new-a", "node.id!=new-b", "node.labels.id==a"]
+    );
+    assert_eq!(json::list(spec, json::PORTS), [port(30000), port(80), port(30001)]);
+    assert_eq!(json::list(spec, json::MOUNTS)[0]["Source"], "/run/drover.sock");
+    assert!(!plan.groups[0].has_storage);
+    sides.says(&[
+        "becomes node.id==new-a",
+        "published on 30001",
+        "becomes /run/drover.sock",
+        "--traefik-labels",
+    ]);
+}
+
+#[test]
+fn unsupported_and_unknown_settings_are_named_with_their_service() {
+    let container = |spec: Value| json!({"TaskTemplate": {"ContainerSpec": spec}});
+    let plugin = json!({"Type": "volume", "Source": "v", "VolumeOptions": {"DriverConfig": {"Name": "ebs"}}});
+    for (spec, expected) in [
+        (container(json!({"Future": 1})), "ignored service x: TaskTemplate.ContainerSpec.Future"),
+        (
+            container(json!({"Privileges": {"SELinuxContext": {"User": "u"}}})),
+            "refused service x: invalid SELinux",
+        ),
+        (container(json!({"Mounts": [plugin]})), "v has the driver ebs"),
+        (
+            json!({"TaskTemplate": {"LogDriver": {"Name": "loki"}}}),
+            "refused service x: TaskTemplate.LogDriver",
+        ),
+        (
+            json!({"EndpointSpec": {"Ports": [{"TargetPort": 9, "Protocol": "sctp"}]}}),
+            "refused service x: port 9/sctp",
+        ),
+        (json!({"Labels": {"swarm.cronjob.schedule": "* * * * *"}}), "--cronjob-labels"),
+        (container(json!({"Labels": {label::PRIVILEGED.name: "true"}})), "has no effect in Swarm"),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("x", spec);
+        sides.state.services[0].unknown.push("Spec: field 77".into());
+
+        sides.says(&[expected, "ignored service x: Spec: field 77"]);
+    }
+}
+
+#[test]
+fn completed_job_is_skipped_unless_asked_for() {
+    let mut sides = Sides::new();
+    sides.service("migrate", json!({"Mode": {"ReplicatedJob": {}}}));
+    sides.tasks("migrate", "0:a:complete");
+
+    let asked = plan(&sides.state, &sides.cluster, Options { completed_jobs: true });
+
+    assert!(sides.plan().groups[0].services[0].is_skipped && !asked.groups[0].services[0].is_skipped);
+}
+
+#[test]
+fn group_is_refused_for_a_missing_node_or_a_namesake() {
+    let mut sides = Sides::new();
+    sides.service("web", json!({}));
+    sides.tasks("web", "1:b:running");
+    sides.cluster.services.push(json!({"Spec": {"Name": "web"}}));
+    sides.dockerd("b").node_id = "of-another-swarm".into();
+
+    sides.says(&["refused node b: it has tasks", "refused service web: Drover has another service"]);
+}
+
+#[test]
+fn node_follows_changes_of_swarm_and_keeps_its_own() {
+    let mut sides = Sides::new();
+    sides.state.nodes[0].json["Spec"]["Labels"] = json!({"old": "1", "zone": "1", "disk": "1"});
+    sides.cluster.nodes[0]["Spec"] = sides.plan().nodes.remove(0).update.unwrap().1;
+    sides.cluster.nodes[0]["Spec"]["Labels"]["disk"] = "own".into();
+    assert!(sides.plan().nodes[0].update.is_none());
+    sides.state.nodes[0].json["Spec"] =
+        json!({"Labels": {"zone": "2", "disk": "1"}, "Availability": "drain"});
+    sides.cluster.services.push(json!({"Spec": {"Labels": {label::IMPORT_ID.name: "x"}}}));
+
+    let spec = sides.plan().nodes.remove(0).update.unwrap().1;
+
+    assert_eq!(
+        ["old", "zone", "disk"].map(|name| spec["Labels"][name].as_str()),
+        [None, Some("2"), Some("own")]
+    );
+    assert_eq!(spec["Availability"], "active");
+}
+
+#[test]
+fn namesake_without_encryption_does_not_stand_in_for_a_network() {
+    let mut sides = Sides::new();
+    sides.state.networks.push(object("net", network("net", "10.1.0.0/24")));
+    sides.cluster.networks.push(network("net", "10.2.0.0/24"));
+    sides.service("web", attached(&["net"]));
+    sides.says(&["keep network net", "Subnet differs", "1 ready"]);
+
+    sides.state.networks[0].json["Options"] = json!({"encrypted": ""});
+
+    sides.says(&["Group web: refused services web refused network net: encrypted differs"]);
+}
+
+#[test]
+fn networks_give_way_only_while_unused() {
+    let mut sides = Sides::new();
+    for (name, subnet) in [("ingress", "10.255.0.0/16"), ("new", "10.0.1.0/24")] {
+        sides.state.networks.push(object(name, network(name, subnet)));
+    }
+    sides.cluster.networks = vec![network("ingress", "10.0.0.0/24"), network("old", "10.0.1.0/24")];
+    sides.cluster.networks[1]["Labels"] = json!({label::IMPORT_ID.name: "gone"});
+    sides.says(&["replace network ingress", "remove network old", "create network new"]);
+
+    let mut spec = attached(&["old"]);
+    spec["EndpointSpec"] = json!({"Ports": [{"TargetPort": 80}]});
+    sides.cluster.services.push(json!({"Spec": spec}));
+
+    assert!(!sides.plan().objects.iter().any(Object::releases_subnet));
+}
+
+#[test]
+fn recorded_copy_takes_precedence_over_that_of_a_later_task() {
+    let mut sides = Sides::new();
+    let volume = Volume {
+        name: "v".into(),
+        node: "a".into(),
+        replicas: vec![Replica { service: "db".into(), slot: 1 }],
+    };
+    let labels = json!({label::IMPORT_STATE.name: json!({"Volumes": [volume]}).to_string()});
+    sides.service("db", mounting("v"))["Spec"]["Labels"] = labels;
+    sides.tasks("db", "1:b:running");
+    sides.volumes("v@a v@b");
+
+    assert_eq!(sides.plan().groups[0].volumes, [volume]);
+}
