@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use ingress::{
     ContainerListener, EndpointDelta, Load, PortCounters, RouteDelta, Routing, RoutingChange,
-    ServiceCounters, Span, Table, Transport, VirtualIpDelta,
+    ServiceCounters, Span, Table, TakeoverError, Transport, VirtualIpDelta,
 };
 
 use crate::containers::{self, Containers};
@@ -186,6 +186,17 @@ impl Dataplane {
         frame::send(&stream, &Request::Counters)?;
         match frame::receive(&stream)? {
             Some(Reply::Counters(counters)) => Ok(counters),
+            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Serves a TCP port that another program holds: see [`ingress::Ingress::take_over`]. Blocks until that is in force.
+    pub fn take_over(&self, port: u16) -> io::Result<Result<(), TakeoverError>> {
+        if self.shared.state().namespace.is_none() {
+            return Ok(Err(TakeoverError::NotPublished));
+        }
+        match self.query(&Request::TakeOver(port), Duration::ZERO)? {
+            Some(Reply::TakenOver(result)) => Ok(result),
             _ => Err(io::ErrorKind::UnexpectedEof.into()),
         }
     }
@@ -467,6 +478,7 @@ pub(crate) fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure
             | Reply::Held(_)
             | Reply::Spans(_)
             | Reply::Routing(_)
+            | Reply::TakenOver(_)
             | Reply::StoredFds(_)
             | Reply::HandedOver(_),
         )

@@ -23,6 +23,7 @@ mod stored_fds;
 
 pub use dataplane::{Config, Dataplane, Error};
 pub use fd_store::FdStore;
+pub use ingress::TakeoverError;
 pub use message::ListenFailure;
 pub use process::{SUBCOMMAND, main};
 pub use socket_file::{DaemonSockets, SocketFile};

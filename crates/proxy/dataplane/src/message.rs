@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, Policy, PortCounters, PublishedPort, RouteDelta,
-    RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, Transport, TrustedProxies,
-    VirtualIp, VirtualIpDelta,
+    RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, TakeoverError, Transport,
+    TrustedProxies, VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +43,8 @@ pub(crate) enum Request {
     Containers(ContainerChange),
     /// Retry requests that wait for these tasks, whose nodes are down.
     MarkLost(Vec<String>),
+    /// Serve a TCP port that another program holds.
+    TakeOver(u16),
     /// Send the routes and certificates of the table.
     Routing,
     /// Change the log level.
@@ -87,6 +89,7 @@ pub(crate) enum Reply {
     Held(BTreeSet<String>),
     Spans(Vec<Span>),
     Routing(Routing),
+    TakenOver(Result<(), TakeoverError>),
     /// The number of frames with stored sockets that follow.
     #[serde(rename = "Kept")]
     StoredFds(usize),

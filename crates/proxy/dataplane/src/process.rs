@@ -295,6 +295,7 @@ fn execute(
             ingress.set_trace_ratio(ratio);
             Vec::new()
         }
+        Request::TakeOver(port) => return reply(Reply::TakenOver(ingress.take_over(port))),
         Request::Routing => return reply(Reply::Routing(table.routing.clone())),
         Request::Counters => return reply(Reply::Counters(ingress.counters())),
         Request::ServiceCounters => return reply(Reply::ServiceCounters(ingress.service_counters())),

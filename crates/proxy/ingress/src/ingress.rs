@@ -25,7 +25,7 @@ use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
 use crate::{
     EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span, Table,
-    VirtualIpDelta,
+    TakeoverError, VirtualIpDelta,
 };
 
 /// The interval at which ports that could not be opened are retried.
@@ -323,6 +323,12 @@ impl Ingress {
     /// them are retried on another backend.
     pub fn mark_lost(&self, tasks: &[String]) {
         self.ports.registry.mark_lost(tasks);
+    }
+
+    /// Serves the new IPv4 connections to a TCP port of the table that another program holds, until the port can be opened
+    /// or leaves the table. Does nothing if the port is served already.
+    pub fn take_over(&self, port: u16) -> Result<(), TakeoverError> {
+        self.ports.take_over(port)
     }
 
     /// Returns the ports of the last table that are not open.

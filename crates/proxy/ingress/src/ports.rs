@@ -14,8 +14,9 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::listen::{Listener, are_bound_to, listen};
 use crate::port::{Port, PortConfig, PortKey};
+use crate::takeover::{Takeover, TakeoverError};
 use crate::worker::Command;
-use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, table};
+use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, Transport, table};
 
 /// The limit for waiting until listeners are closed. Workers do so between two events of their loop; one that hangs
 /// must not block the caller.
@@ -42,8 +43,9 @@ struct State {
 struct Open {
     port: Arc<Port>,
     host_ips: BTreeSet<IpAddr>,
-    /// Duplicates of the listening sockets, to hand them over to another process.
+    /// Duplicates of the listening sockets, to hand them over to another process. None while the port is only redirected.
     sockets: Vec<OwnedFd>,
+    takeover: Option<Takeover>,
 }
 
 impl Ports {
@@ -70,8 +72,11 @@ impl Ports {
         let is_removed = |key: &PortKey, open: &mut Open| {
             desired.get(key).is_none_or(|config| config.host_ips != open.host_ips)
         };
-        let removed: BTreeMap<PortKey, Open> = state.open.extract_if(.., is_removed).collect();
-        removed.values().for_each(|open| open.port.end());
+        let mut removed: BTreeMap<PortKey, Open> = state.open.extract_if(.., is_removed).collect();
+        for open in removed.values_mut() {
+            open.takeover = None;
+            open.port.end();
+        }
         self.close(removed.keys());
         drop(removed);
         state.waiting.clear();
@@ -113,13 +118,47 @@ impl Ports {
         }
     }
 
-    /// Retries the ports that could not be opened. Returns `true` if any is still pending.
+    /// Retries the ports that could not be opened. Returns `true` if any is still pending or redirected.
     pub(crate) fn retry(&self) -> bool {
         let mut state = self.state();
         for (key, (config, _)) in std::mem::take(&mut state.waiting) {
             self.open(&mut state, key, config);
         }
-        !state.waiting.is_empty()
+        for (key, open) in state.open.iter_mut().filter(|(_, open)| open.takeover.is_some()) {
+            if !open.sockets.is_empty() {
+                open.takeover = open.takeover.take().and_then(Takeover::advance);
+            } else if let Ok((listeners, sockets)) =
+                listen(*key, &open.host_ips, self.workers.len()).and_then(with_copies)
+            {
+                self.serve(&open.port, listeners);
+                open.sockets = sockets;
+            }
+        }
+        !state.waiting.is_empty() || state.open.values().any(|open| open.takeover.is_some())
+    }
+
+    /// Redirects a TCP port that could not be opened. [`Ports::retry`] keeps trying to open it.
+    pub(crate) fn take_over(&self, number: u16) -> Result<(), TakeoverError> {
+        let (mut state, key) = (self.state(), (number, Transport::Tcp));
+        if state.open.contains_key(&key) {
+            return Ok(());
+        }
+        let waiting = state.waiting.get(&key).filter(|(config, _)| config.host_ips.is_empty());
+        let (config, _) = waiting.ok_or(TakeoverError::NotPublished)?;
+        if config.backends.is_empty() {
+            return Err(TakeoverError::NoBackend);
+        }
+        let port = Arc::new(Port::new(key, config.clone(), self.registry.clone()));
+        let takeover = Takeover::start(&port, &self.workers[0]).map_err(|error| {
+            port.end();
+            TakeoverError::Redirect(error.to_string())
+        })?;
+        state.waiting.remove(&key);
+        state.open.insert(
+            key,
+            Open { port, host_ips: BTreeSet::new(), sockets: Vec::new(), takeover: Some(takeover) },
+        );
+        Ok(())
     }
 
     pub(crate) fn problems(&self) -> Vec<ListenError> {
@@ -144,7 +183,10 @@ impl Ports {
 
     /// Closes this side's duplicates, so that the ports are free once the workers have closed theirs.
     pub(crate) fn close_sockets(&self) {
-        self.state().open.values_mut().for_each(|open| open.sockets.clear());
+        for open in self.state().open.values_mut() {
+            open.sockets.clear();
+            open.takeover = None;
+        }
     }
 
     fn open(&self, state: &mut State, key: PortKey, config: PortConfig) {
@@ -155,23 +197,23 @@ impl Ports {
                 Some(inherited) => Ok(inherited),
                 None => listen(key, &host_ips, self.workers.len()),
             };
-        let opened = listeners.and_then(|listeners| {
-            let sockets = listeners.iter().map(Listener::copy).collect::<io::Result<_>>()?;
-            Ok((listeners, sockets))
-        });
-        match opened {
+        match listeners.and_then(with_copies) {
             Ok((listeners, sockets)) => {
                 let port = Arc::new(Port::new(key, config, self.registry.clone()));
-                // A former process may have had another number of workers.
-                for (worker, listener) in self.workers.iter().cycle().zip(listeners) {
-                    // A worker that has ended needs no listener.
-                    let _ = worker.send(Command::Listen(port.clone(), listener));
-                }
-                state.open.insert(key, Open { port, host_ips, sockets });
+                self.serve(&port, listeners);
+                state.open.insert(key, Open { port, host_ips, sockets, takeover: None });
             }
             Err(error) => {
                 state.waiting.insert(key, (config, error));
             }
+        }
+    }
+
+    fn serve(&self, port: &Arc<Port>, listeners: Vec<Listener>) {
+        // A former process may have had another number of workers.
+        for (worker, listener) in self.workers.iter().cycle().zip(listeners) {
+            // A worker that has ended needs no listener.
+            let _ = worker.send(Command::Listen(port.clone(), listener));
         }
     }
 
@@ -191,6 +233,11 @@ impl Ports {
         // Each step leaves the maps consistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn with_copies(listeners: Vec<Listener>) -> io::Result<(Vec<Listener>, Vec<OwnedFd>)> {
+    let copies = listeners.iter().map(Listener::copy).collect::<io::Result<_>>()?;
+    Ok((listeners, copies))
 }
 
 fn problems(state: &State) -> Vec<ListenError> {

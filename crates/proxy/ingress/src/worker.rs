@@ -29,8 +29,8 @@ const CLOSE_NOTICE_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) enum Command {
     /// Accept the clients of a port.
     Listen(Arc<Port>, Listener),
-    /// Accept the connections of a container, until the sender is dropped.
-    ListenInContainer(Arc<Port>, std::net::TcpListener, oneshot::Receiver<()>),
+    /// Accept the connections of a container or of a redirect, until the sender is dropped.
+    ListenUntil(Arc<Port>, std::net::TcpListener, oneshot::Receiver<()>),
     /// Serve a connection that another worker accepted.
     HandOff {
         stream: std::net::TcpStream,
@@ -130,9 +130,7 @@ impl EventLoop {
             match command {
                 None => return,
                 Some(Command::Listen(port, listener)) => self.listen(port, listener),
-                Some(Command::ListenInContainer(port, listener, stop)) => {
-                    self.listen_in_container(port, listener, stop)
-                }
+                Some(Command::ListenUntil(port, listener, stop)) => self.listen_until(port, listener, stop),
                 Some(command @ Command::HandOff { .. }) => serve_handed_off(command, &self.context),
                 Some(Command::Close(key, done_sender)) => {
                     self.close(key).await;
@@ -170,12 +168,7 @@ impl EventLoop {
         }
     }
 
-    fn listen_in_container(
-        &self,
-        port: Arc<Port>,
-        listener: std::net::TcpListener,
-        stop: oneshot::Receiver<()>,
-    ) {
+    fn listen_until(&self, port: Arc<Port>, listener: std::net::TcpListener, stop: oneshot::Receiver<()>) {
         let state = self.context.state.clone();
         let stop = async move {
             tokio::select! {
@@ -186,7 +179,9 @@ impl EventLoop {
         match TcpListener::from_std(listener) {
             // The worker waits for the task as for a connection, through its context.
             Ok(listener) => drop(tokio::spawn(accept(listener, port, self.context.clone(), stop))),
-            Err(error) => tracing::error!(%error, "cannot start the listener in a container"),
+            Err(error) => {
+                tracing::error!(%error, "cannot start the listener of a container or of a redirect")
+            }
         }
     }
 

@@ -27,6 +27,7 @@ mod networks;
 mod node_tunnel;
 mod overlays;
 mod port_failures;
+mod port_takeover;
 mod proxied_services;
 mod reserved_ports;
 mod switch_probes;
@@ -58,6 +59,7 @@ pub use evidence::TaskEvidence;
 pub use network_error::NetworkError;
 pub use networks::Networks;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
+pub use port_takeover::PortTakeoverError;
 pub use proxied_services::send_container_listeners_forever;
 
 /// The container runtime of this node's tasks.

@@ -45,14 +45,14 @@ const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The networks and published ports of this node.
 #[derive(Clone)]
 pub struct Networks {
-    network: Network,
+    pub(crate) network: Network,
     pub(crate) tunnel: NodeTunnel,
     /// The smallest MTU of the probed paths, if it is below that of the link.
     pub(crate) path_mtu: watch::Sender<Option<u32>>,
     dns_server: DnsServer,
-    dataplane: Dataplane,
+    pub(crate) dataplane: Dataplane,
     /// Set if the proxy got a table when the last state was applied.
-    has_proxy_table: Arc<Mutex<bool>>,
+    pub(crate) has_proxy_table: Arc<Mutex<bool>>,
     applied: watch::Sender<BTreeSet<String>>,
     /// The applied networks, as objects of the cluster.
     cluster_networks: watch::Sender<Vec<model::Network>>,
@@ -113,6 +113,7 @@ impl Networks {
         &self,
         reporter: &Reporter,
         manager_port: &(dyn Fn() -> Option<u16> + Sync),
+        content_port: u16,
     ) -> Infallible {
         let (targets, data_path_port) = (self.probe_targets.subscribe(), self.data_path_port.subscribe());
         let Self { network, dns_server, tunnel, path_mtu, .. } = self;
@@ -124,6 +125,7 @@ impl Networks {
             targets,
             data_path_port,
             manager_port,
+            content_port,
             reporter,
         }
         .run()

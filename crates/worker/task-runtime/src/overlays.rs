@@ -12,7 +12,7 @@ use network::{LocalAttachmentStatus, LocalInterface, Network};
 use tokio::sync::watch;
 use tonic::Code;
 
-use super::Networks;
+use super::{Networks, PortTakeoverError};
 
 /// Timeout for finding out whether this host is part of a cluster.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,6 +93,15 @@ impl Overlays {
         match &*self.access.borrow() {
             ClusterAccess::Active(cluster) => cluster.networks.port_failures().borrow().clone(),
             ClusterAccess::Unknown | ClusterAccess::Inactive => Vec::new(),
+        }
+    }
+
+    /// Serves a published TCP port although another program still holds it. Returns once new connections reach the proxy.
+    pub async fn take_over_port(&self, port: u16) -> Result<(), PortTakeoverError> {
+        let access = self.access.borrow().clone();
+        match access {
+            ClusterAccess::Active(cluster) => cluster.networks.take_over_port(port).await,
+            ClusterAccess::Unknown | ClusterAccess::Inactive => Err(PortTakeoverError::NoCluster),
         }
     }
 

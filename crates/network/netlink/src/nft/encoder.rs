@@ -183,8 +183,18 @@ impl Transaction {
 
     /// Adds the table if it does not exist.
     pub fn add_table(&mut self) {
+        self.add_table_with(0);
+    }
+
+    /// Adds a table that only the committing socket can change, and that the kernel removes when that socket is closed.
+    pub fn add_owned_table(&mut self) {
+        const NFT_TABLE_F_OWNER: u32 = 2;
+        self.add_table_with(NFT_TABLE_F_OWNER);
+    }
+
+    fn add_table_with(&mut self, flags: u32) {
         const NFTA_TABLE_FLAGS: u16 = 2;
-        self.request(Request::AddTable, NLM_F_CREATE, |table| table.number(NFTA_TABLE_FLAGS, 0));
+        self.request(Request::AddTable, NLM_F_CREATE, |table| table.number(NFTA_TABLE_FLAGS, flags));
     }
 
     /// Removes the table with its contents; fails if it does not exist.

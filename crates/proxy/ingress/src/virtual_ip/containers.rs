@@ -54,8 +54,7 @@ impl Containers {
                 Port::with_upstream(PORT_KEY, PortKind::ContainerListener(container), snapshot, no_backends);
             let (stop_sender, stop) = oneshot::channel();
             // A worker that has ended needs no listener.
-            let _ =
-                worker.commands.send(Command::ListenInContainer(Arc::new(port), listener.try_clone()?, stop));
+            let _ = worker.commands.send(Command::ListenUntil(Arc::new(port), listener.try_clone()?, stop));
             entry.insert(stop_sender);
         }
         self.destinations.set_networks(id, networks);
