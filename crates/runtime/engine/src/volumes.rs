@@ -222,6 +222,16 @@ impl VolumeService {
         Ok(VolumeImported { id, warnings: warning.into_iter().collect() })
     }
 
+    /// Returns the volumes themselves, whose operations neither consider containers nor publish events.
+    pub fn store(&self) -> &Volumes {
+        &self.volumes
+    }
+
+    /// Returns the ids of the containers that mount a volume, including stopped ones.
+    pub fn containers_using(&self, name: &str) -> Vec<String> {
+        self.table.containers_using_volume(name).iter().map(ToString::to_string).collect()
+    }
+
     /// Returns the volumes for the cluster, as [`Volumes::inventory`].
     pub fn inventory(&self) -> watch::Receiver<volume::VolumeInventory> {
         self.volumes.inventory()

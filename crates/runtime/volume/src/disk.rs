@@ -196,15 +196,32 @@ impl Disk {
             |id| Identity::new(&staging.path, id, identity::stamp(&staging.data())).write(&staging.path),
         )?;
         let dir = self.root.join(name);
-        // A directory without `_data` is not a volume. It is replaced, unless it has files of somebody else.
+        self.remove_without_content(name);
+        fs::rename(&staging.path, &dir).map_err(Error::file("create", &dir))?;
+        sync(&self.root)?;
+        Ok(self.volume(name, metadata))
+    }
+
+    /// Creates a directory that becomes a volume as soon as it gets its `_data`.
+    pub(crate) fn create_without_content(
+        &self,
+        name: &str,
+        labels: BTreeMap<String, String>,
+    ) -> Result<(), Error> {
+        let staging = self.staging_dir()?;
+        remove_directory(&staging.data())?;
+        self.create(&staging, NewVolume { name, id: None, labels, options: BTreeMap::new() }).map(drop)
+    }
+
+    /// Removes a directory without `_data`, which is not a volume, unless it has files of somebody else.
+    pub(crate) fn remove_without_content(&self, name: &str) {
+        let dir = self.root.join(name);
         if fs::symlink_metadata(dir.join(DATA)).is_err() {
             for file in [identity::FILE, METADATA, POPULATING, REPORTED] {
                 let _ = fs::remove_file(dir.join(file));
             }
+            let _ = fs::remove_dir(dir);
         }
-        fs::rename(&staging.path, &dir).map_err(Error::file("create", &dir))?;
-        sync(&self.root)?;
-        Ok(self.volume(name, metadata))
     }
 
     /// Returns `true` if [`Disk::exchange_content`] is possible. It is not for a mount point or a symbolic link, nor on
@@ -289,6 +306,10 @@ impl Disk {
         Ok(Some(trash))
     }
 
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
+    }
+
     pub(crate) fn mount_point(&self, name: &str) -> PathBuf {
         self.root.join(name).join(DATA)
     }
@@ -330,7 +351,7 @@ fn stamp(volume: &Volume) -> Option<String> {
 }
 
 /// Returns a mount point in a directory. A removal would delete the files of that other file system.
-fn find_mount(dir: &Path) -> Option<PathBuf> {
+pub fn find_mount(dir: &Path) -> Option<PathBuf> {
     let (dir, table) = (dir.canonicalize().ok()?, fs::read("/proc/thread-self/mountinfo").ok()?);
     let unescape = |text: &str| text.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\");
     let table = String::from_utf8_lossy(&table);

@@ -164,7 +164,7 @@ fn check_existing(entry: &VolumeEntry, options: &ImportOptions) -> Result<Option
     Ok(None)
 }
 
-fn conflict(name: &str, reason: &'static str) -> Error {
+pub(crate) fn conflict(name: &str, reason: &'static str) -> Error {
     Error::ImportConflict { name: name.to_owned(), reason }
 }
 
@@ -173,7 +173,7 @@ fn is_unlinkable(error: &std::io::Error) -> bool {
     matches!(error.kind(), CrossesDevices | PermissionDenied | TooManyLinks | Unsupported)
 }
 
-fn stage(root: &Root, input: impl Read) -> Result<(), archive::Error> {
+pub(crate) fn stage(root: &Root, input: impl Read) -> Result<(), archive::Error> {
     unpack(root, input).and_then(|()| root.sync())
 }
 

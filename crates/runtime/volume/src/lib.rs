@@ -21,13 +21,18 @@ mod import;
 mod inventory;
 mod name;
 mod options;
+mod relocation;
+mod rename;
 mod tombstones;
 mod usage;
 mod volume;
 mod volumes;
 
+pub use disk::find_mount;
 pub use error::Error;
 pub use import::{ImportMode, ImportOptions, Imported, InPlaceReason};
 pub use model::{VolumeId, VolumeInventory};
+pub use name::check as check_name;
+pub use relocation::CopyProgress;
 pub use volume::{ANONYMOUS_LABEL, CreateOptions, DRIVER, RemovalCondition, Unreadable, Volume, VolumeState};
 pub use volumes::Volumes;

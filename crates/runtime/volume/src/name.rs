@@ -10,7 +10,7 @@ const ALPHABET: &str = "[a-zA-Z0-9][a-zA-Z0-9_.-]";
 const BYTES_MAX: usize = 255;
 
 /// Validates a volume name, with Docker's error messages.
-pub(crate) fn check(name: &str) -> Result<(), Error> {
+pub fn check(name: &str) -> Result<(), Error> {
     let invalid_name = |reason: String| Err(Error::InvalidName { name: name.to_owned(), reason });
     if name.len() == 1 {
         return invalid_name(

@@ -158,7 +158,7 @@ impl State {
         }
     }
 
-    fn remove_user(&mut self, name: &str, user: &str) {
+    pub(crate) fn remove_user(&mut self, name: &str, user: &str) {
         let Some(entry) = self.volumes.get_mut(name) else { return };
         match entry.users.remove(user) {
             Some(Access::Container | Access::Import) => entry.generation = rand::random(),

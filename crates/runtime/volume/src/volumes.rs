@@ -198,7 +198,7 @@ impl Volumes {
 
     /// Deletes a removed volume. Its id stays in the trash until the tombstone is on disk, for which the deletion of
     /// the content makes room.
-    fn empty_trash(&self, trash: &Path) -> Result<(), Error> {
+    pub(crate) fn empty_trash(&self, trash: &Path) -> Result<(), Error> {
         let removed = disk::remove_content(trash);
         if (trash.join(identity::FILE).exists() || !trash.exists())
             && let Err(error) = self.lock().tombstones.write()
@@ -311,7 +311,7 @@ impl State {
     }
 
     /// Removes an unused volume by renaming its directory, and returns the new path.
-    fn move_to_trash(&mut self, name: &str) -> Result<Option<PathBuf>, Error> {
+    pub(crate) fn move_to_trash(&mut self, name: &str) -> Result<Option<PathBuf>, Error> {
         let known_id = match self.get(name) {
             // An earlier process may have mounted a device, whose files must not be removed.
             Err(Error::Unreadable { .. }) => options::unmount(&self.disk.mount_point(name)).map(|()| None)?,
