@@ -71,6 +71,7 @@ mod volume_name;
 mod volume_nodes;
 mod volume_options;
 mod volume_release;
+mod volume_reservation;
 mod volume_warning;
 
 pub use acme_secret::{ExternalAccount, dns_config, external_account};

@@ -130,7 +130,7 @@ fn find_bound(
 }
 
 /// Refuses to leave a copy that a task goes on using. The tasks of a node that is down are replaced.
-fn check_unused(view: &View, name: &str, node: NodeId) -> Result<(), Error> {
+pub(crate) fn check_unused(view: &View, name: &str, node: NodeId) -> Result<(), Error> {
     let live = tasks_using(view, name, node).filter(|task| task.is_live());
     let names: Vec<String> = live.map(|task| task_name(view, task)).collect();
     if names.is_empty() || view.node(node).is_none_or(|node| node.status.state == NodeState::Down) {

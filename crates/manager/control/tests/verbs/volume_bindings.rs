@@ -183,3 +183,19 @@ async fn name_that_no_node_has_is_not_bound() {
 
     assert_eq!((refused.message.as_str(), nodes.binding().is_none()), ("get data: no such volume", true));
 }
+
+#[tokio::test]
+async fn reservation_binds_each_future_replica_to_one_existing_copy() {
+    let nodes = Nodes::new("node a volume=data | node b volume=data | node c").await;
+    let reserve = async |node, slot| {
+        let replicas = [("db".to_owned(), [slot].into())].into();
+        nodes.cluster.control.reserve_volume(&nodes, NAME, node, &replicas).await
+    };
+
+    for (node, slot) in [("a", 1), ("b", 1), ("a", 2), ("a", 2)] {
+        reserve(node, slot).await.unwrap();
+    }
+
+    assert_eq!(reserve("c", 1).await.unwrap_err().message, "node c has no volume data");
+    assert_eq!(nodes.describe(), "a=a db.2 | b=b db.1");
+}
