@@ -11,13 +11,15 @@ from lab import CONTRACT
 
 # It succeeds only after a restart of the daemon, and has no body; see `tests/e2e/autolock.rs`.
 NOT_COVERED = ["POST /swarm/unlock"]
+# These need a dockerd; see `tests/e2e/swarm_import`.
+DOCKERD_PATH = "/drover/nodes/{id}/dockerd"
 
 
 def main() -> int | str:
     tests = unittest.TestLoader().discover(str(Path(__file__).parent))
     if not unittest.TextTestRunner(verbosity=2).run(tests).wasSuccessful():
         return 1
-    missing = [name for name in CONTRACT.uncovered() if name not in NOT_COVERED]
+    missing = [name for name in CONTRACT.uncovered() if name not in NOT_COVERED and DOCKERD_PATH not in name]
     if missing:
         return f"no test in tests/sdk receives a successful response to: {', '.join(missing)}"
     return 0

@@ -57,6 +57,7 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
     let member = Member::open(environment, resources, file_system::real(), &config.data_root).await;
     cluster.set_member(&member);
     parts.overlays.set_inactive_if_unknown();
+    let importer = import_node::Importer::new(parts.images.clone(), parts.engine.volume_service().clone());
     let daemon = Arc::new(Daemon {
         id,
         host: parts.host,
@@ -72,6 +73,7 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
         reporter: parts.reporter,
         registry: registry.as_ref().map(NodeRegistry::handle),
         updater: reexec::updater(config)?,
+        importer: Arc::new(importer),
         audit_log: Arc::new(AuditLog::new(config.data_root.join("audit.log"))),
         node_metrics,
         member,
@@ -255,16 +257,17 @@ pub async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Networ
         program,
         socket: config.exec_root.join(WIREGUARD_SOCKET),
     };
+    let docker_subnets = config.docker_subnets.clone();
     let result = tokio::task::spawn_blocking(move || {
         let local_subnets = LocalNetworks::stored_subnets(&locals);
-        let network = Network::open(network::Config {
-            run_directory: run,
-            underlay: None,
-            settings,
-            local_subnets,
-            tunnel,
-        })
-        .context("open this host's network")?;
+        let own = network::Config { run_directory: run, underlay: None, settings, local_subnets, tunnel };
+        let local_subnets = [own.local_subnets.clone(), docker_subnets].concat();
+        let network = match Network::open(network::Config { local_subnets, ..own.clone() }) {
+            // The subnets of dockerd may include those of networks that it has removed.
+            Err(network::Error::NoFreeSubnet { .. }) => Network::open(own),
+            result => result,
+        };
+        let network = network.context("open this host's network")?;
         let volumes = Volumes::open(&root).context("open the volumes")?;
         anyhow::Ok((network, volumes))
     });

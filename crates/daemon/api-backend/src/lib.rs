@@ -20,6 +20,7 @@ mod network;
 mod node;
 mod stream;
 mod swarm;
+mod swarm_import;
 mod system;
 mod volume;
 
@@ -40,6 +41,7 @@ pub use network::{Networks, NodeNetworks};
 pub use node::NodeConnections;
 pub use stream::{ByteStream, Connection, Duplex, EventStream, ProgressStream};
 pub use swarm::{LocalState, Membership, RestoreRequest, Swarm};
+pub use swarm_import::SwarmImport;
 pub use system::{DiskUsageRequest, System};
 pub use volume::{RemoteVolume, RemoteVolumes, Volumes};
 
@@ -61,6 +63,7 @@ pub trait Backend:
     + Images
     + Builds
     + Binaries
+    + SwarmImport
     + TaskLogs
     + Monitoring
     + NodeNetworks

@@ -11,6 +11,7 @@ mod monitoring;
 mod network;
 mod registry_info;
 mod swarm;
+mod swarm_import;
 mod system;
 mod volume;
 
@@ -49,6 +50,7 @@ pub struct Daemon {
     /// `None` if it could not be opened.
     pub registry: Option<registry_server::Registry>,
     pub updater: self_update::Updater,
+    pub importer: Arc<import_node::Importer>,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,
     pub reporter: node_report::Reporter,

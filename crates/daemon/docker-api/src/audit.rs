@@ -154,7 +154,9 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
         }
     };
     let object = segments.iter().filter_map(value).collect::<Vec<_>>().join("/");
-    (action, if object.is_empty() { object_in_query(route.pattern, uri) } else { object })
+    let in_query = object_in_query(route.pattern, uri);
+    let separator = if object.is_empty() || in_query.is_empty() { "" } else { " " };
+    (action, format!("{object}{separator}{in_query}"))
 }
 
 /// Returns the images or the container of the routes that have them in their query.
@@ -165,6 +167,7 @@ fn object_in_query(pattern: &str, uri: &Uri) -> String {
         "/build" => &["t"],
         "/build/cancel" => &["id"],
         "/commit" => &["container"],
+        "/drover/nodes/{id}/dockerd/images/import" => &["name"],
         _ => return String::new(),
     };
     let query = Query::from_uri(uri).unwrap_or_default();
@@ -328,6 +331,7 @@ mod tests {
             ("POST /commit?container=web", "container commit: web"),
             ("POST /drover/volumes/data/import", "volume import: data"),
             ("GET /drover/volumes/data/export", "volume export: data"),
+            ("POST /drover/nodes/a/dockerd/images/import?name=b", "node import: a/dockerd/images b"),
             ("POST /drover/nodes/a/binaries/b/stage", "node stage: a/binaries/b"),
             ("GET /containers/web/attach/ws", "container attach: web"),
             ("GET /containers/web/export", "container export: web"),

@@ -44,6 +44,7 @@ mod service_routes;
 mod service_runs;
 mod stats;
 mod swarm;
+mod swarm_import;
 mod system;
 mod task;
 mod terminal;
@@ -89,6 +90,7 @@ fn all() -> Routes {
         .merge(backup::routes())
         .merge(node::routes())
         .merge(binary::routes())
+        .merge(swarm_import::routes())
         .merge(service::routes())
         .merge(explanation::routes())
         .merge(problem::routes())

@@ -37,6 +37,7 @@ const FILES: &[(&str, &str)] = files![
     "secrets",
     "services",
     "swarm",
+    "swarm-import",
     "system",
     "task-spec",
     "tasks",

@@ -39,6 +39,7 @@ mod progress;
 mod pull;
 mod push;
 mod remove;
+mod repo_digests;
 mod save;
 mod service_images;
 mod shared_libraries;

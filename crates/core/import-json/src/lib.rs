@@ -1,0 +1,62 @@
+//! JSON types of the routes with which an import from Docker Swarm inspects the dockerd of a node.
+//!
+//! [`Dockerd`] describes that daemon. The operations are in `import-node`.
+
+use serde::{Deserialize, Serialize};
+
+/// The status in the last progress message of an operation that has succeeded.
+pub const DONE: &str = "Done";
+
+/// The dockerd on the host of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Dockerd {
+    /// Its node id in Swarm; empty outside of a swarm.
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    pub data_root: String,
+    /// The containers that have not exited.
+    pub containers: Vec<Container>,
+    /// Its volumes, and those that were moved from it, sorted by name.
+    pub volumes: Vec<Volume>,
+}
+
+/// A container of dockerd.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Container {
+    pub name: String,
+    /// The id of its service in Swarm; empty for a standalone container.
+    #[serde(rename = "ServiceID")]
+    pub service_id: String,
+    /// `false` if it has been created, but not started.
+    pub started: bool,
+    /// The names of the volumes that it mounts.
+    pub volumes: Vec<String>,
+}
+
+/// A volume of dockerd.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Volume {
+    pub name: String,
+    pub location: Location,
+    /// Whether a move copies the files, since the daemons keep them on different file systems.
+    pub needs_copy: bool,
+    /// Why the volume is [`Location::Blocked`], and what to do.
+    pub reason: String,
+}
+
+/// The daemon that has the files of a volume.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Location {
+    Docker,
+    Drover,
+    /// A move is running or was interrupted. A move in either direction completes it.
+    Moving,
+    /// The volume has mount options, so that its files are elsewhere. A move creates it with the same options.
+    External,
+    /// The volume cannot be moved.
+    Blocked,
+}

@@ -1,0 +1,96 @@
+//! Copying an image from dockerd, with the digests to which Swarm has pinned its services.
+
+use std::pin::Pin;
+
+use engine_json::Time;
+use image::{Digest, Image, ImageStore, Platform, ProgressReporter, Reference};
+use serde_json::Value;
+use tokio::runtime::Handle;
+use tokio_util::io::InspectReader;
+
+use crate::Error;
+use crate::dockerd::{Dockerd, items, text};
+use crate::progress::Reporter;
+
+/// Makes an image available on this node under the name that a service has for it. Returns its id.
+pub(crate) fn import(
+    images: &ImageStore,
+    name: &Reference,
+    id: Option<Digest>,
+    reporter: Reporter,
+) -> Result<Digest, Error> {
+    let lookup = name.digest().map_or_else(|| name.familiar(), |digest| name.by_digest(digest).familiar());
+    let present = images.find(&lookup).map(|image| image.id);
+    match Dockerd::find() {
+        Ok(dockerd) => {
+            let original = dockerd.get(&format!("/images/{lookup}/json"))?;
+            if !original.is_null() {
+                return block_on(Box::pin(copy(images, name, &dockerd, &original, reporter)));
+            }
+        }
+        Err(error) if present.or(id).is_none() => return Err(error),
+        Err(_) => {}
+    }
+    match (present, id) {
+        (Some(present), _) => Ok(present),
+        (None, Some(id)) => block_on(Box::pin(fetch_from_nodes(images, name, id))),
+        (None, None) => Err(not_found(name)),
+    }
+}
+
+async fn copy(
+    images: &ImageStore,
+    name: &Reference,
+    dockerd: &Dockerd,
+    original: &Value,
+    mut reporter: Reporter,
+) -> Result<Digest, Error> {
+    let references = |field: &str| -> Vec<Reference> {
+        items(&original[field]).filter_map(|name| text(name).parse().ok()).collect()
+    };
+    // With containerd's image store, dockerd's id is the digest of a manifest, and differs from ours.
+    let mut identifiers = [&original["Id"]].into_iter().chain(items(&original["RepoDigests"]));
+    let id = match identifiers.find_map(|identifier| images.find(text(identifier))) {
+        Some(image) => image.id,
+        None => {
+            let archive = dockerd.save_image(text(&original["Id"]))?;
+            let archive = InspectReader::new(archive, move |bytes: &[u8]| reporter.add_bytes(bytes.len()));
+            images.load(archive, &ProgressReporter::none()).await?.first().ok_or_else(|| not_found(name))?.id
+        }
+    };
+    let mut digests = references("RepoDigests");
+    digests.push(name.clone());
+    images.record_digests(id, digests).await?;
+    let is_requested = |tag: &Reference| tag.is_same_repository(name) && tag.tag() == name.tag();
+    // A repeated import must not undo a later build or pull.
+    let is_outdated =
+        |image: Image| image.id != id && time(&image.created) <= time(text(&original["Created"]));
+    if let Some(tag) = references("RepoTags").into_iter().find(is_requested)
+        && images.find(&tag.to_string()).is_none_or(is_outdated)
+    {
+        images.tag(&id.to_string(), &tag).await?;
+    }
+    Ok(id)
+}
+
+async fn fetch_from_nodes(images: &ImageStore, name: &Reference, id: Digest) -> Result<Digest, Error> {
+    let (by_id, platform) = (name.by_digest(id), Platform::host());
+    let id = match images.pull_untagged(&by_id, None, Some(&platform), &ProgressReporter::none()).await {
+        Err(image::Error::PlatformMismatch { .. }) => return Err(not_found(name)),
+        pulled => pulled?.id,
+    };
+    images.record_digests(id, vec![name.clone()]).await?;
+    Ok(id)
+}
+
+fn block_on(future: Pin<Box<dyn Future<Output = Result<Digest, Error>> + '_>>) -> Result<Digest, Error> {
+    Handle::current().block_on(future)
+}
+
+fn time(text: &str) -> Time {
+    text.parse().unwrap_or_default()
+}
+
+fn not_found(name: &Reference) -> Error {
+    Error::NotFound { kind: "image", name: name.familiar() }
+}

@@ -1,0 +1,88 @@
+//! The part of an import from Docker Swarm that each node performs with the dockerd of its host.
+//!
+//! An [`Importer`] describes that daemon and runs [`Transfer`]s: it moves volumes in either direction, and copies images.
+//! Every transfer can be repeated, also after a crash. All methods block, and need the context of a tokio runtime.
+//!
+//! The crate knows nothing of the cluster: `import-cli` decides what to transfer, and `control` binds volumes.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod dockerd;
+mod error;
+mod image;
+mod location;
+mod progress;
+mod volume;
+mod volume_move;
+
+use std::collections::BTreeSet;
+use std::sync::{Condvar, Mutex};
+
+use ::image::{Digest, ImageStore, Reference};
+use engine::VolumeService;
+use engine_json::Progress;
+use tokio::sync::mpsc;
+
+use dockerd::Dockerd;
+pub use error::Error;
+use progress::Reporter;
+
+/// A transfer between dockerd and Drover.
+#[derive(Debug)]
+pub enum Transfer {
+    /// Moves a volume from dockerd.
+    ImportVolume(String),
+    /// Moves a volume to dockerd.
+    RevertVolume(String),
+    /// Copies an image from dockerd. If dockerd lacks it, the image with `id` is read from other nodes.
+    ImportImage { name: Reference, id: Option<Digest> },
+}
+
+/// The extent of a description of dockerd.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    Containers,
+    ContainersAndVolumes,
+}
+
+/// The operations on the dockerd of this host.
+pub struct Importer {
+    images: ImageStore,
+    volumes: VolumeService,
+    /// The volumes that are being moved.
+    moving: Mutex<BTreeSet<String>>,
+    move_ended: Condvar,
+}
+
+impl Importer {
+    pub fn new(images: ImageStore, volumes: VolumeService) -> Self {
+        Self { images, volumes, moving: Mutex::default(), move_ended: Condvar::new() }
+    }
+
+    /// Describes dockerd, and changes nothing.
+    pub fn inspect(&self, detail: Detail) -> Result<import_json::Dockerd, Error> {
+        let dockerd = Dockerd::find()?;
+        let volumes = match detail {
+            Detail::Containers => Vec::new(),
+            Detail::ContainersAndVolumes => self.list_volumes(&dockerd)?,
+        };
+        let (containers, data_root) = (dockerd.containers()?, dockerd.data_root.display().to_string());
+        Ok(import_json::Dockerd { node_id: dockerd.node_id()?, data_root, containers, volumes })
+    }
+
+    /// Runs a transfer, whether or not its progress is received. Returns the name of the volume or the id of the image.
+    pub fn transfer(&self, transfer: Transfer, progress: mpsc::Sender<Progress>) -> Result<String, Error> {
+        match transfer {
+            Transfer::ImportVolume(name) => {
+                self.import_volume(&name, Reporter::new(&name, progress)).map(|()| name)
+            }
+            Transfer::RevertVolume(name) => {
+                self.revert_volume(&name, Reporter::new(&name, progress)).map(|()| name)
+            }
+            Transfer::ImportImage { name, id } => {
+                let reporter = Reporter::new(&name.familiar_name(), progress);
+                image::import(&self.images, &name, id, reporter).map(|id| id.to_string())
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+paths:
+  /drover/nodes/{id}/dockerd:
+    get:
+      operationId: inspectDockerd
+      summary: Describe the dockerd on the host of a node
+      description: The status is 404 if the host has none, and 503 if it does not answer.
+      x-drover-extension: true
+      parameters:
+        - {name: volumes, in: query, schema: {type: boolean}, description: Lists its volumes too.}
+      responses:
+        '200':
+          description: The daemon.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Dockerd'}}}
+
+  /drover/nodes/{id}/dockerd/images/import:
+    post:
+      operationId: importDockerdImage
+      summary: Copy an image from dockerd, with its digests
+      description: The last progress record has the `id` of the image.
+      x-drover-extension: true
+      parameters:
+        - {name: name, in: query, required: true, schema: {type: string}, description: The image of a service.}
+        - {name: id, in: query, schema: {type: string}, description: The image to read from other nodes if dockerd lacks the name.}
+      responses:
+        '200':
+          description: Progress records, one per line. The last one has an `error`, or the status `Done`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /drover/nodes/{id}/dockerd/ports/{port}/import:
+    post:
+      operationId: importDockerdPort
+      summary: Serve a published TCP port that dockerd still has
+      description: The redirect ends when the port is free or no longer published. The status is 503 if the firewall drops the port, or it has no ready task within 30 seconds.
+      x-drover-extension: true
+      responses:
+        '204': {description: New connections over IPv4 reach the service.}
+
+  /drover/nodes/{id}/dockerd/volumes/{name}/import:
+    post:
+      operationId: importDockerdVolume
+      summary: Move a volume from dockerd
+      x-drover-extension: true
+      responses:
+        '200':
+          description: Progress records, one per line. The last one has an `error`, or the status `Done`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /drover/nodes/{id}/dockerd/volumes/{name}/revert:
+    post:
+      operationId: revertDockerdVolume
+      summary: Move a volume back to dockerd
+      x-drover-extension: true
+      responses:
+        '200':
+          description: Progress records, one per line. The last one has an `error`, or the status `Done`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
+
+  /drover/nodes/{id}/dockerd/volumes/{name}/bind:
+    post:
+      operationId: bindDockerdVolume
+      summary: Bind replicas to a moved volume before their services exist
+      x-drover-extension: true
+      parameters:
+        - {name: replicas, in: query, schema: {type: string}, description: '`SERVICE.SLOT`, separated by commas. A job has the slot 0.'}
+      responses:
+        '204': {description: The replicas are bound.}
+
+components:
+  schemas:
+    Dockerd:
+      type: object
+      required: [NodeID, DataRoot, Containers, Volumes]
+      properties:
+        NodeID: {type: string, description: Empty outside of a swarm.}
+        DataRoot: {type: string}
+        Containers:
+          type: array
+          description: Those that have not exited.
+          items:
+            type: object
+            properties:
+              Name: {type: string}
+              ServiceID: {type: string}
+              Started: {type: boolean}
+              Volumes: {type: array, items: {type: string}}
+        Volumes:
+          type: array
+          items:
+            type: object
+            properties:
+              Name: {type: string}
+              Location: {type: string, enum: [docker, drover, moving, external, blocked]}
+              NeedsCopy: {type: boolean}
+              Reason: {type: string, description: Why it is blocked.}
