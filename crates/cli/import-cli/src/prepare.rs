@@ -139,23 +139,43 @@ fn images<'a>(groups: &[&'a Group]) -> Vec<(&'a str, Vec<String>)> {
 
 /// Imports an image on the nodes that have run it, so that no transfer prolongs the outage, or else on any node.
 async fn import_image(context: &mut Context, plan: &Plan, image: &str, preferred: &[String]) -> Result<()> {
-    let mut is_found = false;
+    let mut source = None;
     for is_preferred in [true, false] {
         for node in plan.nodes.iter().filter(|node| preferred.contains(&node.swarm_id) == is_preferred) {
-            let is_needed = node.dockerd.is_some() && (is_preferred || !is_found);
+            let is_needed = node.dockerd.is_some() && (is_preferred || source.is_none());
             let Some(id) = node.id.as_ref().filter(|_| is_needed) else { continue };
-            let route = Route::new(format!("/drover/nodes/{id}/dockerd/images/import")).with("name", image);
-            match node::follow(context, route).await {
-                Ok(()) => is_found = true,
+            match node::follow(context, image_route(id, image)).await {
+                Ok(()) => source = Some(id),
                 Err(error) if error.downcast_ref().is_some_and(Error::is_not_found) => {}
                 Err(error) => bail!("import image {image} on {}: {error:#}", node.hostname),
             }
         }
     }
-    if !is_found {
+    let Some(source) = source else {
         let warning =
             format!("warning: no dockerd has the image {}, so its tasks will pull it", escape::line(image));
         context.console.write_error_line(&warning);
+        return Ok(());
+    };
+    if image.contains('@') { distribute_image(context, plan, image, source).await } else { Ok(()) }
+}
+
+/// Gives all nodes a pinned image that one has imported. dockerd has no manifest, by which they could find it later.
+async fn distribute_image(context: &mut Context, plan: &Plan, image: &str, source: &str) -> Result<()> {
+    // A repeated import only responds with the id.
+    let mut response = context.engine.post_lines(image_route(source, image)).await?;
+    let imported = response.next_json::<serde_json::Value>().await?.unwrap_or_default();
+    for node in plan.nodes.iter().filter(|node| node.dockerd.is_some()) {
+        let Some(id) = &node.id else { continue };
+        let route = image_route(id, image).with("id", imported["id"].as_str().unwrap_or_default());
+        if let Err(error) = node::follow(context, route).await {
+            let warning = format!("warning: tasks on {} will pull {image}: {error:#}", node.hostname);
+            context.console.write_error_line(&escape::line(&warning));
+        }
     }
     Ok(())
+}
+
+fn image_route(node: &str, image: &str) -> Route {
+    Route::new(format!("/drover/nodes/{node}/dockerd/images/import")).with("name", image)
 }
