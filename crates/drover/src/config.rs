@@ -6,6 +6,7 @@ mod containers;
 mod directories;
 mod dns;
 mod docker_keys;
+mod dockerd;
 mod file;
 mod monitoring;
 mod networks;
@@ -20,6 +21,7 @@ use anyhow::{Context, bail};
 use backup_schedule::BackupConfig;
 use container_config::DaemonDefaults;
 use daemon::{ApiConfig, SOCKET_DEFAULT, docker_socket};
+use docker_host::DockerHost;
 use image::Watermark;
 use model::GenericResource;
 
@@ -117,6 +119,8 @@ pub struct Config {
     pub container_defaults: DaemonDefaults,
     pub runtime: RuntimeConfig,
     pub networks: NetworkConfig,
+    /// The subnets that are left to the bridges of dockerd.
+    pub docker_subnets: Vec<network::Ipv4Net>,
     pub dns: DnsConfig,
     pub registries: RegistryConfig,
     /// What the configuration file asks for and the daemon does not do.
@@ -131,6 +135,10 @@ impl Config {
             Some((path, owner)) => ConfigFile::read(path)?.with_owner(*owner),
             None => ConfigFile::default(),
         };
+        let docker = DockerHost::find();
+        if docker.is_some() {
+            dockerd::remove_addresses(&mut file)?;
+        }
         let dockerd = docker_socket::detect(Path::new(docker_socket::PATH), Path::new(SOCKET_DEFAULT));
         let Directories { data_root, data_root_target, exec_root } =
             Directories::read(args.directories, &mut file, |path| path.symlink_metadata().is_ok())?;
@@ -145,6 +153,7 @@ impl Config {
         let registries = RegistryConfig::read(args.registries, &mut file)?;
         let api = api::read(args.api, &mut file, dockerd)?;
         crate::unauthenticated_api::check(&api.unconfirmed_addresses, &data_root)?;
+        let networks = NetworkConfig::read(args.networks, &mut file)?;
         Ok(Self {
             file: source.map(|(path, _)| path),
             data_root,
@@ -161,7 +170,10 @@ impl Config {
             backups: backups::read(args.backups, &mut file)?,
             container_defaults: containers::read(args.containers, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
-            networks: NetworkConfig::read(args.networks, &mut file)?,
+            docker_subnets: docker
+                .map(|docker| dockerd::subnets(&docker, &networks.settings))
+                .unwrap_or_default(),
+            networks,
             dns: DnsConfig::read(args.dns, &mut file)?,
             registries,
             warnings: file.finish()?,

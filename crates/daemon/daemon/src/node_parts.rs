@@ -1,7 +1,7 @@
 //! The [`NodeEnvironment`] of the daemon: its real containers, images and networks.
 
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,13 +9,14 @@ use agent::Agent;
 use async_trait::async_trait;
 use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
 use dataplane::Dataplane;
+use docker_host::{DockerHost, SwarmPorts};
 use engine::Engine;
 use identity::{AnyManager, GrpcStream, Role, Tls};
 use image::ImageStore;
 use membership::{
     BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment,
 };
-use model::{NodeDescription, NodeId};
+use model::{DaemonPorts, NodeDescription, NodeId};
 use network::Network;
 use task_runtime::image_gc::ImageGc;
 use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, PressureMonitor, Runtime};
@@ -64,6 +65,7 @@ struct WorkerParts {
     parts: NodeParts,
     runtime: Arc<Runtime>,
     manager_port: u16,
+    content_port: u16,
 }
 
 #[async_trait]
@@ -77,6 +79,10 @@ impl NodeEnvironment for NodeParts {
         Ok(self.network.set_underlay(Some(address)).await?)
     }
 
+    fn swarm_ports(&self) -> Option<SwarmPorts> {
+        SwarmPorts::find()
+    }
+
     fn start_concurrency(&self) -> usize {
         (self.host.cpus * STARTS_PER_CPU) as usize
     }
@@ -87,7 +93,9 @@ impl NodeEnvironment for NodeParts {
 
     fn for_worker(&self, node: NodeId, manager_port: u16) -> Arc<dyn WorkerEnvironment> {
         let mut host = self.host.clone();
-        host.ports.reserved.insert(manager_port);
+        let has_swarm = DockerHost::find().is_some_and(|docker| docker.is_in_swarm());
+        let content_port = if has_swarm { SwarmPorts::CONTENT_ALTERNATIVE } else { DaemonPorts::CONTENT };
+        host.ports.reserved.extend([manager_port, content_port]);
         let networks = Networks::new(self.network.clone(), self.dns_server.clone(), self.dataplane.clone())
             .with_reserved_ports(host.ports.reserved.clone());
         let runtime = Arc::new(Runtime {
@@ -101,7 +109,7 @@ impl NodeEnvironment for NodeParts {
             reporter: self.reporter.clone(),
             evidence: task_runtime::TaskEvidence::default(),
         });
-        Arc::new(WorkerParts { parts: self.clone(), runtime, manager_port })
+        Arc::new(WorkerParts { parts: self.clone(), runtime, manager_port, content_port })
     }
 }
 
@@ -112,7 +120,8 @@ impl WorkerEnvironment for WorkerParts {
     }
 
     async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork {
-        let Self { parts, runtime, manager_port } = self;
+        let Self { parts, runtime, manager_port, content_port } = self;
+        let content = SocketAddr::new(data_path.local, *content_port);
         let managers = AnyManager::new(tls.clone(), agent.managers());
         let attachments = agent::Attachments::new(managers.clone());
         let cluster =
@@ -123,7 +132,7 @@ impl WorkerEnvironment for WorkerParts {
         let (managers, nodes) = (agent.managers(), agent.cluster_nodes());
         let exchange = parts
             .content_exchange
-            .join(data_path.local, data_path.public, tls.clone(), managers, nodes, providers)
+            .join(content, data_path.public, tls.clone(), managers, nodes, providers)
             .await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
@@ -134,7 +143,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = overlays.release_unused_forever() => match never {},
                 never = host_report => never,
                 never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
-                never = runtime.networks.monitor(&runtime.reporter, &manager_port) => never,
+                never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,
                 never = exchange_content(exchange, runtime.clone()) => never,
             }
         })

@@ -240,6 +240,11 @@ fn configure_host(host: &LabHost) -> Result<()> {
         Some("mode=755"),
     )
     .map_err(Error::system("mount tmpfs on the host's /run"))?;
+    // The daemons would take the dockerd of the machine for a stopped one of their host, and avoid its ports.
+    if let Some(docker) = docker_host::DockerHost::installed() {
+        mount(Some(MOUNT_SOURCE), &docker.network_directory(), Some("tmpfs"), MsFlags::MS_RDONLY, none)
+            .map_err(Error::system("hide the networks of the machine's dockerd"))?;
+    }
     let names = host.folder.join("hosts");
     mount(Some(&names), "/etc/hosts", none, MsFlags::MS_BIND, none)
         .map_err(Error::system(format!("bind {} to /etc/hosts", names.display())))?;

@@ -10,7 +10,7 @@ use super::state_dir::UnknownFields;
 /// The default port of managers, as in Swarm.
 pub const PORT_DEFAULT: u16 = model::DaemonPorts::MANAGER_DEFAULT;
 /// The default listen address of managers.
-const LISTEN_DEFAULT: &str = "0.0.0.0:2377";
+pub const LISTEN_DEFAULT: &str = "0.0.0.0:2377";
 /// Interfaces whose addresses are never advertised, since they lead to containers or into the tunnel.
 const INTERNAL_LINKS: [&str; 5] = ["drover0", "drover1", "dwg0", "docker0", "docker_gwbridge"];
 
@@ -51,6 +51,13 @@ pub struct AddressOptions<'a> {
     pub data_path: &'a str,
     /// The manager to join. The source address of the route to it is advertised.
     pub remote: Option<&'a str>,
+}
+
+/// Returns `true` for `HOST:PORT`.
+pub fn has_port(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(host, port)| {
+        port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']'))
+    })
 }
 
 impl Addresses {

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use agent::Agent;
+use docker_host::SwarmPorts;
 use identity::{GrpcStream, Tls};
 use model::{NodeDescription, NodeId};
 use tokio::sync::mpsc;
@@ -20,6 +21,11 @@ pub trait NodeEnvironment: Send + Sync {
 
     /// Sets the address at which other nodes reach the containers of this host.
     async fn set_underlay(&self, address: IpAddr) -> Result<(), EnvironmentError>;
+
+    /// Returns the ports that are not available if a Docker Swarm runs on this host too.
+    fn swarm_ports(&self) -> Option<SwarmPorts> {
+        None
+    }
 
     /// Returns the maximum number of containers that are created or started concurrently.
     fn start_concurrency(&self) -> usize;

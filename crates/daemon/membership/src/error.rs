@@ -57,6 +57,8 @@ pub enum Error {
          swarm unlock\" to unlock it."
     )]
     Locked,
+    #[error(transparent)]
+    PortConflict(#[from] PortConflict),
     /// A manager leaves only with `--force`.
     #[error("{consequence}")]
     NeedsForce { consequence: String },
@@ -98,6 +100,7 @@ impl Error {
             | Self::InvalidToken(_)
             | Self::InvalidUnlockKey(_)
             | Self::DataPathPort { .. }
+            | Self::PortConflict(_)
             | Self::NoRemoteAddress
             | Self::AvailabilityOfMember
             | Self::NothingToRecover => ErrorKind::Invalid,
@@ -117,6 +120,21 @@ impl Error {
             | Self::NotRunning { .. } => ErrorKind::Internal,
         }
     }
+}
+
+/// A port that is not available on a host whose dockerd is in a swarm.
+#[derive(Debug, thiserror::Error)]
+pub enum PortConflict {
+    #[error(
+        "Docker Swarm or another program on this host uses {port}/tcp: give --advertise-addr and --listen-addr \
+         another port, such as {free}, or none"
+    )]
+    Manager { port: u16, free: u16 },
+    #[error(
+        "Docker Swarm or another program on this host uses {port}/udp, the data path port of the cluster: to run \
+         beside Swarm, create a cluster with `drover swarm init --data-path-port {free}`"
+    )]
+    DataPath { port: u16, free: u16 },
 }
 
 /// The reason why the addresses of a node cannot be chosen. `purpose` is `listen`, `advertise` or `data path`.
@@ -201,6 +219,10 @@ pub enum NodeError {
     #[error("this node reaches no manager at its advertised address ({}): allow these connections, or give the managers \
          an --advertise-addr that all nodes reach", .0.join("; "))]
     ManagersUnreachable(Vec<String>),
+    #[error(transparent)]
+    PortConflict(#[from] PortConflict),
+    #[error("ask for the data path port of the cluster: {}", .0.message())]
+    AskDataPathPort(tonic::Status),
     #[error(transparent)]
     State(#[from] StateError),
     #[error(transparent)]

@@ -5,11 +5,13 @@ use std::time::SystemTime;
 
 use consensus::Start;
 use control::InitialCluster;
+use docker_host::SwarmPorts;
 use engine_json::InitRequest;
 use identity::{JoinToken, NodeIdentity, RootCa, SigningRequest, Subject};
 use model::{Cluster, ClusterId, ClusterSpec, JoinTokens, NetworkId, NodeId, Subnet};
 
 use super::addresses::{AddressOptions, Addresses};
+use super::docker_swarm::{check_data_path_port, with_free_port};
 use super::error::{Error, NodeError, StateError};
 use super::state_dir::{NodeRecord, Stored};
 use super::status::LocalState;
@@ -29,7 +31,7 @@ impl Member {
             return self.force_new_cluster(&mut active, &request).await;
         }
         self.check_not_in_cluster(active.as_ref())?;
-        let request = ValidatedInit::validate(request)?;
+        let request = ValidatedInit::validate(request, self.host.swarm_ports().as_ref())?;
         let node = NodeId::from_bits(rand::random());
         let started = self.create_cluster(node, request).await.map_err(Error::from);
         self.activate_or_discard(&mut active, started)
@@ -213,13 +215,14 @@ pub struct ValidatedInit {
 
 impl ValidatedInit {
     /// Validates a request, and sets the defaults.
-    pub fn validate(request: InitRequest) -> Result<Self, Error> {
-        let addresses = Addresses::choose(AddressOptions {
+    pub fn validate(request: InitRequest, swarm: Option<&SwarmPorts>) -> Result<Self, Error> {
+        let options = AddressOptions {
             listen: &request.listen_addr,
             advertise: &request.advertise_addr,
             data_path: &request.data_path_addr,
             remote: None,
-        })?;
+        };
+        let addresses = with_free_port(Addresses::choose(options)?, options, swarm)?;
         let availability = request.availability()?;
         let mut address_pools = request.address_pools()?;
         if address_pools.is_empty() {
@@ -230,7 +233,8 @@ impl ValidatedInit {
             size => size,
         };
         let subnet_prefix = model::check_pools(&address_pools, subnet_prefix)?;
-        let data_path_port = data_path_port(request.data_path_port)?;
+        let data_path_port = data_path_port(request.data_path_port, swarm)?;
+        check_data_path_port(data_path_port, swarm)?;
         let mut spec = request.spec.apply_to(ClusterSpec::default())?;
         spec.autolock |= request.auto_lock_managers;
         spec.validate()?;
@@ -239,10 +243,10 @@ impl ValidatedInit {
     }
 }
 
-/// Validates the requested UDP port of VXLAN; 0 selects the default.
-fn data_path_port(requested: u32) -> Result<u16, Error> {
+/// Validates the requested UDP port of VXLAN; 0 selects the default, or a free one beside a swarm.
+fn data_path_port(requested: u32, swarm: Option<&SwarmPorts>) -> Result<u16, Error> {
     match u16::try_from(requested) {
-        Ok(0) => Ok(Cluster::DATA_PATH_PORT_DEFAULT),
+        Ok(0) => Ok(swarm.map_or(Cluster::DATA_PATH_PORT_DEFAULT, SwarmPorts::free_data_path_port)),
         Ok(port) if DATA_PATH_PORTS.contains(&port) => Ok(port),
         Ok(_) | Err(_) => Err(Error::DataPathPort { requested, allowed: DATA_PATH_PORTS }),
     }

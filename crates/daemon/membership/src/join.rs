@@ -7,13 +7,14 @@ use engine_json::JoinRequest;
 use identity::{JoinToken, Joined, Role, Tls};
 use tokio::sync::watch;
 
-use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT};
+use super::addresses::{AddressOptions, Addresses, PORT_DEFAULT, has_port};
+use super::docker_swarm::{check_data_path_port, with_free_port};
 use super::error::{Error, NodeError, StateError};
 use super::reachability::{check_ip_version, check_managers, needs_advertised_address};
 use super::reconnect::Reconnect;
 use super::role_controller::ManagerStatus;
 use super::state_dir::NodeRecord;
-use super::{ActiveNode, Member, StartMode};
+use super::{ActiveNode, Member, StartMode, data_path_port};
 
 impl Member {
     /// Joins this host to a cluster, or reconnects a node that reports an error to its own.
@@ -39,7 +40,8 @@ impl Member {
             let request = Reconnect { token: &token, managers: &remotes, addresses, availability };
             return self.reconnect(&mut active, request).await;
         }
-        let addresses = Addresses::choose(addresses)?;
+        let swarm = self.host.swarm_ports();
+        let addresses = with_free_port(Addresses::choose(addresses)?, addresses, swarm.as_ref())?;
         let (contacted, joined) = request_certificate(&remotes, &token, availability.as_str()).await?;
         let (tls, managers) = (Tls::new(joined.identity.clone()), [&remotes[..], &joined.managers].concat());
         let start = async {
@@ -49,6 +51,11 @@ impl Member {
             }
             if needs_advertised_address(joined.identity.role(), addresses.advertise.ip(), &contacted) {
                 check_managers(&contacted, &joined.managers).await?;
+            }
+            if swarm.is_some()
+                && let Some(port) = data_path_port::request(&contacted, &tls).await?
+            {
+                check_data_path_port(port, swarm.as_ref())?;
             }
             self.save_and_start(joined, addresses, remotes).await
         };
@@ -139,10 +146,7 @@ fn with_port(remote: &str) -> String {
     if remote.parse::<Ipv6Addr>().is_ok() {
         return format!("[{remote}]:{PORT_DEFAULT}");
     }
-    let has_port = remote.rsplit_once(':').is_some_and(|(host, port)| {
-        port.parse::<u16>().is_ok() && (!host.contains(':') || host.ends_with(']'))
-    });
-    if has_port { remote.to_owned() } else { format!("{remote}:{PORT_DEFAULT}") }
+    if has_port(remote) { remote.to_owned() } else { format!("{remote}:{PORT_DEFAULT}") }
 }
 
 #[cfg(test)]

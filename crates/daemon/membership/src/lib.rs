@@ -11,6 +11,8 @@ mod addresses;
 mod autolock;
 mod clock;
 mod controllers;
+mod data_path_port;
+mod docker_swarm;
 mod environment;
 mod error;
 mod init;
@@ -52,7 +54,7 @@ use worker::Worker;
 pub use addresses::DataPathAddress;
 pub use controllers::{CONTROLLERS, Controller, ControllerResources};
 pub use environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
-pub use error::{AddressError, Error, ErrorKind, NodeError, StateError};
+pub use error::{AddressError, Error, ErrorKind, NodeError, PortConflict, StateError};
 pub use restore::RestoreRequest;
 pub use status::{LocalState, Membership};
 

@@ -17,6 +17,7 @@ use tonic::service::Routes;
 use super::autolock::LogState;
 use super::clock;
 use super::controllers::{self, ControllerResources};
+use super::data_path_port::WithDataPathPort;
 use super::error::NodeError;
 use super::state_dir::{NodeRecord, StateDir};
 
@@ -88,7 +89,8 @@ impl Manager {
             Dispatcher::new(clock::now, proposer.clone(), options.tls.clone(), managers.clone());
         let mut routes = Routes::builder();
         routes.add_service(proposer.service());
-        routes.add_service(CaServer::service(Admission::new(proposer.clone())));
+        let service = CaServer::service(Admission::new(proposer.clone()));
+        routes.add_service(WithDataPathPort { service, proposer: proposer.clone() });
         routes.add_service(dispatcher.service());
         routes.add_service(Attachments::new(proposer.clone()).service());
         routes.add_service(ImageRegistry::new(proposer.clone()).service());

@@ -8,6 +8,7 @@ use store::View;
 
 use super::addresses::{AddressOptions, Addresses};
 use super::clock;
+use super::docker_swarm::{check_data_path_port, with_free_port};
 use super::error::{Error, NodeError, StateError};
 use super::state_dir::NodeRecord;
 use super::{ActiveNode, Member, StartMode, listen};
@@ -28,12 +29,17 @@ impl Member {
         let RestoreRequest { state, listen_addr, advertise_addr, data_path_addr, availability } = request;
         let mut active = self.active.lock().await;
         self.check_not_in_cluster(active.as_ref())?;
-        let addresses = Addresses::choose(AddressOptions {
+        let options = AddressOptions {
             listen: &listen_addr,
             advertise: &advertise_addr,
             data_path: &data_path_addr,
             remote: None,
-        })?;
+        };
+        let swarm = self.host.swarm_ports();
+        let addresses = with_free_port(Addresses::choose(options)?, options, swarm.as_ref())?;
+        if let Some(cluster) = state.cluster() {
+            check_data_path_port(cluster.data_path_port, swarm.as_ref())?;
+        }
         let started = self.start_restored(state, addresses, availability).await.map_err(Error::Restore);
         self.activate_or_discard(&mut active, started)
     }

@@ -20,8 +20,6 @@ use crate::server::ContentServer;
 use crate::session::{Command, Requests, SessionLoop};
 use crate::unreachable_nodes::UnreachableNodes;
 
-/// The port from which other nodes read content. Swarm uses the same one on every node, so that most firewalls allow it.
-pub const PORT_DEFAULT: u16 = 7946;
 /// The maximum number of commands that wait for the session.
 const COMMANDS_CAPACITY: usize = 256;
 const KEEP_CAPACITY: usize = 1024;
@@ -69,19 +67,18 @@ impl ContentExchange {
     /// only the nodes whose ids are in `nodes`.
     pub async fn join(
         &self,
-        address: IpAddr,
+        address: SocketAddr,
         advertised: IpAddr,
         tls: Tls,
         managers: watch::Receiver<Vec<String>>,
         nodes: watch::Receiver<BTreeSet<String>>,
         providers: Arc<[Box<dyn ContentProvider>]>,
     ) -> std::io::Result<(Exchange, mpsc::Receiver<ImageToKeep>)> {
-        let listener = match TcpListener::bind((address, PORT_DEFAULT)).await {
+        let listener = match TcpListener::bind(address).await {
             Ok(listener) => listener,
-            // Another program may use the port, such as dockerd in a swarm.
             Err(error) => {
-                tracing::info!(%error, "port {PORT_DEFAULT} is not available for image content: using another one");
-                TcpListener::bind((address, 0)).await?
+                tracing::info!(%error, %address, "the port is not available for image content: using another one");
+                TcpListener::bind((address.ip(), 0)).await?
             }
         };
         let (commands, command_receiver) = mpsc::channel(COMMANDS_CAPACITY);

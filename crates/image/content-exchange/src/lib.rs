@@ -15,5 +15,5 @@ mod server;
 mod session;
 mod unreachable_nodes;
 
-pub use exchange::{ContentExchange, Exchange, ImageToKeep, PORT_DEFAULT};
+pub use exchange::{ContentExchange, Exchange, ImageToKeep};
 pub use provider::ContentProvider;

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use model::{DaemonPorts, NodeId};
+use model::NodeId;
 use network::{Network, PathFault, Peer, Protocol};
 use node_report::Reporter;
 use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
@@ -63,6 +63,7 @@ pub(crate) struct NetworkMonitor<'a> {
     pub(crate) targets: watch::Receiver<ProbeTargets>,
     pub(crate) data_path_port: watch::Receiver<Option<u16>>,
     pub(crate) manager_port: &'a (dyn Fn() -> Option<u16> + Sync),
+    pub(crate) content_port: u16,
     pub(crate) reporter: &'a Reporter,
 }
 
@@ -137,14 +138,14 @@ impl NetworkMonitor<'_> {
 
     async fn check_firewall(&self) -> Result<(), network::Error> {
         let manager_port = (self.manager_port)();
-        self.network.set_daemon_ports(manager_port.into_iter().chain([DaemonPorts::CONTENT]).collect());
+        self.network.set_daemon_ports(manager_port.into_iter().chain([self.content_port]).collect());
         let drops = self.network.firewall_drops().await?;
         let data_path_ports = [*self.data_path_port.borrow(), self.tunnel.port()];
         let convert = |network::FirewallDrop { port, description, command }| {
             let traffic = match port {
                 Some((Protocol::Udp, port)) if data_path_ports.contains(&Some(port)) => Traffic::DataPath,
                 Some((Protocol::Tcp, port)) if Some(port) == manager_port => Traffic::ManagerPort,
-                Some((Protocol::Tcp, DaemonPorts::CONTENT)) => Traffic::ImageContent,
+                Some((Protocol::Tcp, port)) if port == self.content_port => Traffic::ImageContent,
                 Some((_, port)) => Traffic::PublishedPort(port),
                 None => Traffic::Forwarded,
             };

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, Route};
+use docker_host::SwarmPorts;
 use engine_json::{InitRequest, Swarm, SwarmSpec};
 
 use super::encryption::{self, Goal, Output};
@@ -22,7 +23,7 @@ const NOT_WITH_RESTORE: [&str; 5] =
 pub struct Arguments {
     #[command(flatten)]
     membership: NodeOptions,
-    /// UDP port for data path traffic, 1024 to 49151; 0 selects 4789
+    /// UDP port for data path traffic, 1024 to 49151; 0 selects 4789, or 7789 beside Docker Swarm
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     data_path_port: u32,
     /// Default address pool for networks, such as 10.0.0.0/8
@@ -69,6 +70,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     context.console.write_line(
         "To add a manager to this swarm, run 'drover swarm join-token manager' and follow the instructions.",
     )?;
+    if request.data_path_port == 0 && !request.force_new_cluster {
+        report_chosen_ports(context).await?;
+    }
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
@@ -77,6 +81,19 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         None if !arguments.force_new_cluster => recommend_encryption(context, &arguments.settings).await,
         Some(false) | None => Ok(()),
     }
+}
+
+/// Names the ports if the daemon has not chosen the usual ones.
+async fn report_chosen_ports(context: &mut Context) -> Result<()> {
+    let Swarm { data_path_port, .. } = context.engine.get(Route::new("/swarm")).await?;
+    if data_path_port >= SwarmPorts::DATA_PATH_ALTERNATIVE.into() {
+        context.console.write_error_line(&format!(
+            "Docker Swarm runs on this host too, and keeps its ports. Between the nodes, open the TCP port of the \
+             command above, {}/tcp and {data_path_port}/udp.",
+            SwarmPorts::CONTENT_ALTERNATIVE
+        ));
+    }
+    Ok(())
 }
 
 async fn recommend_encryption(context: &mut Context, settings: &Settings) -> Result<()> {
