@@ -1,6 +1,12 @@
 //! Import from a real Docker Swarm that runs on the same hosts.
 
 mod coexistence;
+mod conversion;
+mod guide;
+mod overlap;
+mod state;
 mod swarm;
+mod switch;
+mod transfers;
 
 use swarm::Swarm;
