@@ -1,0 +1,109 @@
+//! The transfer of images and volumes between the two daemons of a host.
+
+use super::Swarm;
+use crate::support::{CommandOutput, DockerRegistry, eventually, image_archive};
+
+const REGISTRY: &str = "127.0.0.1:5001";
+
+#[test]
+fn images_keep_their_digests_and_volumes_are_used_by_one_daemon() {
+    let swarm = Swarm::start("transfer", 1, 1);
+
+    let image = pinned_service_starts_on_any_node_without_its_registry(&swarm);
+    volume_moves_only_while_unused(&swarm, &image);
+    special_volumes_are_recreated_or_refused(&swarm);
+}
+
+/// Returns the image, which is in dockerd on `w1`.
+fn pinned_service_starts_on_any_node_without_its_registry(swarm: &Swarm) -> String {
+    let (lab, dir) = (&swarm.lab, tempfile::tempdir().unwrap());
+    let (registry, tag) =
+        (DockerRegistry::start(lab, "w1", REGISTRY, dir.path()), format!("{REGISTRY}/box:1"));
+    let copy = "skopeo --insecure-policy copy -q --dest-tls-verify=false --digestfile /run/digest";
+    let push = format!(
+        "{copy} docker-archive:{} docker://{tag} && cat /run/digest",
+        image_archive("busybox").display()
+    );
+    let image = format!("{tag}@{}", lab.sh("w1", &push).success().trim());
+    let flags = "-d --no-resolve-image --stop-grace-period 0s --constraint node.role==worker";
+    swarm.docker("m1", &format!("service create --name box {flags} {image} sleep 1000")).success();
+    swarm.wait_until_running("box", 1);
+    drop(registry);
+
+    lab.drover("m1", "swarm import switch box").success();
+
+    wait_for_task(swarm, "box", &format!("w1 {image} Running"));
+    let constraints = "--constraint-rm node.role==worker --constraint-add node.role==manager";
+    lab.drover("m1", &format!("service update -d {constraints} box")).success();
+    wait_for_task(swarm, "box", &format!("m1 {image} Running"));
+    post(swarm, &format!("images/import?name={REGISTRY}/absent:1")).prints(&["404", "has no image"]);
+    image
+}
+
+fn volume_moves_only_while_unused(swarm: &Swarm, image: &str) {
+    let lab = &swarm.lab;
+    let run = |flags: &str, line: &str| {
+        swarm.docker("w1", &format!("run {flags} --network none -v data:/data {image} sh -c '{line}'"))
+    };
+    swarm.docker("w1", "volume create --label tier=gold data").success();
+    let inode = run("--rm", "echo docker > /data/log; ls -i /data").success();
+    run("-d --name writer", "sleep 1000").success();
+    post(swarm, "volumes/data/import").prints(&["409", "containers of dockerd: writer"]);
+    swarm.docker("w1", "rm -f writer").success();
+
+    for _ in 0..2 {
+        post(swarm, "volumes/data/import").prints(&["Done"]);
+        post(swarm, "volumes/data/bind?replicas=db.1").prints(&["204"]);
+    }
+
+    run("--rm", "true").fails_with(&["no such file or directory"]);
+    // Neither pruning nor a volume of the same name on another node has an effect.
+    swarm.docker("w1", "volume rm data").success();
+    lab.drover("m1", &format!("run --rm -v data:/data {image} touch /data/stale")).success();
+    let flags = "-d --no-resolve-image --stop-grace-period 1s --mount source=data,target=/data";
+    let command = "sh -c 'echo drover >> /data/log; sleep 1000'";
+    lab.drover("m1", &format!("service create --name db {flags} {image} {command}")).success();
+    wait_for_task(swarm, "db", &format!("w1 {image} Running"));
+    lab.drover("m1", "service rm db").success();
+
+    for _ in 0..2 {
+        post(swarm, "volumes/data/revert").prints(&["Done"]);
+    }
+
+    run("--rm", "cat /data/log; ls -i /data").prints(&["docker\ndrover", inode.trim()]);
+    swarm.docker("w1", "volume inspect -f {{.Labels}} data").prints(&["map[tier:gold]"]);
+    eventually(30, "the binding is released", || {
+        let copies = lab.drover("m1", "volume ls --all-nodes").into_result()?;
+        if copies.contains("w1") { Err(copies) } else { Ok(()) }
+    });
+}
+
+fn special_volumes_are_recreated_or_refused(swarm: &Swarm) {
+    swarm.docker("w1", "volume create -o type=tmpfs -o device=tmpfs memory").success();
+    swarm.docker("w1", "volume create disk").success();
+    let disk = swarm.data_root("w1").join("volumes/disk/_data");
+    swarm.sh("w1", &format!("mount -t tmpfs tmpfs {}", disk.display())).success();
+
+    post(swarm, "volumes/memory/import").prints(&["Done"]);
+    post(swarm, "volumes/disk/import").prints(&["409", "is a mount point"]);
+    post(swarm, "volumes/absent/import").prints(&["404", "has no volume"]);
+    post(swarm, "volumes/data%2F_data/import").prints(&["400", "invalid characters"]);
+
+    swarm.lab.drover("w1", "volume inspect -f {{.Options}} memory").prints(&["device:tmpfs"]);
+    post(swarm, "volumes/memory/revert").prints(&["Done"]);
+}
+
+fn wait_for_task(swarm: &Swarm, service: &str, expected: &str) {
+    let list = "service ps --no-trunc --format '{{.Node}} {{.Image}} {{.CurrentState}} {{.Error}}'";
+    eventually(60, expected, || {
+        let tasks = swarm.lab.drover("m1", &format!("{list} {service}")).into_result()?;
+        if tasks.contains(expected) { Ok(()) } else { Err(tasks) }
+    });
+}
+
+/// Sends a request for the dockerd of `w1` to the manager, and prints its status after the body.
+fn post(swarm: &Swarm, path: &str) -> CommandOutput {
+    let socket = swarm.lab.socket("m1");
+    let curl = format!("curl -sS -m 120 -X POST -w '%{{http_code}}' --unix-socket {}", socket.display());
+    swarm.lab.sh("m1", &format!("{curl} 'http://d/drover/nodes/w1/dockerd/{path}'"))
+}
