@@ -141,7 +141,7 @@ fn with_requests(mut request: impl FnMut() + Send, steps: impl FnOnce()) {
 }
 
 /// Waits until a host has a single dataplane, which is not the former one, and returns its process id.
-fn dataplane(lab: &Lab, host: &str, former: Option<i32>) -> i32 {
+pub fn dataplane(lab: &Lab, host: &str, former: Option<i32>) -> i32 {
     let namespace = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
     let of_host = namespace(lab.daemon_pid(host).unwrap());
     let is_dataplane = |pid: &i32| {

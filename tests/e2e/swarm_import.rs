@@ -9,4 +9,4 @@ mod swarm;
 mod switch;
 mod transfers;
 
-use swarm::Swarm;
+pub use swarm::Swarm;
