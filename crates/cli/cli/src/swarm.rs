@@ -28,6 +28,9 @@ pub enum Command {
     Backup(backup::Arguments),
     /// Display or rotate the root certificate
     Ca(ca::Arguments),
+    /// Import the services of a Docker Swarm on the same hosts
+    #[command(subcommand)]
+    Import(import_cli::Command),
     /// Initialize a swarm
     Init(init::Arguments),
     /// Display detailed information on the swarm
@@ -53,6 +56,7 @@ impl Command {
         match self {
             Self::Backup(arguments) => backup::run(context, arguments).await,
             Self::Ca(arguments) => ca::run(context, arguments).await,
+            Self::Import(command) => command.run(context).await,
             Self::Init(arguments) => init::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
             Self::Join(arguments) => join::run(context, arguments).await,

@@ -4,6 +4,29 @@ use super::Examples;
 
 pub(super) const EXAMPLES: &[Examples] = &[
     Examples {
+        commands: &["swarm import plan"],
+        lines: &[("Show what an import from Docker Swarm would do", "drover swarm import plan")],
+    },
+    Examples {
+        commands: &["swarm import prepare"],
+        lines: &[("Copy everything that does not disturb the swarm", "drover swarm import prepare")],
+    },
+    Examples {
+        commands: &["swarm import switch"],
+        lines: &[
+            ("Move a stack with its volumes", "drover swarm import switch shop"),
+            ("Move a stack without volumes, without an outage", "drover swarm import switch --overlap site"),
+        ],
+    },
+    Examples {
+        commands: &["swarm import revert"],
+        lines: &[("Run a stack in Swarm again, with its current data", "drover swarm import revert shop")],
+    },
+    Examples {
+        commands: &["swarm import finish"],
+        lines: &[("Check that the hosts can leave the swarm", "drover swarm import finish")],
+    },
+    Examples {
         commands: &["swarm init"],
         lines: &[
             ("Make this host the first manager of a new cluster", "drover swarm init"),

@@ -1,0 +1,59 @@
+//! Mutual exclusion of `switch` and `revert`, without timeouts.
+//!
+//! A file lock excludes other commands on this host, and ends with its process. A config of the swarm excludes other
+//! hosts. A killed command leaves the config, which the next command on its host takes over.
+
+use std::fs::{File, TryLockError};
+use std::os::unix::fs::OpenOptionsExt as _;
+
+use anyhow::{Context as _, Result, bail};
+use client::{EngineClient, Route};
+use serde_json::json;
+
+use crate::source::{get, text};
+
+pub const CONFIG_NAME: &str = "drover-import-lock";
+const FILE: &str = "/run/drover-import.lock";
+
+/// The right to change where groups run.
+pub struct Lock {
+    _file: File,
+    config_id: String,
+}
+
+impl Lock {
+    pub async fn acquire(docker: &EngineClient) -> Result<Self> {
+        let file = File::options().append(true).create(true).mode(0o600).open(FILE);
+        let file = file.with_context(|| format!("open {FILE}"))?;
+        match file.try_lock() {
+            Err(TryLockError::WouldBlock) => {
+                bail!("another switch or revert is running on this host: wait for it, or interrupt it")
+            }
+            result => result.with_context(|| format!("lock {FILE}"))?,
+        }
+        let host = get(docker, Route::new("/info")).await?;
+        let node = &host["Swarm"]["NodeID"];
+        // Swarm refuses a config without data.
+        let spec =
+            json!({"Name": CONFIG_NAME, "Data": "Cg==", "Labels": {"node": node, "host": host["Name"]}});
+        let created = docker.post_raw(Route::new("/configs/create"), &spec).await;
+        let config = match get(docker, Route::new(format!("/configs/{CONFIG_NAME}"))).await {
+            Ok(config) => config,
+            Err(error) => return Err(created.map_or_else(Into::into, |_| error).context("lock the swarm")),
+        };
+        let holder = &config["Spec"]["Labels"];
+        if holder["node"] != *node {
+            bail!(
+                "a switch or revert is running on {}, or was interrupted: continue there. \
+                 If you are sure that it has ended, run `docker config rm {CONFIG_NAME}`",
+                text(&holder["host"])
+            );
+        }
+        Ok(Self { _file: file, config_id: text(&config["ID"]).to_owned() })
+    }
+
+    pub async fn release(self, docker: &EngineClient) {
+        // A failure has the same effect as a killed command.
+        let _ = docker.delete(Route::new(format!("/configs/{}", self.config_id))).await;
+    }
+}

@@ -1,0 +1,30 @@
+//! Requests about the dockerd of a node.
+
+use anyhow::{Result, bail};
+use client::{Context, EngineClient, Error, Route, percent_encode};
+use format::escape;
+use import_json::{DONE, Dockerd};
+use serde_json::Value;
+
+use crate::source::text;
+
+pub async fn dockerd(engine: &EngineClient, node: &str, with_volumes: bool) -> Result<Dockerd, Error> {
+    engine.get(Route::new(format!("/drover/nodes/{node}/dockerd")).with_flag("volumes", with_volumes)).await
+}
+
+pub fn volume_route(node: &str, name: &str, verb: &str) -> Route {
+    Route::new(format!("/drover/nodes/{node}/dockerd/volumes/{}/{verb}", percent_encode(name)))
+}
+
+/// Starts an operation of a node, and prints its progress until it has ended.
+pub async fn follow(context: &mut Context, route: Route) -> Result<()> {
+    let mut messages = context.engine.post_lines(route).await?;
+    while let Some(message) = messages.next_json::<Value>().await? {
+        match (text(&message["error"]), text(&message["status"])) {
+            ("", DONE) => return Ok(()),
+            ("", status) => context.console.write_error_line(&format!("  {}", escape::line(status))),
+            (error, _) => bail!("{error}"),
+        }
+    }
+    bail!("the connection to the node was closed")
+}

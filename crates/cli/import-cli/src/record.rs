@@ -1,0 +1,162 @@
+//! The changes that stop and start a service in Swarm; pure.
+//!
+//! Each change is one update of the spec, which includes the label that describes how to undo it.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result};
+use label::IMPORT_STATE;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use swarm_import::Volume;
+
+use crate::source::{items, text};
+
+/// Stops a global service, since no node meets it.
+const STOP_CONSTRAINT: &str = "node.id==stopped-by-drover-import";
+
+/// A service as it was before a switch. Swarm deletes the tasks that would show this.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Record {
+    /// `None` for a global service.
+    pub replicas: Option<u64>,
+    /// The number of tasks that were starting or running. Commands wait for no more than these.
+    pub running: u64,
+    /// The Swarm ids of the nodes with unfinished tasks.
+    pub nodes: Vec<String>,
+    pub volumes: Vec<Volume>,
+    /// The constraints that the import has added.
+    pub constraints: Vec<String>,
+}
+
+/// The next step in starting a service in Swarm.
+#[derive(Debug, PartialEq)]
+pub enum Start {
+    Update(Value),
+    Wait,
+    /// Constraints cannot direct this slot to the node with this Swarm id.
+    Ambiguous(u64, String),
+}
+
+pub fn read(spec: &Value) -> Result<Option<Record>> {
+    let record =
+        spec["Labels"][IMPORT_STATE.name].as_str().map(|label| serde_json::from_slice(label.as_bytes()));
+    record.transpose().with_context(|| format!("read label {} of {}", IMPORT_STATE.name, text(&spec["Name"])))
+}
+
+pub fn replicas(spec: &Value) -> Option<u64> {
+    spec["Mode"]["Replicated"]["Replicas"].as_u64()
+}
+
+pub fn is_job(spec: &Value) -> bool {
+    spec["Mode"]["ReplicatedJob"].is_object() || spec["Mode"]["GlobalJob"].is_object()
+}
+
+/// Returns `true` if a switch has stopped the service, and nobody has started it since.
+pub fn is_stopped(spec: &Value) -> bool {
+    spec["Labels"][IMPORT_STATE.name].is_string()
+        && (replicas(spec) == Some(0)
+            || constraints(spec).iter().any(|constraint| constraint == STOP_CONSTRAINT))
+}
+
+fn constraints(spec: &Value) -> &[Value] {
+    items(&spec["TaskTemplate"]["Placement"]["Constraints"])
+}
+
+fn set_replicas(spec: &mut Value, replicas: Option<u64>) {
+    if let Some(replicas) = replicas {
+        spec["Mode"] = json!({"Replicated": {"Replicas": replicas}});
+    }
+}
+
+/// Restores the replicas and the constraints, and keeps the label.
+pub fn undo(spec: &mut Value) -> Result<()> {
+    let Some(record) = read(spec)? else { return Ok(()) };
+    set_replicas(spec, record.replicas);
+    if let Some(Value::Array(constraints)) = spec.pointer_mut("/TaskTemplate/Placement/Constraints") {
+        constraints.retain(|constraint| !record.constraints.iter().any(|added| constraint == added));
+    }
+    Ok(())
+}
+
+fn changed(spec: &Value, mut record: Record, replicas: Option<u64>, mut added: Vec<String>) -> Result<Value> {
+    let mut spec = spec.clone();
+    undo(&mut spec)?;
+    set_replicas(&mut spec, replicas);
+    let mut all = constraints(&spec).to_vec();
+    added.retain(|added| !all.iter().any(|own| own == added));
+    if !added.is_empty() {
+        all.extend(added.iter().map(|added| json!(added)));
+        spec["TaskTemplate"]["Placement"]["Constraints"] = Value::Array(all);
+    }
+    record.constraints = added;
+    spec["Labels"][IMPORT_STATE.name] = serde_json::to_string(&record)?.into();
+    Ok(spec)
+}
+
+/// Returns the spec that stops a service.
+pub fn stop(spec: &Value, mut record: Record) -> Result<Value> {
+    record.replicas = replicas(spec);
+    if let Some(former) = read(spec)? {
+        (record.replicas, record.running) = (former.replicas, former.running);
+    }
+    match record.replicas {
+        Some(_) => changed(spec, record, Some(0), Vec::new()),
+        None => changed(spec, record, None, vec![STOP_CONSTRAINT.to_owned()]),
+    }
+}
+
+/// The tasks that Swarm wants to run.
+#[derive(Clone, Copy, Default)]
+pub struct TaskCounts {
+    pub assigned: u64,
+    pub ready: u64,
+}
+
+/// Returns the next step in starting a service, given the ids of the nodes that accept new tasks.
+///
+/// Swarm would place a replica on any node, with an empty volume. Replicas are therefore added one by one, each with
+/// constraints that allow only its node and those of the lower slots; of these, Swarm takes the one with the fewest
+/// replicas. Relaxing constraints restarts no task.
+pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -> Result<Start> {
+    let current = replicas(spec).unwrap_or(0);
+    let mut volumes: BTreeMap<u64, &Volume> = BTreeMap::new();
+    for volume in &record.volumes {
+        let own = volume.replicas.iter().filter(|replica| spec["Name"] == replica.service);
+        volumes.extend(own.map(|replica| (replica.slot, volume)));
+    }
+    volumes.retain(|slot, _| Some(*slot) <= record.replicas);
+    let Some((&slot, volume)) = volumes.range(current + 1..).next() else {
+        // A task that fails to start without the constraints would be replaced on another node.
+        if !volumes.is_empty() && (tasks.assigned < current || tasks.ready < current.min(record.running)) {
+            return Ok(Start::Wait);
+        }
+        let mut spec = spec.clone();
+        undo(&mut spec)?;
+        if let Value::Object(labels) = &mut spec["Labels"] {
+            labels.remove(IMPORT_STATE.name);
+        }
+        return Ok(Start::Update(spec));
+    };
+    if tasks.assigned < current {
+        return Ok(Start::Wait);
+    }
+    let count_on = |node: &str| volumes.range(..slot).filter(|(_, lower)| lower.node == node).count();
+    let (allowed, excluded): (Vec<&str>, Vec<&str>) =
+        nodes.iter().partition(|node| **node == volume.node || count_on(node) > 0);
+    let has_copy =
+        |node: &str| record.volumes.iter().any(|copy| copy.name == volume.name && copy.node == node);
+    let is_spread = items(&spec["TaskTemplate"]["Placement"]["Preferences"]).is_empty();
+    let is_ambiguous = allowed
+        .iter()
+        .any(|node| !has_copy(node) && (!is_spread || count_on(node) <= count_on(&volume.node)));
+    if is_ambiguous {
+        return Ok(Start::Ambiguous(slot, volume.node.clone()));
+    }
+    let constraints = excluded.iter().map(|node| format!("node.id!={node}")).collect();
+    changed(spec, record.clone(), Some(slot), constraints).map(Start::Update)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,188 @@
+//! The loop of `switch` and `revert`: observes both clusters, and takes the next step.
+
+pub mod observation;
+mod service;
+pub mod step;
+mod volume;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::Args;
+use client::{Context, EngineClient};
+use format::escape;
+use swarm_import::{Group, Plan, Volume};
+
+use crate::source::SourceArguments;
+use observation::{Observation, Side};
+use step::{Goal, Step};
+
+const POLL: Duration = Duration::from_millis(100);
+/// The time for which failed observations are repeated. It covers an election, and a restart of a daemon.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The arguments that `switch` and `revert` share.
+#[derive(Debug, Args)]
+pub struct TransferArguments {
+    /// Name of a group, or of one of its stacks or services
+    #[arg(value_name = "GROUP")]
+    pub group: String,
+    /// Maximum time to wait for tasks to stop, and again for tasks to start
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = format::duration::parse_unsigned)]
+    timeout: Duration,
+    #[command(flatten)]
+    pub source: SourceArguments,
+}
+
+/// A switch or a revert of a group.
+pub struct Transfer<'a> {
+    pub group: &'a Group,
+    docker: &'a EngineClient,
+    plan: &'a Plan,
+    goal: Goal,
+    timeout: Duration,
+}
+
+/// The time and the last message of a wait.
+struct Wait {
+    since: Instant,
+    message: String,
+}
+
+impl Wait {
+    fn new() -> Self {
+        Self { since: Instant::now(), message: String::new() }
+    }
+
+    async fn pause(&mut self, context: &mut Context, message: String, timeout: Duration) -> Result<()> {
+        ensure!(self.since.elapsed() < timeout, "timed out waiting for {message}");
+        if message != self.message {
+            report(context, &format!("Waiting for {message}"));
+            self.message = message;
+        }
+        tokio::time::sleep(POLL).await;
+        Ok(())
+    }
+}
+
+/// Prints progress. A closed terminal or pipe must not leave a group stopped.
+pub fn report(context: &mut Context, line: &str) {
+    let _ = context.console.write_line(&escape::line(line));
+}
+
+fn awaited_start(side: &Side, cluster: &str) -> String {
+    let error = side.error().map(|error| format!(": {error}")).unwrap_or_default();
+    format!("{} to start in {cluster}{error}", crate::source::text(&side.spec()["Name"]))
+}
+
+impl<'a> Transfer<'a> {
+    pub fn new(
+        docker: &'a EngineClient,
+        plan: &'a Plan,
+        goal: Goal,
+        arguments: &TransferArguments,
+    ) -> Result<Self> {
+        let name = &arguments.group;
+        let group = (plan.group(name)).with_context(|| {
+            format!("the swarm has no stack or service {name}: see `drover swarm import plan`")
+        })?;
+        ensure!(
+            plan.nodes.iter().any(|node| node.dockerd.is_some()),
+            "no node of the swarm is in this cluster: check DROVER_HOST and DOCKER_HOST"
+        );
+        Ok(Self { group, docker, plan, goal, timeout: arguments.timeout })
+    }
+
+    /// Checks the volumes, and takes all steps.
+    pub async fn run(&self, context: &mut Context, services: &[Observation<'a>]) -> Result<()> {
+        let volumes = self.movable_volumes(context, services).await?;
+        self.take_steps(context, &volumes).await.map_err(|error| {
+            anyhow!(
+                "{error:#}\nThe group may be unavailable. `drover swarm import switch {0}` runs it in Drover, \
+                 `drover swarm import revert {0}` in Swarm",
+                self.group.name
+            )
+        })
+    }
+
+    async fn take_steps(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
+        let (mut has_moved_volumes, mut last_step, mut wait) = (false, None, Wait::new());
+        loop {
+            let mut services = self.observe_with_retries(context).await?;
+            let statuses: Vec<_> = services.iter().map(Observation::status).collect();
+            let Some(step) = step::next(self.goal, &statuses, has_moved_volumes) else { return Ok(()) };
+            if last_step.replace(step) != Some(step) {
+                wait = Wait::new();
+            }
+            services.retain(|service| service.status().needs(step));
+            if let Some(awaited) = self.take_step(context, step, &services, volumes).await? {
+                wait.pause(context, awaited, self.timeout).await?;
+            }
+            has_moved_volumes |= step == Step::MoveVolumes;
+        }
+    }
+
+    /// Takes a step for the services that need it. Returns what it waits for.
+    async fn take_step(
+        &self,
+        context: &mut Context,
+        step: Step,
+        services: &[Observation<'a>],
+        volumes: &[Volume],
+    ) -> Result<Option<String>> {
+        let first = &services[0];
+        match step {
+            Step::AwaitSwarmStop => return Ok(Some(format!("{} to stop in Swarm", first.planned.name))),
+            Step::AwaitDroverStart => return Ok(Some(awaited_start(&first.drover, "Drover"))),
+            Step::AwaitDroverStop => return Ok(Some("the tasks in Drover to stop".to_owned())),
+            Step::StartInSwarm => return self.start_in_swarm(context, services).await,
+            Step::StopInSwarm => self.stop_in_swarm(context, services).await?,
+            Step::MoveVolumes => self.move_volumes(context, volumes).await?,
+            Step::CreateInDrover => service::create_in_drover(context, services).await?,
+            Step::RemoveFromDrover => service::remove_from_drover(context, services).await?,
+        }
+        Ok(None)
+    }
+
+    /// Waits until Swarm runs the tasks that the records of an earlier observation count.
+    pub async fn await_swarm_start(&self, context: &mut Context, before: &[Observation<'a>]) -> Result<()> {
+        let mut wait = Wait::new();
+        loop {
+            let services = self.observe_with_retries(context).await?;
+            let starting = services.iter().zip(before).find(|(service, before)| {
+                before.record.as_ref().is_some_and(|record| service.swarm.counts().ready < record.running)
+            });
+            let Some((service, _)) = starting else { return Ok(()) };
+            wait.pause(context, awaited_start(&service.swarm, "Swarm"), self.timeout).await?;
+        }
+    }
+
+    async fn observe_with_retries(&self, context: &mut Context) -> Result<Vec<Observation<'a>>> {
+        let mut wait = Wait::new();
+        loop {
+            let error = match tokio::time::timeout(OUTAGE_TIMEOUT, self.observe(&context.engine)).await {
+                Ok(Ok(services)) => return Ok(services),
+                Ok(Err(error)) => error,
+                Err(elapsed) => elapsed.into(),
+            };
+            wait.pause(context, format!("the state of both clusters: {error:#}"), OUTAGE_TIMEOUT).await?;
+        }
+    }
+
+    fn hostname<'b>(&'b self, swarm_id: &'b str) -> &'b str {
+        self.plan.node(swarm_id).map_or(swarm_id, |node| &node.hostname)
+    }
+
+    fn drover_node(&self, swarm_id: &str) -> Result<&'a str> {
+        self.plan
+            .node(swarm_id)
+            .filter(|node| node.dockerd.is_some())
+            .and_then(|node| node.id.as_deref())
+            .with_context(|| {
+                format!(
+                    "node {} is not in both clusters, or one of its daemons does not answer",
+                    self.hostname(swarm_id)
+                )
+            })
+    }
+}

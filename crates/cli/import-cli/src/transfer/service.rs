@@ -1,0 +1,137 @@
+//! The steps that change services.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use client::{Context, Route};
+use serde_json::Value;
+
+use super::observation::{Observation, Side};
+use super::step::Goal;
+use super::{Transfer, awaited_start, report};
+use crate::record::{self, Record, Start};
+use crate::source::{get, items, text};
+
+/// Swarm removes virtual IPs at once, also under requests that its frontends are still serving.
+const DRAIN_PERIOD: Duration = Duration::from_secs(5);
+
+impl Transfer<'_> {
+    pub(super) async fn stop_in_swarm(
+        &self,
+        context: &mut Context,
+        services: &[Observation<'_>],
+    ) -> Result<()> {
+        if self.goal == Goal::Overlap {
+            self.redirect_ports(context, services).await?;
+            report(context, "Waiting for open requests in Swarm");
+            tokio::time::sleep(DRAIN_PERIOD).await;
+        }
+        for Observation { planned, swarm, .. } in services {
+            let mut volumes = self.group.volumes.clone();
+            volumes.retain_mut(|volume| {
+                // The plan does not say which service uses a volume without bindings.
+                if volume.replicas.is_empty() {
+                    return !items(&planned.spec["TaskTemplate"]["ContainerSpec"]["Mounts"]).is_empty();
+                }
+                volume.replicas.retain(|replica| replica.service == planned.name);
+                !volume.replicas.is_empty()
+            });
+            let record =
+                Record { running: swarm.running(), nodes: swarm.nodes(), volumes, ..Record::default() };
+            report(context, &format!("Stopping {} in Swarm", planned.name));
+            self.update(swarm, &record::stop(swarm.spec(), record)?).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends new connections to Drover. Each proxy ends its redirect when Swarm has released the port.
+    async fn redirect_ports(&self, context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
+        for service in services {
+            if service.swarm.running() == 0 {
+                continue;
+            }
+            for port in items(&service.planned.spec["EndpointSpec"]["Ports"]) {
+                let port = &port["PublishedPort"];
+                report(context, &format!("Redirecting port {port} to Drover"));
+                for node in &self.plan.nodes {
+                    let Ok(id) = self.drover_node(&node.swarm_id) else { continue };
+                    let route = Route::new(format!("/drover/nodes/{id}/dockerd/ports/{port}/import"));
+                    let response = context.engine.post_empty(route).await;
+                    response.with_context(|| format!("redirect port {port} on {}", node.hostname))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Advances each service by one update. Returns what one of them waits for.
+    pub(super) async fn start_in_swarm(
+        &self,
+        context: &mut Context,
+        services: &[Observation<'_>],
+    ) -> Result<Option<String>> {
+        let nodes = get(self.docker, Route::new("/nodes")).await?;
+        let active = items(&nodes).iter().filter(|node| node["Spec"]["Availability"] == "active");
+        let active: Vec<&str> = active.map(|node| text(&node["ID"])).collect();
+        let mut awaited = None;
+        for Observation { planned, swarm, record, .. } in services {
+            let Some(record) = record else { continue };
+            match record::start(swarm.spec(), record, swarm.counts(), &active)? {
+                Start::Update(spec) => {
+                    if record::is_stopped(swarm.spec()) {
+                        report(context, &format!("Starting {} in Swarm", planned.name));
+                    }
+                    self.update(swarm, &spec).await?;
+                }
+                Start::Wait => awaited = awaited.or_else(|| Some(awaited_start(swarm, "Swarm"))),
+                Start::Ambiguous(slot, node) => {
+                    awaited = Some(format!(
+                        "{} to be the only active node of {name}, since it has the volume of {name}.{slot}: \
+                         run `docker node update --availability pause` for the others",
+                        self.hostname(&node),
+                        name = planned.name
+                    ));
+                }
+            }
+        }
+        Ok(awaited)
+    }
+
+    /// Updates a service in Swarm. If it has changed since it was observed, the next observation repeats the step.
+    async fn update(&self, side: &Side, spec: &Value) -> Result<()> {
+        let (path, version) = (format!("/services/{}", text(&side.service["ID"])), &side.service["Version"]);
+        let route = Route::new(format!("{path}/update")).with("version", version["Index"].to_string());
+        if let Err(error) = self.docker.post_raw(route, spec).await
+            && get(self.docker, Route::new(path)).await?["Version"] == *version
+        {
+            return Err(error).with_context(|| format!("update {} in Swarm", text(&spec["Name"])));
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn create_in_drover(context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
+    for Observation { planned, .. } in services {
+        report(context, &format!("Creating {} in Drover", planned.name));
+        let mut route = Route::new("/services/create");
+        if let Some(credentials) = &planned.registry_auth {
+            route = route.with_registry_auth(credentials.clone());
+        }
+        let response = context.engine.post_raw(route, &planned.spec).await;
+        response.with_context(|| format!("create {}", planned.name))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn remove_from_drover(context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
+    for Observation { planned, drover, .. } in services {
+        report(context, &format!("Removing {} from Drover", planned.name));
+        match context.engine.delete(Route::new(format!("/services/{}", text(&drover.service["ID"])))).await {
+            Err(error) if !error.is_not_found() => {
+                return Err(error).context(format!("remove {}", planned.name));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
