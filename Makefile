@@ -45,6 +45,7 @@ bench: root packages-bench ## Compare with Docker, etcd, HAProxy, nginx and Cadd
 	@$(CARGO) xtask bench container
 	@$(CARGO) xtask bench build
 	@$(CARGO) xtask bench stack
+	@$(CARGO) xtask bench import
 	@$(CARGO) xtask bench api
 	@$(CARGO) xtask bench raft
 	@$(CARGO) xtask bench net

@@ -14,6 +14,7 @@ mod distribution;
 mod drover;
 mod engine_client;
 mod idle_memory;
+mod import;
 mod lab_hosts;
 mod memory;
 mod monitoring;
@@ -77,6 +78,8 @@ enum Bench {
     Remote(remote::Arguments),
     /// Measure the cost of metrics and of the web interface, with 100 containers and with 10,000 tasks
     Monitoring(monitoring::Arguments),
+    /// Import from Docker Swarm: the outage of a database, and the plan for 1,000 services
+    Import(import::Arguments),
     /// Measure planning in a cluster of ten thousand nodes and a million tasks
     Plan,
     /// Run a helper process of another benchmark
@@ -139,6 +142,7 @@ fn main() -> Result<()> {
         Bench::Distribution(arguments) => distribution::run(&arguments),
         Bench::Remote(arguments) => remote::run(&arguments),
         Bench::Monitoring(arguments) => monitoring::run(&arguments),
+        Bench::Import(arguments) => import::run(&arguments),
         Bench::Plan => plan(),
         Bench::Role(role) => net::play(&role),
     }
