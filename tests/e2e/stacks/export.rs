@@ -1,6 +1,7 @@
 //! `stack export`, whose file changes nothing when it is deployed.
 
 use crate::support::{Client, Lab};
+use crate::swarm_import::Swarm;
 
 const FILE: &str = "
 version: '3.8'
@@ -61,12 +62,12 @@ fn deployment_of_an_exported_stack_changes_nothing() {
     let file = deploy_export(&lab, "s", NEVER);
     assert!(file.contains("second") && !file.contains("first"), "{file}");
 
-    // An edit changes only what was edited.
+    // Scaling in the file keeps the tasks, and the labels of an import.
     let plan = sh(&format!(
         "drover stack export s | sed 's/replicas: 1/replicas: 2/' | drover stack plan {NEVER} -c - s"
     ));
     let plan = plan.prints(&["update service s_web\n", "Mode.Replicated.Replicas"]);
-    assert!(!plan.contains("TaskTemplate") && !plan.contains("Labels"), "{plan}");
+    assert!(!plan.contains("TaskTemplate") && !plan.contains("drover.import"), "{plan}");
 
     // Digests need no flag, even if their registry is down.
     let image = format!("127.0.0.1:1/web:2@sha256:{}", "a".repeat(64));
@@ -75,4 +76,22 @@ fn deployment_of_an_exported_stack_changes_nothing() {
     ))
     .success();
     assert!(!deploy_export(&lab, "s", "").contains("warning"));
+}
+
+#[test]
+fn imported_and_exported_stack_is_kept_by_a_deployment() {
+    let swarm = Swarm::start("export-imported", 1, 0);
+    let dir = swarm.lab.host_dir("m1");
+    let sh = |line: &str| swarm.sh("m1", &format!("set -e; cd {}; {line}", dir.display())).success();
+    // Without tasks, Swarm needs no IPVS.
+    let file = FILE.replace("configs: [site]", "configs: [site]\n    deploy: {replicas: 0}");
+    std::fs::write(dir.join("compose.yaml"), file.replace("mode: replicated-job", "replicas: 0")).unwrap();
+    swarm.load("busybox");
+    sh("echo first | tee key >site; docker stack deploy --resolve-image never -c compose.yaml s");
+    sh("docker service update -d --env-add A=1 --limit-cpu 0.5 --update-delay 1s --restart-delay 1s s_web");
+    sh("drover swarm import prepare; drover swarm import switch s");
+
+    let file = deploy_export(&swarm.lab, "s", "--resolve-image never");
+
+    assert!(file.contains("published: 30000") && !file.contains("drover.import"), "{file}");
 }
