@@ -68,6 +68,8 @@ impl Findings {
     }
 
     pub fn add(&mut self, level: Level, message: &str) {
+        // Some messages of a manager begin with their object.
+        let message = message.strip_prefix(&format!("{}: ", self.object)).unwrap_or(message);
         let finding = Finding { level, object: self.object.clone(), message: message.replace('\n', " ") };
         if !self.list.contains(&finding) {
             self.list.push(finding);

@@ -124,7 +124,7 @@ fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
         ("v", "1:a:running 1:b:failed", "v@a v@b", "db volume v on a, for db.1 Groups"),
         ("v", "1:a:shutdown 1:b:rejected", "v@a v@b", "db volume v on a, for db.1 Groups"),
         ("v", "2:b:running 5:a:running", "v@a v@b", "v on b, for db.1 volume v on a, for db.2 Groups"),
-        ("v", "", "v@b", "db volume v on b, for db.1 Groups"),
+        ("v", "", "v@b", "db volume v on b, for db.1 warning volume v: its only copy"),
         ("v", "", "v@a v@b", "refused volume v: no task shows which copy counts"),
         ("v", "", "", "services db Groups: 1 ready"),
         ("v{{.Task.Slot}}", "1:a:running", "v1@a v2@b", "v1 on a, for db.1 volume v2 on b, for db.2"),
@@ -320,4 +320,21 @@ fn recorded_copy_takes_precedence_over_that_of_a_later_task() {
     sides.volumes("v@a v@b");
 
     assert_eq!(sides.plan().groups[0].volumes, [volume]);
+}
+
+#[test]
+fn running_service_is_refused_if_it_does_not_fit_the_node_of_its_volume() {
+    let mut sides = Sides::new();
+    sides.service("db", mounting("v"));
+    sides.tasks("db", "1:b:running");
+    sides.volumes("v@b");
+    let mut plan = sides.plan();
+
+    let spec = plan.service_to_validate(&plan.groups[0].services[0]).unwrap();
+    plan.groups[0].services[0]
+        .add_forecast(&json!({"Waiting": {"drained": 1}, "Warnings": ["service db: slow"]}));
+
+    assert_eq!(json::list(&spec, json::CONSTRAINTS), ["node.id==new-b"]);
+    assert_eq!(plan.groups[0].refusals()[1], "service db: 1 of its tasks would be pending: drained");
+    assert!(plan.to_text().contains("warning  service db: slow"));
 }

@@ -317,7 +317,11 @@ pub(crate) fn unite(storages: &[&Storage], plan: &Plan, all: &mut Vec<Finding>) 
             holders.iter().copied().chain(unknown).map(|node| &*node.hostname).collect();
         match (&holders[..], candidates.len()) {
             ([], 0) => {}
-            ([node], 1) => insert(&mut copies, Volume { node: node.swarm_id.clone(), ..volume.clone() }),
+            ([node], 1) => {
+                findings
+                    .add(Level::Warning, "its only copy is moved, although no task shows that it is current");
+                insert(&mut copies, Volume { node: node.swarm_id.clone(), ..volume.clone() });
+            }
             _ => {
                 let message = format!(
                     "no task shows which copy counts, of those that may be on {}: run its service on the right node first",
