@@ -74,7 +74,9 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
 
 fn check_no_running_job(service: &Observation<'_>) -> Result<()> {
     let (name, status) = (&service.planned.name, service.status());
-    if status.swarm == InSwarm::Job && status.is_active_in_swarm {
+    // During the restart delay, even a rejected task is still to be replaced.
+    let is_retried = service.swarm.tasks.iter().any(|task| task["DesiredState"] == "ready");
+    if status.swarm == InSwarm::Job && (status.is_active_in_swarm || is_retried) {
         bail!("job {name} has not ended in Swarm: wait for it, or remove it");
     }
     Ok(())

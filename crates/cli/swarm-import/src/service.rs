@@ -215,7 +215,7 @@ pub(crate) fn is_job(spec: &Value) -> bool {
 fn is_completed_job(service: &Value, tasks: &[&Value]) -> bool {
     is_job(&service["Spec"])
         && !advice::is_cronjob(&service["Spec"])
-        && tasks.iter().all(|task| has_ended(task))
+        && tasks.iter().all(|task| has_ended(task) && task["DesiredState"] != "ready")
 }
 
 /// Writes the ports that Swarm has chosen into the spec, since clients know them.

@@ -77,9 +77,7 @@ impl Status {
     pub fn needs(self, step: Step) -> bool {
         match step {
             StopInSwarm => matches!(self.swarm, InSwarm::Original | InSwarm::Starting),
-            AwaitSwarmStop => {
-                matches!(self.swarm, InSwarm::Stopped | InSwarm::Job) && self.is_active_in_swarm
-            }
+            AwaitSwarmStop => self.swarm == InSwarm::Stopped && self.is_active_in_swarm,
             MoveVolumes => true,
             CreateInDrover => self.drover == InDrover::Absent,
             AwaitDroverStart => self.drover == InDrover::Starting,
