@@ -91,6 +91,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "container-cli",
             "service-cli",
             "image-cli",
+            "import-cli",
             "problem-cli",
             "cli",
             "drover",

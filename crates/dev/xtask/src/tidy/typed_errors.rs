@@ -12,7 +12,7 @@ pub const RULE: Rule = Rule {
 
 /// The crates whose errors are only printed.
 const COMMANDS: &[&str] =
-    &["drover", "cli", "container-cli", "service-cli", "image-cli", "problem-cli", "build-cli"];
+    &["drover", "cli", "container-cli", "service-cli", "image-cli", "import-cli", "problem-cli", "build-cli"];
 const TEXT_TYPES: &[&str] = &["String", "&str", "&'static str"];
 
 fn check(repository: &Repository) -> Vec<Violation> {
