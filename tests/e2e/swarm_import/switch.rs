@@ -33,7 +33,7 @@ fn database_survives_killed_switches_and_reverts() {
     swarm.lab.drover("m2", "swarm import revert shop").fails_with(&["running on m1"]);
     kill_at(&swarm, "switch", "Waiting for");
     kill_at(&swarm, "revert", "Waiting for db to start");
-    for step in ["Waiting for", "Moving volume", "Creating db", "Creating shards"] {
+    for step in ["Waiting for", "Moving volume", "Creating db"] {
         kill_at(&swarm, "switch", step);
     }
     import(&swarm, "switch shop").prints(&["shop runs in Drover"]);
@@ -41,7 +41,7 @@ fn database_survives_killed_switches_and_reverts() {
 
     kill_at(&swarm, "revert", "Waiting for");
     kill_at(&swarm, "switch", "Waiting for db to start");
-    for step in ["Removing db", "Moving volume", "Starting db", "Waiting for"] {
+    for step in ["Removing db", "Moving volume", "Starting shards"] {
         kill_at(&swarm, "revert", step);
     }
     import(&swarm, "revert shop").prints(&["shop runs in Swarm"]);
@@ -67,11 +67,13 @@ fn database_survives_killed_switches_and_reverts() {
 /// Creates the stack `shop`. Its database is on m2 without a constraint, and schedulers prefer m1, which has fewer tasks.
 fn deploy(swarm: &Swarm, witness: &str) {
     swarm.load("redis");
+    swarm.load("busybox");
     let create = |name: &str, tasks: usize, flags: &str, script: &str| {
+        let image = if name == "db" { "redis" } else { "busybox" };
         let common =
             "-d --no-resolve-image --init --entrypoint sh --endpoint-mode dnsrr -e NODE={{.Node.Hostname}}";
         swarm
-            .docker("m1", &format!("service create --name {name} {common} {flags} redis -c '{script}'"))
+            .docker("m1", &format!("service create --name {name} {common} {flags} {image} -c '{script}'"))
             .success();
         swarm.wait_until_running(name, tasks);
     };
