@@ -214,7 +214,10 @@ mod tests {
     #[test]
     fn examples_are_valid_and_appear_in_the_help_of_their_commands() {
         let parse = |line: &str| {
-            definition().try_get_matches_from(line.split(' ')).map(drop).map_err(|error| error.to_string())
+            definition()
+                .try_get_matches_from(line.split(' ').take_while(|word| *word != ">"))
+                .map(drop)
+                .map_err(|error| error.to_string())
         };
 
         for examples in command_help::examples() {
