@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coarse_timer::{EvictionScope, Timer};
 use futures_util::FutureExt;
 use http1::{ClientInfo, ProxyRole};
 use tokio::net::{TcpListener, TcpStream};
@@ -13,11 +14,10 @@ use tokio::sync::watch;
 
 use crate::client_stream::ClientStream;
 use crate::port::{Port, PortGuard, PortKind};
-use crate::timer::{EvictionScope, Timer};
 use crate::worker::Command;
 use crate::worker_pool::{ConnectionSlot, WorkerPool};
 use crate::worker_state::WorkerState;
-use crate::{AppProtocol, http, proxy_header, stream, timer, tls, virtual_ip};
+use crate::{AppProtocol, http, proxy_header, stream, tls, virtual_ip};
 
 /// The context in which a worker serves connections.
 #[derive(Clone)]
@@ -104,11 +104,11 @@ async fn acquire_permit(workers: &WorkerPool, port: &Port) {
         }
         if !is_granted {
             evict_idle(EvictionScope::Port(port.key.0));
-            tokio::time::sleep(timer::TICK).await;
+            tokio::time::sleep(coarse_timer::TICK).await;
             continue;
         }
         evict_idle(EvictionScope::All);
-        if let Ok(Ok(permit)) = tokio::time::timeout(timer::TICK, workers.permits.acquire()).await {
+        if let Ok(Ok(permit)) = tokio::time::timeout(coarse_timer::TICK, workers.permits.acquire()).await {
             return permit.forget();
         }
     }
@@ -116,7 +116,7 @@ async fn acquire_permit(workers: &WorkerPool, port: &Port) {
 
 /// Evicts an eighth of the idle connections.
 fn evict_idle(scope: EvictionScope) {
-    timer::evict_idle(scope);
+    coarse_timer::evict_idle(scope);
     http::close_expired();
 }
 

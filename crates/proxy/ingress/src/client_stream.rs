@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-use crate::{final_write, timer};
+use crate::final_write;
 
 /// With TLS, written bytes may stay in a buffer until the stream is flushed.
 pub(crate) enum ClientStream {
@@ -62,7 +62,7 @@ impl ClientStream {
         if let Ok(false) = poll_fn(|context| self.poll_peek_end(context)).await {
             // With unread data the socket stays readable, so that there is no event to wait for.
             while self.socket().ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
-                tokio::time::sleep(timer::TICK).await;
+                tokio::time::sleep(coarse_timer::TICK).await;
             }
         }
     }

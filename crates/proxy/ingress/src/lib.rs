@@ -41,7 +41,6 @@ mod stream;
 mod table;
 mod takeover;
 mod timeouts;
-mod timer;
 mod tls;
 mod virtual_ip;
 mod worker;

@@ -3,12 +3,12 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 
+use coarse_timer::Timer;
 use forwarded::proxy_protocol::{Parsed, parse};
 use http1::{ClientInfo, ProxyRole};
 use tokio::net::TcpStream;
 
 use crate::read_buffer;
-use crate::timer::Timer;
 
 /// Returns the client, and the bytes that were read after the header. Returns `None` if the header is
 /// invalid or late.

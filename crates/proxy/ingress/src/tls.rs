@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use coarse_timer::Timer;
 use http1::{ClientInfo, ProxyRole};
 use rustls::server::{Accepted, Acceptor};
 use tokio::net::TcpStream;
@@ -13,7 +14,6 @@ use tokio_rustls::server::{StartHandshake, TlsStream};
 use crate::accept::ConnectionGuard;
 use crate::client_stream::ClientStream;
 use crate::port::Port;
-use crate::timer::Timer;
 use crate::worker_state::WorkerState;
 use crate::{http, read_buffer, stream};
 

@@ -17,7 +17,7 @@ use crate::listen::Listener;
 use crate::port::{Port, PortKey};
 use crate::worker_pool::{ConnectionSlot, WorkerPool};
 use crate::worker_state::WorkerState;
-use crate::{datagram, http, timer};
+use crate::{datagram, http};
 
 /// The interval at which idle connections to backends are checked.
 const TRIM: Duration = Duration::from_secs(1);
@@ -111,10 +111,10 @@ impl EventLoop {
         let state = self.context.state.clone();
         // The task ends with the runtime.
         tokio::spawn(async move {
-            let mut tick = tokio::time::interval(timer::TICK);
+            let mut tick = tokio::time::interval(coarse_timer::TICK);
             loop {
                 tick.tick().await;
-                timer::tick();
+                coarse_timer::tick();
                 http::close_expired();
                 // No table tells a draining worker that a task stops, which waits for its connections to close.
                 if state.is_draining() {

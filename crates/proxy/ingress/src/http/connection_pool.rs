@@ -6,12 +6,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coarse_timer::Tick;
 use load_balancer::PoolMember;
 use tokio::net::TcpStream;
 
 use super::early_expiry::EarlyExpiry;
 use crate::port::Namespace;
-use crate::timer::{self, Tick};
 
 /// The limit of the idle time. Servers close idle connections after 5 s (Node.js) to 75 s (nginx). An idempotent
 /// request that meets a closed one is retried, so that the limit need not be below all of these.
@@ -79,7 +79,7 @@ pub(crate) fn put(namespace: Namespace, member: &Arc<PoolMember>, stream: TcpStr
             streams: Vec::new(),
             expiry: EarlyExpiry::default(),
         });
-        waiting.streams.push((stream, timer::now()));
+        waiting.streams.push((stream, coarse_timer::now()));
         waiting.expiry.restart(member, move || close_idle(key));
         idle.count += 1;
     });

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
+use coarse_timer::Timer;
 use http1::{Head, Request, Response, ResponseContext, Version};
 use load_balancer::{Attempts, ResponseClass, Unit};
 use router::{AdmittedRequest, Reply};
@@ -23,7 +24,6 @@ use super::stall::{Awaited, StallWatch};
 use super::tunnel::tunnel;
 use crate::port::Port;
 use crate::stream::{BufferedData, RelayEnd};
-use crate::timer::Timer;
 use crate::worker_state::WorkerState;
 
 /// The further use of a client's connection.

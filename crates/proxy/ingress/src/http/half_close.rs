@@ -7,6 +7,7 @@ use std::net::Shutdown;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use coarse_timer::Timer;
 use http1::Request;
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -14,7 +15,6 @@ use tokio::net::TcpStream;
 use super::client::ClientConnection;
 use crate::connect::shorten_keepalive;
 use crate::port::Port;
-use crate::timer::Timer;
 
 /// The delay of a FIN, so that backends that abort requests on it can still send quick responses. Also the interval at
 /// which the client's connection is checked for an error afterwards.

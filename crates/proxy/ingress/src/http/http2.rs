@@ -26,13 +26,13 @@ pub(super) use client_pool::{clear, clear_namespace, trim};
 use std::pin::pin;
 use std::sync::Arc;
 
+use coarse_timer::Timer;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 
 use super::client::ClientConnection;
 use crate::port::Port;
-use crate::timer::Timer;
 use crate::worker_state::WorkerState;
 use active_requests::ActiveRequests;
 use prefixed_io::PrefixedIo;

@@ -9,13 +9,13 @@ use std::net::TcpStream;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 
+use coarse_timer::Timer;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTimeout};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use super::session;
 use crate::accept::ConnectionGuard;
-use crate::timer::Timer;
 use crate::worker_state::WorkerState;
 
 /// The number of connections that are resumed before other tasks run.

@@ -6,10 +6,10 @@
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use coarse_timer::Timer;
 use load_balancer::PoolMember;
 
 use crate::port::Port;
-use crate::timer::Timer;
 
 /// Most requests end before the first check, and never cost more than the timer.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);

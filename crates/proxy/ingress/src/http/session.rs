@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use coarse_timer::Timer;
 use forwarded::Trust;
 use http1::ClientInfo;
 use tokio::net::TcpStream;
@@ -18,7 +19,6 @@ use crate::accept::ConnectionGuard;
 use crate::client_stream::ClientStream;
 use crate::connect::abort_on_close;
 use crate::port::Port;
-use crate::timer::Timer;
 use crate::virtual_ip::spawn_watched;
 use crate::worker_state::WorkerState;
 

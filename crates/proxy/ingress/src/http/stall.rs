@@ -3,12 +3,12 @@
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use coarse_timer::Timer;
 use load_balancer::BackendGuard;
 
 use super::Timeouts;
 use super::request_stream::RequestStream;
 use super::response_stream::ResponseStream;
-use crate::timer::Timer;
 
 /// What a request waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use coarse_timer::Timer;
 use tokio::sync::Notify;
 
 use crate::timeouts::UNLIMITED;
-use crate::timer::Timer;
 
 /// The number of active requests on a connection.
 #[derive(Default)]

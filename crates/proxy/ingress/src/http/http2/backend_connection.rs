@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use coarse_timer::Tick;
 use h2::client::SendRequest;
 use h2::{Reason, RecvStream, SendStream};
 use http::request::Parts;
@@ -23,7 +24,6 @@ use tokio::task::JoinHandle;
 use super::request_body::RequestBody;
 use super::sender::SendError;
 use crate::http::response_stream::HEAD_BYTES_MAX;
-use crate::timer::{self, Tick};
 
 /// The limit of concurrent requests on one connection, if the backend allows as many.
 const STREAMS_MAX: usize = 1024;
@@ -75,7 +75,10 @@ impl Http2Connection {
         }));
         settings.await.ok()?;
         let permit = StreamPermit { sender: sender.clone(), stream: Arc::default() };
-        Some((Http2Connection { sender, streams: permit.stream.clone(), used_at: timer::now() }, permit))
+        Some((
+            Http2Connection { sender, streams: permit.stream.clone(), used_at: coarse_timer::now() },
+            permit,
+        ))
     }
 
     /// Returns `false` if the connection has ended, or the backend has sent GOAWAY.
@@ -93,7 +96,7 @@ impl Http2Connection {
         if self.open_streams() >= self.sender.current_max_send_streams().min(STREAMS_MAX) || !self.is_open() {
             return None;
         }
-        self.used_at = timer::now();
+        self.used_at = coarse_timer::now();
         Some(StreamPermit { sender: self.sender.clone(), stream: self.streams.clone() })
     }
 

@@ -8,11 +8,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use coarse_timer::Timer;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming};
 
 use super::stream_timer::StreamTimer;
-use crate::timer::Timer;
 
 /// The limit of the retry buffer, as in gRPC for Go. A backend that does not process a request is sent no more than its
 /// initial flow-control window, which is 64 KiB in nginx.

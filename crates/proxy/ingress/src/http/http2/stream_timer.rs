@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use coarse_timer::Timer;
+
 use crate::http::Timeouts;
 use crate::timeouts::UNLIMITED;
-use crate::timer::Timer;
 
 /// A timer that both directions of a request restart. Without a limit it costs nothing.
 #[derive(Clone)]

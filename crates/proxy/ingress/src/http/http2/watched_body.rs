@@ -9,12 +9,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use coarse_timer::Timer;
 use hyper::body::{Body, Frame, SizeHint};
 use tokio::task::JoinHandle;
 
 use super::response_body::ResponseBody;
 use crate::timeouts::UNLIMITED;
-use crate::timer::Timer;
 
 /// A body that is dropped if the client does not take a frame in time. The stream is reset when the client reads on.
 pub(super) struct WatchedBody {

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 /// The resolution of the timers: by so much they may be late.
-pub(crate) const TICK: Duration = Duration::from_millis(100);
+pub const TICK: Duration = Duration::from_millis(100);
 /// The number of ticks without data after which a connection counts as inactive.
 const INACTIVE_TICKS: u64 = 3;
 
@@ -21,7 +21,7 @@ thread_local! {
 
 /// A point in time, counted in ticks since the start of the worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Tick(u64);
+pub struct Tick(u64);
 
 struct Clock {
     begin: Instant,
@@ -50,13 +50,13 @@ enum Kind {
 }
 
 /// A timer that can be polled until its deadline has passed.
-pub(crate) struct Timer {
+pub struct Timer {
     index: u32,
 }
 
 /// Advances the clock. Wakes the tasks of expired timers, and once those of connections that became inactive. Called
 /// by the worker every [`TICK`].
-pub(crate) fn tick() {
+pub fn tick() {
     let due: Vec<Waker> = CLOCK.with_borrow_mut(|clock| {
         let before = clock.now;
         clock.now = clock.begin.elapsed().as_millis() as u64 / TICK.as_millis() as u64;
@@ -71,7 +71,7 @@ pub(crate) fn tick() {
 
 /// The ports whose idle connections are evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EvictionScope {
+pub enum EvictionScope {
     All,
     /// The port with this number.
     Port(u16),
@@ -80,7 +80,7 @@ pub(crate) enum EvictionScope {
 /// Expires the timers of an eighth of the idle connections, those with the nearest deadline first, to make room for
 /// others. Connections that were accepted or used within the current tick are spared: they may have data that was not
 /// read yet.
-pub(crate) fn evict_idle(scope: EvictionScope) {
+pub fn evict_idle(scope: EvictionScope) {
     let wakers: Vec<Waker> = CLOCK.with_borrow_mut(|clock| {
         let now = clock.now;
         let is_in_scope = |set: &TimerEntry| {
@@ -101,19 +101,19 @@ pub(crate) fn evict_idle(scope: EvictionScope) {
 }
 
 /// Returns the time of the last tick.
-pub(crate) fn now() -> Tick {
+pub fn now() -> Tick {
     CLOCK.with_borrow(|clock| Tick(clock.now))
 }
 
 impl Tick {
-    pub(crate) fn elapsed(self) -> Duration {
+    pub fn elapsed(self) -> Duration {
         TICK * u32::try_from(now().0.saturating_sub(self.0)).unwrap_or(u32::MAX)
     }
 }
 
 impl Timer {
     /// Creates a timer for an idle connection of a port.
-    pub(crate) fn idle(port: u16, delay: Duration) -> Timer {
+    pub fn idle(port: u16, delay: Duration) -> Timer {
         CLOCK.with_borrow_mut(|clock| {
             let (since, deadline) = (clock.now, clock.after(delay));
             let set = TimerEntry { waker: None, since, deadline, port, kind: Kind::Idle };
@@ -127,7 +127,7 @@ impl Timer {
     }
 
     /// Creates a timer for a request that is in progress.
-    pub(crate) fn work(delay: Duration) -> Timer {
+    pub fn work(delay: Duration) -> Timer {
         // The port matters for idle connections only.
         let mut timer = Timer::idle(0, delay);
         timer.set_work(delay);
@@ -135,12 +135,12 @@ impl Timer {
     }
 
     /// Resets the timer, for a request that is in progress.
-    pub(crate) fn set_work(&mut self, delay: Duration) {
+    pub fn set_work(&mut self, delay: Duration) {
         self.set(delay, Kind::Work);
     }
 
     /// Resets the timer, for an idle connection.
-    pub(crate) fn set_idle(&mut self, delay: Duration) {
+    pub fn set_idle(&mut self, delay: Duration) {
         self.set(delay, Kind::Idle);
     }
 
@@ -153,20 +153,20 @@ impl Timer {
     }
 
     /// Returns `true` if the timer belongs to an idle connection that has been inactive for a while.
-    pub(crate) fn is_inactive(&self) -> bool {
+    pub fn is_inactive(&self) -> bool {
         CLOCK.with_borrow(|clock| clock.entries[self.index as usize].is_inactive(clock.now))
     }
 
     /// Removes the waker: the owner checks the timer itself from now on.
-    pub(crate) fn clear_waker(&mut self) {
+    pub fn clear_waker(&mut self) {
         CLOCK.with_borrow_mut(|clock| clock.entries[self.index as usize].waker = None);
     }
 
-    pub(crate) fn is_expired(&self) -> bool {
+    pub fn is_expired(&self) -> bool {
         CLOCK.with_borrow(|clock| clock.entries[self.index as usize].deadline <= clock.now)
     }
 
-    pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         CLOCK.with_borrow_mut(|clock| {
             let now = clock.now;
             let set = &mut clock.entries[self.index as usize];
