@@ -48,7 +48,7 @@ async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan
             match find(&in_drover) {
                 Some(_) if is_stopped => {}
                 None if service.is_skipped => {
-                    report(context, &format!("{name}: completed job, not imported"))
+                    report(context, &format!("{name}: the job has ended, and is not imported"))
                 }
                 _ => unswitched.push(format!(
                     "{name} is not switched: run `drover swarm import switch {}`, or remove it from Swarm",

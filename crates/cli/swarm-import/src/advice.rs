@@ -10,13 +10,14 @@ use crate::{Cluster, Level, Service};
 const REPLACEMENTS: [(&str, &str); 2] = [
     (
         "traefik",
-        "Drover can serve the routes of Traefik's labels: remove this service after the switch, then run 'drover swarm \
-         update --traefik-labels', and 'drover service update --force' for the services with such labels",
+        "Drover can serve the routes of Traefik's labels: after the switch, remove this service from both clusters, \
+         then run 'drover swarm update --traefik-labels', and 'drover service update --force' for the services with \
+         such labels",
     ),
     (
         "swarm-cronjob",
         "it starts only the jobs of the cluster in which it runs. Drover can schedule them instead: run 'drover swarm \
-         update --cronjob-labels', switch the jobs, and remove this service",
+         update --cronjob-labels', switch the jobs, and remove this service from both clusters",
     ),
 ];
 

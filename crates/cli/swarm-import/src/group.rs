@@ -111,8 +111,7 @@ fn complete(group: &mut Group, plan: &Plan) {
         }
     }
     group.name = group.stacks.first().unwrap_or(&group.services[0].name).clone();
-    let storages: Vec<_> = group.services.iter().map(|service| &service.storage).collect();
-    group.volumes = volume::unite(&storages, plan, &mut group.findings);
+    group.volumes = volume::unite(&group.services, plan, &mut group.findings);
     group.volumes.iter().for_each(|volume| push_new(&mut group.nodes, &volume.node));
     for node in &plan.nodes {
         for volume in volume_names.iter().filter_map(|name| node.volume(name)) {

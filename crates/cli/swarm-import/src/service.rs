@@ -11,7 +11,7 @@ use crate::json::{
     CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, list, list_mut, number, remove, text,
 };
 use crate::volume::{self, Storage};
-use crate::{Cluster, Level, Options, Plan, advice, network, secret};
+use crate::{Cluster, Level, Options, Plan, advice, image, network, secret};
 
 pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
 /// Stands for the id of a secret or config that is yet to be created.
@@ -31,7 +31,7 @@ pub struct Service {
     pub image_nodes: Vec<String>,
     /// Its id in Drover, if it has been created there.
     pub id: Option<String>,
-    /// Set for a completed job, which is not created.
+    /// Set for a job that has ended, which is not created.
     pub is_skipped: bool,
     /// The number of its running tasks in Swarm.
     pub(crate) running: usize,
@@ -79,7 +79,7 @@ impl Converter<'_> {
             spec: source.json["Spec"].clone(),
             registry_auth: source.registry_auth.clone(),
             image: text(&source.json, "/Spec/TaskTemplate/ContainerSpec/Image").into(),
-            is_skipped: !self.options.completed_jobs && is_completed_job(&source.json, tasks),
+            is_skipped: !self.options.completed_jobs && is_ended_job(&source.json, tasks),
             findings: Findings::of("service", source),
             ..Service::default()
         };
@@ -101,12 +101,26 @@ impl Converter<'_> {
         let spec = validate(&mut service);
         if service.is_skipped {
             service.findings.list.clear();
-            let message =
-                "the job has completed, and is not created: --completed-jobs creates it, which runs it again";
-            service.findings.add(Level::Ignored, message);
+            let (level, outcome) = match tasks {
+                [] => (Level::Ignored, "has no tasks"),
+                _ if has_failed(&source.json, tasks) => (Level::Warning, "has failed"),
+                _ => (Level::Ignored, "has completed"),
+            };
+            let message = format!(
+                "the job {outcome}, and is not created: --completed-jobs creates it, which runs it again"
+            );
+            service.findings.add(level, &message);
+        } else if service.id.is_none() {
+            image::check(self.plan, &mut service);
+            if !tasks.iter().any(|task| is_running(task)) && has_failed(&source.json, tasks) {
+                let message =
+                    "its tasks fail in Swarm, so the switch does not wait for them to run in Drover";
+                service.findings.add(Level::Warning, message);
+            }
         }
         if let Some(spec) = spec {
-            service.storage = volume::locate(&source.json, &spec, tasks, self.plan, &mut service.findings);
+            service.storage =
+                volume::locate(&source.json, &spec, tasks, self.cluster, self.plan, &mut service.findings);
         }
         self.find_nodes(tasks, &mut service);
         service
@@ -212,10 +226,28 @@ pub(crate) fn is_job(spec: &Value) -> bool {
     at(spec, "/Mode/ReplicatedJob").is_object() || at(spec, "/Mode/GlobalJob").is_object()
 }
 
-fn is_completed_job(service: &Value, tasks: &[&Value]) -> bool {
+fn is_ended_job(service: &Value, tasks: &[&Value]) -> bool {
     is_job(&service["Spec"])
         && !advice::is_cronjob(&service["Spec"])
         && tasks.iter().all(|task| has_ended(task) && task["DesiredState"] != "ready")
+}
+
+/// Returns `true` if the last task that has ended in some slot has failed. Earlier runs of a job do not count.
+fn has_failed(service: &Value, tasks: &[&Value]) -> bool {
+    let iteration = number(service, "/JobStatus/JobIteration/Index");
+    let is_global =
+        ["/Spec/Mode/Global", "/Spec/Mode/GlobalJob"].iter().any(|mode| at(service, mode).is_object());
+    let mut last: BTreeMap<(u64, &str), &Value> = BTreeMap::new();
+    for &task in
+        tasks.iter().filter(|task| has_ended(task) && number(task, "/JobIteration/Index") == iteration)
+    {
+        let node = if is_global { text(task, "/NodeID") } else { "" };
+        let newest = last.entry((number(task, "/Slot"), node)).or_insert(task);
+        if text(task, "/CreatedAt") > text(newest, "/CreatedAt") {
+            *newest = task;
+        }
+    }
+    last.values().any(|task| matches!(text(task, "/Status/State"), "failed" | "rejected" | "orphaned"))
 }
 
 /// Writes the ports that Swarm has chosen into the spec, since clients know them.

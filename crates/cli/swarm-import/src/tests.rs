@@ -122,7 +122,7 @@ fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
             "node a: volumes that no replica uses there stay in Docker: v",
         ),
         ("v", "1:a:running 1:b:failed", "v@a v@b", "db volume v on a, for db.1 Groups"),
-        ("v", "1:a:shutdown 1:b:rejected", "v@a v@b", "db volume v on a, for db.1 Groups"),
+        ("v", "1:a:shutdown 1:b:rejected", "v@a v@b", "db volume v on a, for db.1 warning service"),
         ("v", "2:b:running 5:a:running", "v@a v@b", "v on b, for db.1 volume v on a, for db.2 Groups"),
         ("v", "", "v@b", "db volume v on b, for db.1 warning volume v: its only copy"),
         ("v", "", "v@a v@b", "refused volume v: no task shows which copy counts"),
@@ -160,12 +160,14 @@ fn global_service_takes_all_copies_and_reports_their_obstacles() {
             service_id: String::new(),
             started: true,
             volumes: vec!["v".into()],
+            ..Container::default()
         },
         Container {
             name: "task".into(),
             service_id: "agent".into(),
             started: true,
             volumes: vec!["f".repeat(64)],
+            ..Container::default()
         },
     ];
 
@@ -337,4 +339,108 @@ fn running_service_is_refused_if_it_does_not_fit_the_node_of_its_volume() {
     assert_eq!(json::list(&spec, json::CONSTRAINTS), ["node.id==new-b"]);
     assert_eq!(plan.groups[0].refusals()[1], "service db: 1 of its tasks would be pending: drained");
     assert!(plan.to_text().contains("warning  service db: slow"));
+}
+
+#[test]
+fn copy_of_another_service_does_not_decide_for_a_replica_without_tasks() {
+    for (copies, constraint, expected) in [
+        ("v@a v@b", "node.platform.os==linux", "refused volume v: no task shows which copy counts for db"),
+        ("v@a v@b", "node.hostname==b", "1 refused"),
+        ("v@a v@b", "node.hostname==a", "volume v on a, for job.0, db.1"),
+        ("v@a", "node.platform.os==linux", "volume v on a, for job.0, db.1"),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("db", mounting("v"))["Spec"]["TaskTemplate"]["Placement"] =
+            json!({"Constraints": [constraint]});
+        sides.service("job", mounting("v"))["Spec"]["Mode"] = json!({"ReplicatedJob": {}});
+        sides.tasks("job", "0:a:complete");
+        sides.volumes(copies);
+
+        sides.says(&[expected]);
+    }
+}
+
+#[test]
+fn unbound_data_is_reported_unless_constraints_keep_the_replica_on_its_node() {
+    let directory = json!({"DriverConfig": {"Options": {"o": "bind", "device": "/srv"}}});
+    for mut mount in [
+        json!({"Type": "bind", "Source": "/srv"}),
+        json!({"Type": "volume", "Source": "directory", "VolumeOptions": directory}),
+        json!({"Type": "volume", "Source": "external"}),
+        json!({"Type": "volume", "Source": "v{{.Node.Hostname}}"}),
+    ] {
+        mount["Target"] = "/data".into();
+        for (constraint, is_reported) in [
+            ("node.platform.os==linux", true),
+            ("node.labels.disk.type!=hdd", true),
+            ("node.role==manager", true),
+            ("node.labels.disk.type==SSD", false),
+            ("node.hostname!=a", false),
+            ("node.id==b", false),
+        ] {
+            let mut sides = Sides::new();
+            sides.cluster.nodes[0]["Spec"]["Role"] = "manager".into();
+            sides.state.nodes[1].json["Spec"]["Labels"] = json!({"disk.type": "ssd"});
+            let task =
+                json!({"ContainerSpec": {"Mounts": [mount]}, "Placement": {"Constraints": [constraint]}});
+            sides.service("db", json!({"TaskTemplate": task}));
+            sides.tasks("db", "1:b:running");
+            sides.volumes("external@b vb@b");
+            sides.dockerd("b").volumes[0].location = Location::External;
+
+            let text = sides.plan().to_text();
+
+            assert_eq!(
+                text.contains("constrain the service to b"),
+                is_reported,
+                "{mount} {constraint}\n{text}"
+            );
+        }
+    }
+}
+
+#[test]
+fn tag_that_stands_for_several_images_is_reported() {
+    for (image, tagged, architecture, is_reported) in [
+        ("app:latest", ["1", "1"], "", false),
+        ("app:latest", ["1", "2"], "", true),
+        ("docker.io/library/app", ["2", "2"], "", true),
+        ("app:latest", ["1", "2"], "aarch64", false),
+        ("app:latest@sha256:1", ["1", "2"], "", false),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("web", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] = image.into();
+        sides.state.nodes[1].json["Description"]["Platform"] = json!({"Architecture": architecture});
+        let task = Container {
+            service_id: "web".into(),
+            image_id: "1".into(),
+            started: true,
+            ..Container::default()
+        };
+        sides.dockerd("a").containers.push(task);
+        for (node, id) in ["a", "b"].into_iter().zip(tagged) {
+            sides.dockerd(node).tags.insert("app:latest".into(), id.into());
+        }
+
+        let text = sides.plan().to_text();
+
+        assert_eq!(text.contains("several images (1 runs on a, 2 is tagged"), is_reported, "{image}\n{text}");
+    }
+}
+
+#[test]
+fn failures_in_swarm_are_reported_unless_a_later_task_has_succeeded() {
+    for (mode, tasks, expected) in [
+        ("ReplicatedJob", "0:a:failed 1:a:complete", "warning service x: the job has failed"),
+        ("ReplicatedJob", "0:a:failed 0:b:complete", "the job has completed"),
+        ("GlobalJob", "0:a:rejected 0:b:complete", "the job has failed"),
+        ("Replicated", "1:a:failed 1:a:ready", "its tasks fail in Swarm"),
+        ("Replicated", "1:a:failed 1:a:running", "services x Groups"),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("x", json!({"Mode": {mode: {}}}));
+        sides.tasks("x", tasks);
+
+        sides.says(&[expected]);
+    }
 }

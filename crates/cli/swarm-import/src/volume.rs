@@ -13,8 +13,9 @@ use serde_json::Value;
 
 use crate::finding::Findings;
 use crate::json::{import_state, list, number, text};
+use crate::placement::{self, Candidate};
 use crate::service::{DROVER_SOCKET, has_started, is_running, push_new};
-use crate::{Finding, Level, Node, Plan};
+use crate::{Cluster, Finding, Level, Node, Plan, Service};
 
 /// The copy of a volume on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +48,8 @@ pub(crate) struct Storage {
     pub copies: Vec<Volume>,
     /// The volumes of the other replicas, without a node.
     pub unlocated: Vec<Volume>,
+    /// The ids in Swarm of the nodes that its constraints allow.
+    pub allowed_nodes: Vec<String>,
 }
 
 impl Node {
@@ -67,6 +70,7 @@ pub(crate) fn locate(
     source: &Value,
     spec: &ServiceSpec,
     tasks: &[&Value],
+    cluster: &Cluster,
     plan: &Plan,
     findings: &mut Findings,
 ) -> Storage {
@@ -74,6 +78,7 @@ pub(crate) fn locate(
         spec,
         plan,
         last_nodes: last_nodes(spec, tasks, plan),
+        candidates: placement::candidates(spec, cluster, plan),
         findings,
         storage: Storage::default(),
     };
@@ -81,6 +86,7 @@ pub(crate) fn locate(
         locator.add_mount(mount);
     }
     let mut storage = locator.storage;
+    storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
     // Swarm deletes the tasks of a stopped service, so that `switch` records their volumes.
     // A task that someone has started since then may have an empty namesake.
     let record = import_state(&source["Spec"]);
@@ -99,7 +105,8 @@ pub(crate) fn locate(
         let own = containers.filter(|container| container.started && source["ID"] == container.service_id);
         for name in own.flat_map(|container| &container.volumes).filter(|name| is_anonymous(name)) {
             let message = format!(
-                "the data in the anonymous volume {} on {} is lost when its task stops: copy it to a named volume first",
+                "the switch deletes the anonymous volume {} on {} (from a VOLUME of the image, or a mount without a \
+                 source): copy its data to a named volume first",
                 format::short_id(name),
                 node.hostname
             );
@@ -133,6 +140,7 @@ struct Locator<'a> {
     spec: &'a ServiceSpec,
     plan: &'a Plan,
     last_nodes: Vec<(u64, Option<&'a Node>)>,
+    candidates: Vec<Candidate<'a>>,
     findings: &'a mut Findings,
     storage: Storage,
 }
@@ -157,7 +165,19 @@ impl Locator<'_> {
                             &format!("has the driver {driver}, which is not supported"),
                         );
                     }
-                    Some((_, options)) if !options.is_empty() => self.add_external(mount),
+                    Some((_, options)) if !options.is_empty() => {
+                        self.add_external(mount);
+                        // The devices of NFS and CIFS begin with ":" and "//".
+                        let is_local = options
+                            .get("device")
+                            .is_some_and(|it| it.starts_with('/') && !it.starts_with("//"));
+                        let is_reported_by_dry_run =
+                            options.get("o").is_some_and(|flags| flags.contains("bind"))
+                                && self.spec.task.placement.iter().all(|it| it.constraints.is_empty());
+                        if is_local && !mount.read_only && !is_reported_by_dry_run {
+                            self.check_placement(mount, "stands for a path of the host");
+                        }
+                    }
                     Some(_) | None if self.keeps_name(mount) => self.add_local(mount),
                     Some(_) | None => {}
                 }
@@ -177,15 +197,31 @@ impl Locator<'_> {
                 "is in Docker's data root, whose volumes and logs move elsewhere",
             );
         }
-        let is_unconstrained =
-            self.spec.mode.has_slots() && self.spec.task.placement.iter().all(|it| it.constraints.is_empty());
-        if self.keeps_name(mount) && !mount.read_only && is_unconstrained && self.plan.nodes.len() > 1 {
-            self.report(
-                Level::Warning,
-                mount,
-                "is a path of the host, and tasks may start on other nodes: add a constraint",
-            );
+        if self.keeps_name(mount) && !mount.read_only {
+            self.check_placement(mount, "is a path of the host");
         }
+    }
+
+    /// Warns if a replica may start elsewhere than it has run, for data to which it is not bound.
+    fn check_placement(&mut self, mount: &Mount, reason: &str) {
+        let last = || self.last_nodes.iter().filter_map(|(_, node)| *node);
+        let may_move = match &self.candidates[..] {
+            [] => false,
+            [only] => last().any(|node| only.node.is_none_or(|it| it.swarm_id != node.swarm_id)),
+            _ => true,
+        };
+        if !may_move || !self.spec.mode.has_slots() {
+            return;
+        }
+        let mut hosts = Vec::new();
+        last().for_each(|node| push_new(&mut hosts, &node.hostname));
+        let origin = if hosts.is_empty() { "the node with the data".into() } else { hosts.join(", ") };
+        let candidates: Vec<&str> = self.candidates.iter().map(|it| it.hostname).collect();
+        let problem = format!(
+            "{reason}, and tasks may start on {}: unless the data is shared, constrain the service to {origin}",
+            candidates.join(", ")
+        );
+        self.report(Level::Warning, mount, &problem);
     }
 
     /// Docker ignores the options of a mount if the volume exists, and Drover applies them.
@@ -259,6 +295,16 @@ impl Locator<'_> {
         let name = self.expand(mount, slot, node, Ids::default());
         push_new(&mut self.storage.names, &name);
         let is_bound = self.spec.binds_volumes() && name == self.expand(mount, slot, None, Ids::default());
+        let is_external =
+            |node: &Node| node.volume(&name).is_some_and(|it| it.location == Location::External);
+        if !is_bound {
+            self.check_placement(mount, "is a volume of each node");
+        } else if self.plan.nodes.iter().any(is_external)
+            && !node.is_some_and(|node| node.has_files(&name))
+            && !self.candidates.iter().all(|it| it.node.is_some_and(is_external))
+        {
+            self.check_placement(mount, "has mount options only on some nodes");
+        }
         let replica =
             Replica { service: self.spec.name.clone(), slot: if self.spec.mode.is_job() { 0 } else { slot } };
         let mut volume =
@@ -300,40 +346,54 @@ impl Locator<'_> {
 }
 
 /// Returns the copies that a group moves, each once.
-pub(crate) fn unite(storages: &[&Storage], plan: &Plan, all: &mut Vec<Finding>) -> Vec<Volume> {
+pub(crate) fn unite(services: &[Service], plan: &Plan, all: &mut Vec<Finding>) -> Vec<Volume> {
     let mut copies: Vec<Volume> = Vec::new();
-    for copy in storages.iter().flat_map(|storage| &storage.copies) {
+    for copy in services.iter().flat_map(|service| &service.storage.copies) {
         insert(&mut copies, copy.clone());
     }
-    for volume in storages.iter().flat_map(|storage| &storage.unlocated) {
-        // Drover gives such a replica one of the copies of the others.
-        if copies.iter().any(|copy| copy.name == volume.name) {
-            continue;
-        }
-        let mut findings = Findings::about("volume", &volume.name);
-        let holders: Vec<&Node> = plan.nodes.iter().filter(|node| node.has_files(&volume.name)).collect();
-        let unknown = plan.nodes.iter().filter(|node| node.dockerd.is_none());
-        let candidates: Vec<&str> =
-            holders.iter().copied().chain(unknown).map(|node| &*node.hostname).collect();
-        match (&holders[..], candidates.len()) {
-            ([], 0) => {}
-            ([node], 1) => {
-                findings
-                    .add(Level::Warning, "its only copy is moved, although no task shows that it is current");
-                insert(&mut copies, Volume { node: node.swarm_id.clone(), ..volume.clone() });
-            }
-            _ => {
-                let message = format!(
-                    "no task shows which copy counts, of those that may be on {}: run its service on the right node first",
-                    candidates.join(", ")
-                );
-                findings.add(Level::Refused, &message);
+    for service in services {
+        for volume in &service.storage.unlocated {
+            // Drover gives such a replica a copy of its service. That of another service says nothing about its data.
+            let known = if service.is_skipped { &copies } else { &service.storage.copies };
+            if known.iter().all(|copy| copy.name != volume.name) {
+                let findings = choose_copy(service, volume, plan, &mut copies);
+                all.extend(findings.list.into_iter().find(|finding| !all.contains(finding)));
             }
         }
-        all.extend(findings.list);
     }
     all.extend(copies.iter().flat_map(|copy| check_copy(copy, plan)));
     copies
+}
+
+/// Adds the only copy that a replica without a task can have, or refuses the volume.
+fn choose_copy(service: &Service, volume: &Volume, plan: &Plan, copies: &mut Vec<Volume>) -> Findings {
+    let mut findings = Findings::about("volume", &volume.name);
+    let is_moved = |node: &Node| copies.iter().any(|it| it.name == volume.name && it.node == node.swarm_id);
+    let holders: Vec<&Node> =
+        plan.nodes.iter().filter(|node| node.dockerd.is_none() || node.has_files(&volume.name)).collect();
+    let mut allowed = holders.clone();
+    allowed.retain(|node| node.id.is_none() || service.storage.allowed_nodes.contains(&node.swarm_id));
+    let node = match (&holders[..], &allowed[..]) {
+        ([], _) => return findings,
+        ([node], _) | (_, [node]) if is_moved(node) => node,
+        ([node], _) if node.dockerd.is_some() => {
+            findings.add(Level::Warning, "its only copy is moved, although no task shows that it is current");
+            node
+        }
+        _ => {
+            let hosts: Vec<&str> = holders.iter().map(|node| &*node.hostname).collect();
+            let message = format!(
+                "no task shows which copy counts for {}, of those that may be on {}: run that service on the right node \
+                 first, or remove the outdated copies",
+                service.name,
+                hosts.join(", ")
+            );
+            findings.add(Level::Refused, &message);
+            return findings;
+        }
+    };
+    insert(copies, Volume { node: node.swarm_id.clone(), ..volume.clone() });
+    findings
 }
 
 /// Adds a copy. A replica keeps the first copy of a name that it gets.

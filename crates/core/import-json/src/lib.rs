@@ -2,6 +2,8 @@
 //!
 //! [`Dockerd`] describes that daemon. The operations are in `import-node`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The status in the last progress message of an operation that has succeeded.
@@ -19,6 +21,9 @@ pub struct Dockerd {
     pub containers: Vec<Container>,
     /// Its volumes, and those that were moved from it, sorted by name.
     pub volumes: Vec<Volume>,
+    /// The ids of its images, by tag. They are listed together with the volumes.
+    #[serde(default)]
+    pub tags: BTreeMap<String, String>,
 }
 
 /// A container of dockerd.
@@ -29,6 +34,8 @@ pub struct Container {
     /// The id of its service in Swarm; empty for a standalone container.
     #[serde(rename = "ServiceID")]
     pub service_id: String,
+    #[serde(rename = "ImageID", default)]
+    pub image_id: String,
     /// `false` if it has been created, but not started.
     pub started: bool,
     /// The names of the volumes that it mounts.

@@ -3,6 +3,7 @@
 //! They use HTTP/1.0, so that a body is simply the rest of the connection. JSON and image archives reveal a truncation
 //! themselves. Paths have no API version, since there is none that all releases of Docker accept.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -41,6 +42,7 @@ impl Dockerd {
         let describe = |container: &Value| Container {
             name: text(&container["Names"][0]).trim_start_matches('/').to_owned(),
             service_id: text(&container["Labels"]["com.docker.swarm.service.id"]).to_owned(),
+            image_id: text(&container["ImageID"]).to_owned(),
             started: container["State"] != "created",
             volumes: items(&container["Mounts"])
                 .filter_map(|mount| Some(mount["Name"].as_str()?.to_owned()))
@@ -49,6 +51,15 @@ impl Dockerd {
         let is_alive =
             |container: &&Value| !matches!(text(&container["State"]), "exited" | "removing" | "dead");
         Ok(items(&all).filter(is_alive).map(describe).collect())
+    }
+
+    /// Returns the ids of the images, by tag.
+    pub fn tags(&self) -> Result<BTreeMap<String, String>, Error> {
+        let mut tags = BTreeMap::new();
+        for image in items(&self.get("/images/json")?) {
+            tags.extend(items(&image["RepoTags"]).map(|tag| (text(tag).into(), text(&image["Id"]).into())));
+        }
+        Ok(tags)
     }
 
     /// Returns an object, or null if it does not exist.

@@ -42,6 +42,7 @@ pub enum Transfer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
     Containers,
+    /// Also the tags of images.
     ContainersAndVolumes,
 }
 
@@ -62,12 +63,12 @@ impl Importer {
     /// Describes dockerd, and changes nothing.
     pub fn inspect(&self, detail: Detail) -> Result<import_json::Dockerd, Error> {
         let dockerd = Dockerd::find()?;
-        let volumes = match detail {
-            Detail::Containers => Vec::new(),
-            Detail::ContainersAndVolumes => self.list_volumes(&dockerd)?,
+        let (volumes, tags) = match detail {
+            Detail::Containers => Default::default(),
+            Detail::ContainersAndVolumes => (self.list_volumes(&dockerd)?, dockerd.tags()?),
         };
         let (containers, data_root) = (dockerd.containers()?, dockerd.data_root.display().to_string());
-        Ok(import_json::Dockerd { node_id: dockerd.node_id()?, data_root, containers, volumes })
+        Ok(import_json::Dockerd { node_id: dockerd.node_id()?, data_root, containers, volumes, tags })
     }
 
     /// Runs a transfer, whether or not its progress is received. Returns the name of the volume or the id of the image.

@@ -73,6 +73,10 @@ components:
       properties:
         NodeID: {type: string, description: Empty outside of a swarm.}
         DataRoot: {type: string}
+        Tags:
+          type: object
+          description: The ids of images, by tag. They are listed together with the volumes.
+          additionalProperties: {type: string}
         Containers:
           type: array
           description: Those that have not exited.
@@ -81,6 +85,7 @@ components:
             properties:
               Name: {type: string}
               ServiceID: {type: string}
+              ImageID: {type: string}
               Started: {type: boolean}
               Volumes: {type: array, items: {type: string}}
         Volumes:
