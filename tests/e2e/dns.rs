@@ -75,6 +75,9 @@ fn containers_and_tasks_get_the_defaults(lab: &Lab, drover: Client<'_>) {
         drover.wait_for_output(30, &format!("service logs --raw {name}"), "192.0.2.9");
         drover.run(&format!("service logs --raw {name}")).prints(&expected);
     }
+    let task = drover.run("ps -q --filter name=overlay").success();
+    let own_address = drover.run(&format!("exec {task} hostname -i")).success();
+    drover.wait_for_output(20, "exec probe nslookup -type=a tasks.overlay.", &own_address);
     drover
         .run("run --rm --dns 192.0.2.1 --dns-search . busybox cat /etc/resolv.conf")
         .prints(&["nameserver 192.0.2.1\noptions timeout:3"]);

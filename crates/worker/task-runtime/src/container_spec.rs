@@ -1,6 +1,7 @@
 //! Conversion of a task to the container that runs it.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use agent::TaskAssignment;
 use container::{Device, InMemoryFile, Resources, Seccomp};
@@ -41,7 +42,6 @@ pub fn uses_host_network(assignment: &TaskAssignment) -> bool {
 /// Returns the container of a task.
 pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, container_config::Error> {
     let ContainerInput { assignment, id, image, host, defaults, node, files, attached } = input;
-    let overlays = assignment.task.addresses.iter().map(|address| address.address);
     let on_bridge = attached.as_ref().and_then(|attached| attached.bridge_address);
     let settings = settings(assignment, defaults)?;
     Ok(engine::TaskContainer {
@@ -52,12 +52,20 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
         volume_ids: volume_ids(assignment),
         host_config: defaults.apply(inspect::host_config(assignment, &settings)),
         settings: defaults.apply_to_task(settings),
-        addresses: on_bridge.into_iter().chain(overlays).collect(),
+        addresses: hostname_addresses(assignment, on_bridge),
         networks: inspect::endpoints(assignment),
         image,
         files,
         attached,
     })
+}
+
+/// Programs bind and advertise the address of their hostname, and other tasks reach only those on overlays.
+fn hostname_addresses(assignment: &TaskAssignment, on_bridge: Option<Ipv4Addr>) -> Vec<Ipv4Addr> {
+    let all = assignment.task.addresses.iter().zip(&assignment.networks);
+    let (ingress, overlays): (Vec<_>, Vec<_>) = all.partition(|(_, network)| network.ingress);
+    let (on_bridge, listed) = if overlays.is_empty() { (on_bridge, ingress) } else { (None, overlays) };
+    on_bridge.into_iter().chain(listed.iter().map(|(address, _)| address.address)).collect()
 }
 
 fn config(assignment: &TaskAssignment, host: &HostProperties, node: NodeId) -> Config {
