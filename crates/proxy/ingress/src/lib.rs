@@ -36,7 +36,6 @@ mod ports;
 mod proxy_header;
 mod read_buffer;
 mod routes;
-mod splice;
 mod stream;
 mod table;
 mod takeover;

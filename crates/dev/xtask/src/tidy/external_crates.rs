@@ -32,6 +32,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "netlink",
             "network",
             "ingress",
+            "splice",
             "auth-client",
             "dataplane",
             "userspace-wireguard",

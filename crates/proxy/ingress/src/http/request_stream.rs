@@ -4,12 +4,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use http1::{Body, Consumed};
+use splice::{FillResult, Pipe};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
 use super::client::ClientConnection;
 use crate::read_buffer::{self, ReadBudget};
-use crate::splice::{self, FillResult, Pipe};
 
 /// A request that is being forwarded.
 pub(crate) struct RequestStream {

@@ -6,13 +6,13 @@ use std::task::{Context, Poll, ready};
 
 use http1::{Body, Consumed, Head, Response, ResponseContext, ResponseError, Version, read_response};
 use router::{AdmittedRequest, Gzip};
+use splice::{FillResult, Pipe};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
 use crate::client_stream::ClientStream;
 use crate::port::Port;
 use crate::read_buffer::{self, ReadBudget};
-use crate::splice::{self, FillResult, Pipe};
 
 /// The limit of a response head.
 pub(super) const HEAD_BYTES_MAX: usize = 64 * 1024;

@@ -6,6 +6,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
 use load_balancer::BackendGuard;
+use splice::{FillResult, Pipe};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
@@ -14,7 +15,6 @@ use super::retry_safety::is_safe_to_retry;
 use crate::connect::acknowledge;
 use crate::final_write;
 use crate::read_buffer::{self, ReadBudget};
-use crate::splice::{self, FillResult, Pipe};
 
 /// The result of a relay.
 #[derive(Debug)]

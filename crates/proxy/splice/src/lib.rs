@@ -1,6 +1,8 @@
 //! Zero-copy relay from one socket to another: `splice(2)` through a pipe, so that the bytes stay in the kernel.
 //!
 //! It takes four system calls where copying takes two, so that it pays for long streams only.
+//!
+//! [`poll_fill`] and [`poll_drain`] move the bytes through a [`Pipe`]. The caller decides when to copy instead.
 
 use std::cell::RefCell;
 use std::io;
@@ -22,10 +24,11 @@ thread_local! {
 }
 
 /// Streams with fewer bytes left are copied.
-pub(crate) const SPLICE_BYTES_MIN: u64 = 64 * 1024;
+pub const SPLICE_BYTES_MIN: u64 = 64 * 1024;
 
 /// A pipe between two sockets.
-pub(crate) struct Pipe {
+#[derive(Debug)]
+pub struct Pipe {
     reader: OwnedFd,
     writer: OwnedFd,
     buffered: usize,
@@ -94,7 +97,8 @@ impl Pipe {
 }
 
 /// The result of [`poll_fill`].
-pub(crate) enum FillResult {
+#[derive(Debug)]
+pub enum FillResult {
     /// The number of bytes in the pipe.
     Bytes(usize),
     /// The end of the stream.
@@ -106,7 +110,7 @@ pub(crate) enum FillResult {
 }
 
 /// Fills an empty pipe. It stays in `slot` only while it holds bytes.
-pub(crate) fn poll_fill(
+pub fn poll_fill(
     slot: &mut Option<Pipe>,
     from: &TcpStream,
     limit: u64,
@@ -136,7 +140,7 @@ pub(crate) fn poll_fill(
 }
 
 /// Empties the pipe, if there is one.
-pub(crate) fn poll_drain(
+pub fn poll_drain(
     slot: &mut Option<Pipe>,
     to: &TcpStream,
     context: &mut Context<'_>,
@@ -153,6 +157,6 @@ fn splice_once(from: impl AsFd, to: impl AsFd, limit: usize) -> io::Result<usize
 }
 
 /// Returns the number of bytes that [`poll_drain`] has yet to write.
-pub(crate) fn pending_bytes(pipe: &Option<Pipe>) -> usize {
+pub fn pending_bytes(pipe: &Option<Pipe>) -> usize {
     pipe.as_ref().map_or(0, |pipe| pipe.buffered)
 }
