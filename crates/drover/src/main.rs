@@ -79,7 +79,7 @@ fn main() -> ExitCode {
     match args.next().as_deref().and_then(OsStr::to_str) {
         Some("shim") => return container::shim_main(args),
         Some(log_driver::SUBCOMMAND) => return log_driver::forwarder_main(args),
-        Some(dataplane::SUBCOMMAND) => return dataplane::main(args),
+        Some(dataplane::SUBCOMMAND) => return dataplane::main(args, port_redirect::start),
         Some(userspace_wireguard::SUBCOMMAND) => return userspace_wireguard::main(),
         Some(_) | None => {}
     }

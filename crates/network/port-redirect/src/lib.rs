@@ -1,11 +1,12 @@
 //! Accepts the new connections to a TCP port of this host that another program holds, or that its rules translate.
 //!
-//! A [`PortRedirect`] delivers them to a listener on a free port. It uses transparent proxying (TPROXY), so that the host's
-//! firewall and the accepted sockets see the original port. Established connections stay where they are, both when it
-//! begins and when it ends.
+//! [`start`] delivers them to a listener on a free port. It uses transparent proxying (TPROXY), so that the host's
+//! firewall and the accepted sockets see the original port. Established connections stay where they are, both when the
+//! redirect begins and when it ends.
 //!
 //! It covers neither UDP nor IPv6, and does not decide which ports to redirect.
 
+use std::any::Any;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
@@ -25,21 +26,16 @@ const IPPROTO_TCP: [u8; 1] = [6];
 /// The accept backlog; the kernel caps it at `net.core.somaxconn`.
 const BACKLOG: i32 = 4096;
 
-/// The nftables table `drover_redirect_PORT`. The kernel removes it when this value is dropped or the process is killed.
-#[derive(Debug)]
-pub struct PortRedirect {
-    _owner: Socket,
-}
-
-impl PortRedirect {
-    /// Redirects a port in the calling thread's network namespace. Returns the non-blocking listener of its connections.
-    pub fn start(port: u16) -> io::Result<(Self, TcpListener)> {
-        let listener = listen()?;
-        let owner = Socket::open(Protocol::Netfilter)?;
-        let table = build_table(port, listener.local_addr()?.port());
-        table.commit(&owner, "redirect a port").map_err(|error| error.source)?;
-        Ok((Self { _owner: owner }, listener))
-    }
+/// Redirects a port in the calling thread's network namespace. Returns a guard, and the non-blocking listener.
+///
+/// The guard owns the nftables table `drover_redirect_PORT`: the kernel removes it when the guard is dropped or the process
+/// is killed.
+pub fn start(port: u16) -> io::Result<(Box<dyn Any + Send>, TcpListener)> {
+    let listener = listen()?;
+    let owner = Socket::open(Protocol::Netfilter)?;
+    let table = build_table(port, listener.local_addr()?.port());
+    table.commit(&owner, "redirect a port").map_err(|error| error.source)?;
+    Ok((Box::new(owner), listener))
 }
 
 fn listen() -> io::Result<TcpListener> {

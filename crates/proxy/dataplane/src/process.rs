@@ -13,7 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use ingress::{
-    HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, RoutingChange, Table, VirtualIpDelta,
+    HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, RoutingChange, StartRedirect, Table,
+    VirtualIpDelta,
 };
 use nix::sched::{CloneFlags, setns};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -61,7 +62,7 @@ enum ExitReason {
 
 /// Runs the process. Its standard input is the network namespace of the backends; published ports are opened in the
 /// namespace in which it was started.
-pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
+pub fn main(arguments: impl Iterator<Item = OsString>, redirect: StartRedirect) -> ExitCode {
     let log = tracing_subscriber::fmt().with_writer(io::stderr).with_ansi(false);
     let log = log.with_env_filter(EnvFilter::new("info")).with_filter_reloading();
     let filter = log.reload_handle();
@@ -73,7 +74,7 @@ pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
             tracing::warn!(level, %error, "cannot change the log level");
         }
     };
-    let run = |arguments| run(arguments, Box::new(set_log_level));
+    let run = |arguments| run(arguments, Box::new(set_log_level), redirect);
     match Arguments::parse(arguments).map_err(io::Error::other).and_then(run) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -119,7 +120,7 @@ impl Arguments {
 /// A function that changes the log level.
 type SetLogLevel = Box<dyn Fn(&str) + Send>;
 
-fn run(arguments: Arguments, set_log_level: SetLogLevel) -> io::Result<()> {
+fn run(arguments: Arguments, set_log_level: SetLogLevel, redirect: StartRedirect) -> io::Result<()> {
     let Arguments { socket, hello, threads, inherits, access_log } = arguments;
     raise_open_files_limit();
     let (listening, stored_sockets) = if inherits { inherit(&socket)? } else { Default::default() };
@@ -140,6 +141,7 @@ fn run(arguments: Arguments, set_log_level: SetLogLevel) -> io::Result<()> {
         stored_sockets,
         daemon_monitor: DaemonMonitor::default(),
         set_log_level,
+        redirect,
     }));
     let (end, ending) = mpsc::channel();
     let accepting = state.clone();
@@ -167,6 +169,7 @@ struct State {
     stored_sockets: StoredFds,
     daemon_monitor: DaemonMonitor,
     set_log_level: SetLogLevel,
+    redirect: StartRedirect,
 }
 
 /// The wait for the end of the daemon, after which the files of its sockets are hidden.
@@ -264,7 +267,7 @@ fn execute(
     shared: &Arc<Mutex<State>>,
 ) -> io::Result<NextStep> {
     let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
-    let State { ingress, table, stored_sockets, daemon_monitor, set_log_level } = &mut *state;
+    let State { ingress, table, stored_sockets, daemon_monitor, set_log_level, redirect } = &mut *state;
     let Some(ingress) = ingress else { return Ok(NextStep::Close) };
     let problems = match request {
         Request::Replace(new_table) => {
@@ -295,7 +298,7 @@ fn execute(
             ingress.set_trace_ratio(ratio);
             Vec::new()
         }
-        Request::TakeOver(port) => return reply(Reply::TakenOver(ingress.take_over(port))),
+        Request::TakeOver(port) => return reply(Reply::TakenOver(ingress.take_over(port, *redirect))),
         Request::Routing => return reply(Reply::Routing(table.routing.clone())),
         Request::Counters => return reply(Reply::Counters(ingress.counters())),
         Request::ServiceCounters => return reply(Reply::ServiceCounters(ingress.service_counters())),

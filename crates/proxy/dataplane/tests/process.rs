@@ -22,7 +22,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1).peekable();
     if arguments.peek().is_some_and(|arg| arg == dataplane::SUBCOMMAND) {
-        return dataplane::main(arguments.skip(1));
+        return dataplane::main(arguments.skip(1), |_| Err(std::io::ErrorKind::Unsupported.into()));
     }
     let args: Vec<String> = std::env::args().skip(1).collect();
     let tests: &[harness::Test<Host>] = &[

@@ -24,8 +24,8 @@ use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
 use crate::{
-    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span, Table,
-    TakeoverError, VirtualIpDelta,
+    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span,
+    StartRedirect, Table, TakeoverError, VirtualIpDelta,
 };
 
 /// The interval at which ports that could not be opened are retried.
@@ -327,8 +327,8 @@ impl Ingress {
 
     /// Serves the new IPv4 connections to a TCP port of the table that another program holds, until the port can be opened
     /// or leaves the table. Does nothing if the port is served already.
-    pub fn take_over(&self, port: u16) -> Result<(), TakeoverError> {
-        self.ports.take_over(port)
+    pub fn take_over(&self, port: u16, redirect: StartRedirect) -> Result<(), TakeoverError> {
+        self.ports.take_over(port, redirect)
     }
 
     /// Returns the ports of the last table that are not open.

@@ -19,7 +19,7 @@
 //! requests, which continue those of their callers.
 //!
 //! The crate runs no health checks beside the connections it makes, never breaks established connections when the
-//! table changes, and uses nothing of the kernel but sockets and their namespaces, except in [`Ingress::take_over`].
+//! table changes, and uses nothing of the kernel but sockets and their namespaces.
 
 mod accept;
 mod client_address;
@@ -57,5 +57,5 @@ pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, PublishedPort, RouteDelta, RoutedService,
     Routing, RoutingChange, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
-pub use takeover::TakeoverError;
+pub use takeover::{StartRedirect, TakeoverError};
 pub use virtual_ip::ContainerListener;

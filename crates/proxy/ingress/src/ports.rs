@@ -14,7 +14,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::listen::{Listener, are_bound_to, listen};
 use crate::port::{Port, PortConfig, PortKey};
-use crate::takeover::{Takeover, TakeoverError};
+use crate::takeover::{StartRedirect, Takeover, TakeoverError};
 use crate::worker::Command;
 use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, Transport, table};
 
@@ -138,7 +138,7 @@ impl Ports {
     }
 
     /// Redirects a TCP port that could not be opened. [`Ports::retry`] keeps trying to open it.
-    pub(crate) fn take_over(&self, number: u16) -> Result<(), TakeoverError> {
+    pub(crate) fn take_over(&self, number: u16, redirect: StartRedirect) -> Result<(), TakeoverError> {
         let (mut state, key) = (self.state(), (number, Transport::Tcp));
         if state.open.contains_key(&key) {
             return Ok(());
@@ -149,7 +149,7 @@ impl Ports {
             return Err(TakeoverError::NoBackend);
         }
         let port = Arc::new(Port::new(key, config.clone(), self.registry.clone()));
-        let takeover = Takeover::start(&port, &self.workers[0]).map_err(|error| {
+        let takeover = Takeover::start(&port, &self.workers[0], redirect).map_err(|error| {
             port.end();
             TakeoverError::Redirect(error.to_string())
         })?;

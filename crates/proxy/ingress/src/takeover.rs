@@ -1,10 +1,11 @@
 //! Serves a TCP port that another program still holds, so that no client is refused between its end and the next attempt
 //! to listen.
 
+use std::any::Any;
 use std::io;
+use std::net::TcpListener;
 use std::sync::Arc;
 
-use port_redirect::PortRedirect;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
@@ -17,6 +18,9 @@ use crate::worker::Command;
 const REDIRECT_INTERVALS: u8 = 5;
 /// The same for the listener, which has to complete the handshakes that it has begun.
 const LISTENER_INTERVALS: u8 = REDIRECT_INTERVALS + 5;
+
+/// A function that sends the new connections of a port to a non-blocking listener, until the returned guard is dropped.
+pub type StartRedirect = fn(u16) -> io::Result<(Box<dyn Any + Send>, TcpListener)>;
 
 /// The error type for [`Ingress::take_over`](crate::Ingress::take_over).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -32,14 +36,18 @@ pub enum TakeoverError {
 /// The redirect of a port with its listener. Both end when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Takeover {
-    redirect: Option<PortRedirect>,
+    redirect: Option<Box<dyn Any + Send>>,
     _stop_listener: oneshot::Sender<()>,
     open_intervals: u8,
 }
 
 impl Takeover {
-    pub(crate) fn start(port: &Arc<Port>, worker: &UnboundedSender<Command>) -> io::Result<Self> {
-        let (redirect, listener) = PortRedirect::start(port.number())?;
+    pub(crate) fn start(
+        port: &Arc<Port>,
+        worker: &UnboundedSender<Command>,
+        redirect: StartRedirect,
+    ) -> io::Result<Self> {
+        let (redirect, listener) = redirect(port.number())?;
         let (stop_listener, stop) = oneshot::channel();
         worker
             .send(Command::ListenUntil(port.clone(), listener, stop))
