@@ -21,9 +21,23 @@ pub struct Dockerd {
     pub containers: Vec<Container>,
     /// Its volumes, and those that were moved from it, sorted by name.
     pub volumes: Vec<Volume>,
+    /// The mounts of these volumes by containers of Drover.
+    #[serde(default)]
+    pub drover_mounts: Vec<DroverMount>,
     /// The ids of its images, by tag. They are listed together with the volumes.
     #[serde(default)]
     pub tags: BTreeMap<String, String>,
+}
+
+/// A mount by a container of Drover, which prevents a move to dockerd even if the container has exited.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DroverMount {
+    pub volume: String,
+    pub container: String,
+    /// The id of the container's service; empty for a standalone container.
+    #[serde(rename = "ServiceID")]
+    pub service_id: String,
 }
 
 /// A container of dockerd.

@@ -68,7 +68,15 @@ impl Importer {
             Detail::ContainersAndVolumes => (self.list_volumes(&dockerd)?, dockerd.tags()?),
         };
         let (containers, data_root) = (dockerd.containers()?, dockerd.data_root.display().to_string());
-        Ok(import_json::Dockerd { node_id: dockerd.node_id()?, data_root, containers, volumes, tags })
+        let drover_mounts = volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect();
+        Ok(import_json::Dockerd {
+            node_id: dockerd.node_id()?,
+            data_root,
+            containers,
+            volumes,
+            drover_mounts,
+            tags,
+        })
     }
 
     /// Runs a transfer, whether or not its progress is received. Returns the name of the volume or the id of the image.

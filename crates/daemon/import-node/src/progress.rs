@@ -23,7 +23,7 @@ impl Reporter {
     pub fn add_bytes(&mut self, bytes: usize) {
         self.copied_bytes += bytes as i64;
         if self.reported_at.elapsed() >= INTERVAL {
-            self.report(&format!("Copied {}", format::size::decimal(self.copied_bytes)));
+            self.report(&format!("Copying {}: {} so far", self.id, format::size::decimal(self.copied_bytes)));
         }
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use import_json::{Location, Volume};
+use import_json::{DroverMount, Location, Volume};
 use serde_json::Value;
 use volume::{CreateOptions, DRIVER};
 
@@ -65,6 +65,14 @@ impl Importer {
         Ok(volumes.into_iter().map(describe).collect())
     }
 
+    pub(crate) fn drover_mounts(&self, name: &str) -> impl Iterator<Item = DroverMount> {
+        self.volumes.containers_using(name).into_iter().map(move |(container, service)| DroverMount {
+            volume: name.to_owned(),
+            container,
+            service_id: service.unwrap_or_default(),
+        })
+    }
+
     pub(crate) fn import_volume(&self, name: &str, mut reporter: Reporter) -> Result<(), Error> {
         let (_guard, dockerd) = (self.begin_move(name)?, Dockerd::find()?);
         let (volume, original) =
@@ -118,14 +126,14 @@ impl Importer {
     fn wait_until_released(&self, name: &str, reporter: &mut Reporter) -> Result<(), Error> {
         let start = Instant::now();
         loop {
-            let containers = self.volumes.containers_using(name).join(", ");
+            let containers = Vec::from_iter(self.volumes.containers_using(name).into_keys()).join(", ");
             if containers.is_empty() {
                 return Ok(());
             }
             if start.elapsed() >= RELEASE_TIMEOUT {
                 return Err(Error::InUse { name: name.to_owned(), daemon: "Drover", containers });
             }
-            reporter.report("Waiting for the removal of its containers");
+            reporter.report(&format!("Waiting for the removal of {containers}"));
             std::thread::sleep(RELEASE_INTERVAL);
         }
     }

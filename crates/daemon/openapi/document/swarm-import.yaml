@@ -97,3 +97,12 @@ components:
               Location: {type: string, enum: [docker, drover, moving, external, blocked]}
               NeedsCopy: {type: boolean}
               Reason: {type: string, description: Why it is blocked.}
+        DroverMounts:
+          type: array
+          description: The mounts of these volumes by containers of Drover, including stopped ones.
+          items:
+            type: object
+            properties:
+              Volume: {type: string}
+              Container: {type: string}
+              ServiceID: {type: string}

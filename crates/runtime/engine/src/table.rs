@@ -194,12 +194,16 @@ impl SharedTable {
 
     /// Returns the IDs of the containers that use a volume.
     pub(crate) fn containers_using_volume(&self, volume: &str) -> Vec<ContainerId> {
+        self.entries_using_volume(volume).iter().map(|entry| entry.id.clone()).collect()
+    }
+
+    pub(crate) fn entries_using_volume(&self, volume: &str) -> Vec<Arc<ContainerEntry>> {
         let uses = |entry: &ContainerEntry| {
             entry.lifecycle().state != LifecycleState::Removed
                 && entry.record().mounts.iter().any(|mount| mount.volume_name() == Some(volume))
         };
         let entries = self.lock().all();
-        entries.iter().filter(|entry| uses(entry)).map(|entry| entry.id.clone()).collect()
+        entries.into_iter().filter(|entry| uses(entry)).collect()
     }
 }
 

@@ -18,6 +18,7 @@ use crate::engine::{json_time, run_blocking};
 use crate::events::{Action, EventSubject, Events, PrunedObjects};
 use crate::files::{ArchiveChunks, CHUNKS_MAX, ChunkWriter};
 use crate::inspect::DiskUsageQuery;
+use crate::record::Origin;
 use crate::record::Record;
 use crate::table::SharedTable;
 use crate::{Error, ErrorKind};
@@ -227,9 +228,16 @@ impl VolumeService {
         &self.volumes
     }
 
-    /// Returns the ids of the containers that mount a volume, including stopped ones.
-    pub fn containers_using(&self, name: &str) -> Vec<String> {
-        self.table.containers_using_volume(name).iter().map(ToString::to_string).collect()
+    /// Returns the names of the containers that mount a volume, including stopped ones, with the service ids of tasks.
+    pub fn containers_using(&self, name: &str) -> BTreeMap<String, Option<String>> {
+        let mut containers = BTreeMap::new();
+        for entry in self.table.entries_using_volume(name) {
+            let record = entry.record();
+            let service = record.config.labels.get(container_json::SERVICE_LABEL);
+            containers
+                .insert(record.name.clone(), service.filter(|_| record.origin == Origin::Task).cloned());
+        }
+        containers
     }
 
     /// Returns the volumes for the cluster, as [`Volumes::inventory`].
