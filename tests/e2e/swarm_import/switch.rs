@@ -37,6 +37,7 @@ fn database_survives_killed_switches_and_reverts() {
         kill_at(&swarm, "switch", step);
     }
     import(&swarm, "switch shop").prints(&["shop runs in Drover"]);
+    check_refused_revert(&swarm);
     assert_eq!(increment(&swarm), ":2");
 
     kill_at(&swarm, "revert", "Waiting for");
@@ -62,6 +63,15 @@ fn database_survives_killed_switches_and_reverts() {
         let starts: Vec<&str> = starts.lines().collect();
         assert!(starts.len() >= 3 && starts.iter().all(|start| *start == starts[0]), "{log}: {starts:?}");
     }
+}
+
+/// Leaves a container on the volume of the database, and drains its node in Swarm.
+fn check_refused_revert(swarm: &Swarm) {
+    swarm.lab.drover("m2", "create --name backup --pull never -v data:/data busybox").success();
+    swarm.docker("m1", "node update --availability drain m2").success();
+    import(swarm, "revert shop").fails_with(&["`drover rm backup` on m2", "m2 is set to drain"]);
+    swarm.docker("m1", "node update --availability active m2").success();
+    swarm.lab.drover("m2", "rm backup").success();
 }
 
 /// Creates the stack `shop`. Its database is on m2 without a constraint, and schedulers prefer m1, which has fewer tasks.

@@ -50,6 +50,11 @@ async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan
                 None if service.is_skipped => {
                     report(context, &format!("{name}: the job has ended, and is not imported"))
                 }
+                None if find(&in_swarm).is_some_and(record::is_stopped) => unswitched.push(format!(
+                    "{name} runs in neither cluster: if it is not needed, run `docker service rm {name}`; \
+                     otherwise `drover swarm import switch {}`",
+                    group.name
+                )),
                 _ => unswitched.push(format!(
                     "{name} is not switched: run `drover swarm import switch {}`, or remove it from Swarm",
                     group.name

@@ -19,10 +19,15 @@ pub fn volume_route(node: &str, name: &str, verb: &str) -> Route {
 /// Starts an operation of a node, and prints its progress until it has ended.
 pub async fn follow(context: &mut Context, route: Route) -> Result<()> {
     let mut messages = context.engine.post_lines(route).await?;
+    let mut last_status = String::new();
     while let Some(message) = messages.next_json::<Value>().await? {
         match (text(&message["error"]), text(&message["status"])) {
             ("", DONE) => return Ok(()),
-            ("", status) => context.console.write_error_line(&format!("  {}", escape::line(status))),
+            ("", status) if status == last_status => {}
+            ("", status) => {
+                context.console.write_error_line(&format!("  {}", escape::line(status)));
+                status.clone_into(&mut last_status);
+            }
             (error, _) => bail!("{error}"),
         }
     }

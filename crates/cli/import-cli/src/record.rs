@@ -30,6 +30,13 @@ pub struct Record {
     pub constraints: Vec<String>,
 }
 
+impl Record {
+    /// Returns `true` if Swarm runs as many tasks as before. A global service may have fewer nodes by now.
+    pub fn is_restored(&self, tasks: TaskCounts) -> bool {
+        tasks.ready >= self.running || self.replicas.is_none() && tasks.ready >= tasks.assigned.max(1)
+    }
+}
+
 /// The next step in starting a service in Swarm.
 #[derive(Debug, PartialEq)]
 pub enum Start {

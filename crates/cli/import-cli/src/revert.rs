@@ -1,16 +1,19 @@
 //! `swarm import revert`
 
+mod check;
+mod placement;
+
 use anyhow::{Result, ensure};
 use client::{Context, Route};
 use swarm_import::Options;
 
 use crate::lock::Lock;
 use crate::plan;
-use crate::source::{Source, get, items, text};
+use crate::source::{Source, get, items};
 pub use crate::transfer::TransferArguments as Arguments;
-use crate::transfer::observation::Observation;
 use crate::transfer::step::Goal;
-use crate::transfer::{Transfer, report};
+use crate::transfer::{Transfer, warn};
+use check::Clusters;
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let source = Source::open(&arguments.source).await?;
@@ -33,24 +36,27 @@ async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -
             service.planned.name
         );
     }
-    if transfer.group.has_storage {
-        check_tasks_can_stop(context, &services).await?;
-    }
-    transfer.run(context, &services).await?;
+    let volumes = transfer.movable_volumes(context, &services).await?;
+    let swarm_nodes = get(source.require_docker()?, Route::new("/nodes")).await?;
+    let drover_nodes = get(&context.engine, Route::new("/nodes")).await?;
+    let drover_services = get(&context.engine, Route::new("/services")).await?;
+    let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
+    let clusters = Clusters {
+        nodes: &plan.nodes,
+        swarm_nodes: items(&swarm_nodes),
+        drover_nodes: items(&drover_nodes),
+        drover_services: items(&drover_services),
+        copies: items(&copies["Volumes"]),
+    };
+    let findings = check::run(clusters, transfer.group, &services)?;
+    ensure!(
+        findings.refusals.is_empty(),
+        "cannot revert {}, and nothing was changed:\n  {}",
+        transfer.group.name,
+        findings.refusals.join("\n  ")
+    );
+    findings.warnings.iter().for_each(|warning| warn(context, warning));
+    transfer.run(context, &volumes).await?;
     transfer.await_swarm_start(context, &services).await?;
-    report(context, &format!("{} runs in Swarm", transfer.group.name));
-    Ok(())
-}
-
-/// Fails if the revert would remove services, and then wait in vain for their tasks.
-async fn check_tasks_can_stop(context: &Context, services: &[Observation<'_>]) -> Result<()> {
-    let used: Vec<String> = services.iter().flat_map(|service| service.drover.nodes()).collect();
-    for node in items(&get(&context.engine, Route::new("/nodes")).await?) {
-        ensure!(
-            node["Status"]["State"] != "down" || used.iter().all(|id| node["ID"] != *id),
-            "node {} is down, and may still run tasks of the group: start its daemon",
-            text(&node["Description"]["Hostname"])
-        );
-    }
-    Ok(())
+    transfer.report_result(context).await
 }

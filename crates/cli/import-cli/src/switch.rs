@@ -9,7 +9,7 @@ use crate::lock::Lock;
 use crate::source::{Source, items, text};
 use crate::transfer::observation::Observation;
 use crate::transfer::step::{Goal, InSwarm, Step};
-use crate::transfer::{Transfer, TransferArguments, report};
+use crate::transfer::{Transfer, TransferArguments};
 use crate::{plan, prepare};
 
 /// Arguments of `swarm import switch`.
@@ -66,9 +66,9 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
             }
             ensure!(group.refusals().is_empty(), "{}", group.refusals().join("\n"));
         }
-        transfer.run(context, &services).await?;
-        report(context, &format!("{} runs in Drover", group.name));
-        return Ok(());
+        let volumes = transfer.movable_volumes(context, &services).await?;
+        transfer.run(context, &volumes).await?;
+        return transfer.report_result(context).await;
     }
 }
 

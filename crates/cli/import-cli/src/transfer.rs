@@ -1,5 +1,7 @@
 //! The loop of `switch` and `revert`: observes both clusters, and takes the next step.
 
+mod binding;
+mod monitor;
 pub mod observation;
 mod service;
 pub mod step;
@@ -37,6 +39,8 @@ pub struct TransferArguments {
 /// A switch or a revert of a group.
 pub struct Transfer<'a> {
     pub group: &'a Group,
+    /// The stack or service that the user has named.
+    requested: String,
     docker: &'a EngineClient,
     plan: &'a Plan,
     goal: Goal,
@@ -70,6 +74,10 @@ pub fn report(context: &mut Context, line: &str) {
     let _ = context.console.write_line(&escape::line(line));
 }
 
+pub fn warn(context: &mut Context, warning: &str) {
+    context.console.write_error_line(&format!("warning: {}", escape::line(warning)));
+}
+
 fn awaited_start(side: &Side, cluster: &str) -> String {
     let error = side.error().map(|error| format!(": {error}")).unwrap_or_default();
     format!("{} to start in {cluster}{error}", crate::source::text(&side.spec()["Name"]))
@@ -90,13 +98,12 @@ impl<'a> Transfer<'a> {
             plan.nodes.iter().any(|node| node.dockerd.is_some()),
             "no node of the swarm is in this cluster: check DROVER_HOST and DOCKER_HOST"
         );
-        Ok(Self { group, docker, plan, goal, timeout: arguments.timeout })
+        Ok(Self { group, requested: name.clone(), docker, plan, goal, timeout: arguments.timeout })
     }
 
-    /// Checks the volumes, and takes all steps.
-    pub async fn run(&self, context: &mut Context, services: &[Observation<'a>]) -> Result<()> {
-        let volumes = self.movable_volumes(context, services).await?;
-        self.take_steps(context, &volumes).await.map_err(|error| {
+    /// Takes all steps, with the result of [`Self::movable_volumes`].
+    pub async fn run(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
+        self.take_steps(context, volumes).await.map_err(|error| {
             anyhow!(
                 "{error:#}\nThe group may be unavailable. `drover swarm import switch {0}` runs it in Drover, \
                  `drover swarm import revert {0}` in Swarm",
@@ -110,7 +117,7 @@ impl<'a> Transfer<'a> {
         loop {
             let mut services = self.observe_with_retries(context).await?;
             let statuses: Vec<_> = services.iter().map(Observation::status).collect();
-            let Some(step) = step::next(self.goal, &statuses, has_moved_volumes) else { return Ok(()) };
+            let Some(step) = step::next(self.goal, &statuses, has_moved_volumes) else { break };
             if last_step.replace(step) != Some(step) {
                 wait = Wait::new();
             }
@@ -120,6 +127,10 @@ impl<'a> Transfer<'a> {
             }
             has_moved_volumes |= step == Step::MoveVolumes;
         }
+        if self.goal == Goal::Switch {
+            self.await_stable(context).await?;
+        }
+        Ok(())
     }
 
     /// Takes a step for the services that need it. Returns what it waits for.
@@ -150,11 +161,32 @@ impl<'a> Transfer<'a> {
         loop {
             let services = self.observe_with_retries(context).await?;
             let starting = services.iter().zip(before).find(|(service, before)| {
-                before.record.as_ref().is_some_and(|record| service.swarm.counts().ready < record.running)
+                before.record.as_ref().is_some_and(|record| !record.is_restored(service.swarm.counts()))
             });
             let Some((service, _)) = starting else { return Ok(()) };
             wait.pause(context, awaited_start(&service.swarm, "Swarm"), self.timeout).await?;
         }
+    }
+
+    /// Reports the end of the command. It has not waited for tasks that did not run before.
+    pub async fn report_result(&self, context: &mut Context) -> Result<()> {
+        let is_revert = self.goal == Goal::Revert;
+        let (cluster, client) = if is_revert { ("Swarm", "docker") } else { ("Drover", "drover") };
+        let mut state = "runs";
+        for service in self.observe_with_retries(context).await? {
+            let (name, side) =
+                (&service.planned.name, if is_revert { &service.swarm } else { &service.drover });
+            if side.lacks_tasks() {
+                warn(context, &format!("not all tasks of {name} run yet: see `{client} service ps {name}`"));
+                state = "is";
+            }
+        }
+        let mut line = format!("{} {state} in {cluster}", self.group.name);
+        if self.requested != self.group.name {
+            line = format!("Group {line}, including {}", self.requested);
+        }
+        report(context, &line);
+        Ok(())
     }
 
     async fn observe_with_retries(&self, context: &mut Context) -> Result<Vec<Observation<'a>>> {

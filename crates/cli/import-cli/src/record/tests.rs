@@ -75,3 +75,13 @@ fn replica_that_could_miss_its_volume_waits_until_other_nodes_are_paused() {
     assert_eq!(next(&second, 2, 2, &NODES), Start::Ambiguous(3, "a".into()));
     assert!(matches!(next(&second, 2, 2, &["a", "c"]), Start::Update(_)));
 }
+
+#[test]
+fn global_service_is_restored_on_the_remaining_nodes() {
+    let is_restored = |replicas, assigned, ready| {
+        Record { replicas, running: 3, ..Record::default() }.is_restored(TaskCounts { assigned, ready })
+    };
+
+    assert!(is_restored(None, 2, 2) && is_restored(Some(3), 3, 3));
+    assert!(!is_restored(None, 0, 0) && !is_restored(None, 2, 1) && !is_restored(Some(3), 2, 2));
+}

@@ -29,7 +29,7 @@ pub struct Observation<'a> {
     pub swarm: Side,
     pub drover: Side,
     pub record: Option<Record>,
-    has_container: bool,
+    pub has_container: bool,
 }
 
 /// Returns `true` if a task has a container that has not exited, or may yet get one.
@@ -64,6 +64,12 @@ impl Side {
         counts
     }
 
+    /// Returns `true` if a replica is not ready, or no task of a global service.
+    pub fn lacks_tasks(&self) -> bool {
+        let is_global = self.spec()["Mode"]["Global"].is_object();
+        self.counts().ready < record::replicas(self.spec()).unwrap_or(u64::from(is_global))
+    }
+
     /// Returns the number of tasks that nodes are starting or running.
     pub fn running(&self) -> u64 {
         let tasks = self.tasks.iter().filter(|task| task["DesiredState"] == "running");
@@ -76,14 +82,22 @@ impl Side {
         distinct(tasks.filter_map(|task| task["NodeID"].as_str().map(str::to_owned)).collect())
     }
 
-    /// Returns the latest error of a task.
+    /// Returns the latest error of a task, except of those that were given up before the last update.
     pub fn error(&self) -> Option<&str> {
-        let failed = self.tasks.iter().filter(|task| task["Status"]["Err"].is_string());
+        let is_current =
+            |task: &&Value| is_desired(task) || text(&task["CreatedAt"]) >= text(&self.service["UpdatedAt"]);
+        let failed = self.tasks.iter().filter(is_current).filter(|task| task["Status"]["Err"].is_string());
         failed.max_by_key(|task| task["Version"]["Index"].as_u64()).map(|task| text(&task["Status"]["Err"]))
     }
 }
 
 impl Observation<'_> {
+    /// Returns the number of tasks that Drover has to run.
+    pub fn expected(&self) -> u64 {
+        let running = self.record.as_ref().map_or_else(|| self.swarm.running(), |record| record.running);
+        running.min(record::replicas(self.drover.spec()).unwrap_or(u64::MAX))
+    }
+
     pub fn status(&self) -> Status {
         let swarm = match self.swarm.spec() {
             spec if record::is_job(spec) => InSwarm::Job,
@@ -91,13 +105,11 @@ impl Observation<'_> {
             _ if self.record.is_some() => InSwarm::Starting,
             _ => InSwarm::Original,
         };
-        let expected = self.record.as_ref().map_or_else(|| self.swarm.running(), |record| record.running);
-        let expected = expected.min(record::replicas(self.drover.spec()).unwrap_or(u64::MAX));
         let drover = match self.drover.service {
             Value::Null if self.drover.tasks.iter().any(is_unfinished) => InDrover::Stopping,
             Value::Null if self.planned.is_skipped => InDrover::Skipped,
             Value::Null => InDrover::Absent,
-            _ if self.drover.counts().ready < expected => InDrover::Starting,
+            _ if self.drover.counts().ready < self.expected() => InDrover::Starting,
             _ => InDrover::Ready,
         };
         Status {

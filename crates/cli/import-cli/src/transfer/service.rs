@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use client::{Context, Route};
 use serde_json::Value;
 
@@ -22,9 +22,7 @@ impl Transfer<'_> {
         services: &[Observation<'_>],
     ) -> Result<()> {
         if self.goal == Goal::Overlap {
-            self.redirect_ports(context, services).await?;
-            report(context, "Waiting for open requests in Swarm");
-            tokio::time::sleep(DRAIN_PERIOD).await;
+            self.hand_over(context, services).await?;
         }
         for Observation { planned, swarm, .. } in services {
             let mut volumes = self.group.volumes.clone();
@@ -42,6 +40,20 @@ impl Transfer<'_> {
             self.update(swarm, &record::stop(swarm.spec(), record)?).await?;
         }
         Ok(())
+    }
+
+    /// Moves the traffic to Drover, provided that its tasks keep running.
+    async fn hand_over(&self, context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
+        self.await_stable(context).await?;
+        self.redirect_ports(context, services).await?;
+        report(context, "Waiting for open requests in Swarm");
+        let Some(failure) = self.monitor(context, DRAIN_PERIOD).await? else { return Ok(()) };
+        // A redirect ends with its service. After an interrupted switch, Swarm may lack part of the group.
+        if self.observe_with_retries(context).await?.iter().all(|service| service.record.is_none()) {
+            remove_from_drover(context, services).await?;
+            bail!("{failure}; Swarm was not stopped, and gets the requests again");
+        }
+        bail!("{failure}")
     }
 
     /// Sends new connections to Drover. Each proxy ends its redirect when Swarm has released the port.

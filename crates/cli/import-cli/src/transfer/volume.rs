@@ -1,33 +1,41 @@
 //! Which volumes move, and the step that moves them.
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use client::{Context, Route};
 use import_json::{Dockerd, Location};
 use swarm_import::Volume;
 
 use super::observation::Observation;
 use super::step::Goal;
-use super::{Transfer, report};
+use super::{Transfer, binding, report};
 use crate::node;
-use crate::source::{get, items, text};
+use crate::source::{get, items};
 
 impl Transfer<'_> {
     /// Returns the volumes to move. Fails if a move would fail, so that the group keeps running.
-    pub(super) async fn movable_volumes(
+    pub async fn movable_volumes(
         &self,
         context: &Context,
         services: &[Observation<'_>],
     ) -> Result<Vec<Volume>> {
         let mut volumes = self.group.volumes.clone();
-        if self.goal == Goal::Revert {
-            self.check_no_other_service(context).await?;
-        } else {
+        if self.goal != Goal::Revert {
             // Services are created after all moves. Their volumes may have been moved or bound within Drover since.
             let exists = |name: &str| services.iter().any(|service| service.drover.spec()["Name"] == name);
             volumes.retain(|volume| !volume.replicas.iter().any(|replica| exists(&replica.service)));
         }
+        let is_recorded = |name: &str| {
+            let records = services.iter().flat_map(|service| &service.record);
+            records.flat_map(|record| &record.volumes).any(|volume| volume.name == name)
+        };
+        let is_in_drover = services.iter().any(|service| !service.drover.service.is_null());
+        let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
         for volume in &volumes {
-            self.drover_node(&volume.node)?;
+            let id = self.drover_node(&volume.node)?;
+            // Before the move, bindings may be those of an earlier switch.
+            if !self.was_in_docker(volume) || is_in_drover && is_recorded(&volume.name) {
+                binding::check(volume, id, self.hostname(&volume.node), items(&copies["Volumes"]))?;
+            }
         }
         for node in &self.plan.nodes {
             let Some(dockerd) = &node.dockerd else { continue };
@@ -39,7 +47,9 @@ impl Transfer<'_> {
             {
                 let mut copies = volumes.iter().filter(|volume| volume.name == moved.name).peekable();
                 ensure!(
-                    copies.peek().is_none() || copies.any(|volume| volume.node == node.swarm_id),
+                    is_recorded(&moved.name)
+                        || copies.peek().is_none()
+                        || copies.any(|volume| volume.node == node.swarm_id),
                     "volume {} was moved to Drover on {host}, but Swarm has used a copy on another node since: \
                      add the constraint node.hostname=={host} to its services in Swarm",
                     moved.name,
@@ -54,30 +64,21 @@ impl Transfer<'_> {
         Ok(volumes)
     }
 
-    /// Fails if a service that only Drover has would lose its volume.
-    async fn check_no_other_service(&self, context: &Context) -> Result<()> {
-        for service in items(&get(&context.engine, Route::new("/services")).await?) {
-            let name = text(&service["Spec"]["Name"]);
-            let mounts = items(&service["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"]);
-            let is_mounted = |volume: &&Volume| mounts.iter().any(|mount| mount["Source"] == volume.name);
-            if let Some(volume) = self.group.volumes.iter().find(is_mounted)
-                && !self.group.services.iter().any(|service| service.name == name)
-            {
-                bail!(
-                    "service {name} uses volume {}, and is not in the group: remove it from Drover first",
-                    volume.name
-                );
-            }
-        }
-        Ok(())
+    /// Returns `true` if dockerd had the files when the command began.
+    fn was_in_docker(&self, volume: &Volume) -> bool {
+        let dockerd = self.plan.node(&volume.node).and_then(|node| node.dockerd.as_ref());
+        (dockerd.iter().flat_map(|dockerd| &dockerd.volumes))
+            .any(|found| found.name == volume.name && found.location == Location::Docker)
     }
 
     pub(super) async fn move_volumes(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
         let (verb, target) =
             if self.goal == Goal::Revert { ("revert", "Docker") } else { ("import", "Drover") };
-        for Volume { name, node, .. } in volumes {
+        for volume @ Volume { name, node, .. } in volumes {
             let description = format!("volume {name} on {} to {target}", self.hostname(node));
-            report(context, &format!("Moving {description}"));
+            if self.goal != Goal::Revert || !self.was_in_docker(volume) {
+                report(context, &format!("Moving {description}"));
+            }
             let route = node::volume_route(self.drover_node(node)?, name, verb);
             node::follow(context, route).await.with_context(|| format!("move {description}"))?;
         }

@@ -1,0 +1,239 @@
+//! What would make a revert fail after it has removed services, or leave data behind; pure.
+
+use anyhow::Result;
+use import_json::Location;
+use serde_json::Value;
+use swarm_import::{Group, Node, Volume};
+
+use super::placement::obstacle;
+use crate::record::{self, Record};
+use crate::source::{items, text};
+use crate::transfer::observation::Observation;
+
+/// The objects of both clusters, as their APIs return them.
+pub struct Clusters<'a> {
+    pub nodes: &'a [Node],
+    pub swarm_nodes: &'a [Value],
+    pub drover_nodes: &'a [Value],
+    pub drover_services: &'a [Value],
+    /// The volumes of all nodes of Drover.
+    pub copies: &'a [Value],
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub struct Findings {
+    pub refusals: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+struct Check<'a> {
+    clusters: Clusters<'a>,
+    group: &'a Group,
+    services: &'a [Observation<'a>],
+    findings: Findings,
+}
+
+pub fn run(clusters: Clusters<'_>, group: &Group, services: &[Observation<'_>]) -> Result<Findings> {
+    let mut check = Check { clusters, group, services, findings: Findings::default() };
+    check.down_nodes();
+    check.other_services();
+    check.remaining_copies();
+    for volume in &group.volumes {
+        check.volume_users(volume);
+    }
+    // Once the services are removed, a refusal would only keep the rest of the group from starting.
+    if services.iter().any(|service| !service.drover.service.is_null()) {
+        for service in services {
+            check.replaced_storage(service);
+            let Some(record) = &service.record else { continue };
+            let mut spec = service.swarm.spec().clone();
+            record::undo(&mut spec)?;
+            check.placement(&spec, record);
+            check.host_paths(service, &spec);
+            check.completed_tasks(service, &spec);
+        }
+    }
+    Ok(check.findings)
+}
+
+impl Check<'_> {
+    fn is_member(&self, service: &str) -> bool {
+        self.services.iter().any(|member| member.planned.name == service)
+    }
+
+    fn node(&self, swarm_id: &str) -> Option<&Node> {
+        self.clusters.nodes.iter().find(|node| node.swarm_id == swarm_id)
+    }
+
+    fn down_nodes(&mut self) {
+        let used: Vec<String> = self.services.iter().flat_map(|service| service.drover.nodes()).collect();
+        for node in self.clusters.drover_nodes.iter().filter(|node| node["Status"]["State"] == "down") {
+            if self.group.has_storage && used.iter().any(|id| node["ID"] == *id) {
+                self.findings.refusals.push(format!(
+                    "node {} is down, and may still run tasks of the group: start its daemon",
+                    text(&node["Description"]["Hostname"])
+                ));
+            }
+        }
+    }
+
+    /// Finds the services that stay in Drover, and share something with the group.
+    fn other_services(&mut self) {
+        let members = || self.services.iter().map(|service| service.drover.spec());
+        for spec in self.clusters.drover_services.iter().map(|service| &service["Spec"]) {
+            let name = text(&spec["Name"]);
+            if self.is_member(name) {
+                continue;
+            }
+            for source in mounts(spec).iter().map(|mount| text(&mount["Source"])) {
+                if self.group.volumes.iter().any(|volume| volume.name == source) {
+                    self.findings.refusals.push(format!(
+                        "service {name} uses volume {source}, and is not in the group: remove it from Drover first"
+                    ));
+                } else if members().flat_map(storage).any(|own| own["Source"] == source) {
+                    self.findings
+                        .warnings
+                        .push(format!("service {name} stays in Drover, and also mounts {source}"));
+                }
+            }
+            if networks(spec).any(|network| members().flat_map(networks).any(|own| own == network)) {
+                self.findings.warnings.push(format!(
+                    "service {name} stays in Drover, and will no longer share an overlay network with the group"
+                ));
+            }
+        }
+    }
+
+    /// Finds the copies that the group has got since the switch.
+    fn remaining_copies(&mut self) {
+        for copy in
+            self.clusters.copies.iter().filter(|it| matches!(text(&it["Status"]), "bound" | "unbound"))
+        {
+            let name = text(&copy["Name"]);
+            let namesakes = || self.group.volumes.iter().filter(|volume| volume.name == name);
+            let is_moved = namesakes()
+                .filter_map(|volume| self.node(&volume.node))
+                .any(|node| node.id.as_deref() == copy["NodeID"].as_str());
+            let mut users =
+                items(&copy["Replicas"]).iter().filter_map(|replica| text(replica).split('.').next());
+            if !is_moved && (namesakes().next().is_some() || users.any(|service| self.is_member(service))) {
+                let host = text(&copy["Node"]);
+                self.findings
+                    .warnings
+                    .push(format!("volume {name} on {host} stays in Drover, with its data"));
+            }
+        }
+    }
+
+    /// Finds the containers that mount a volume, and that the revert does not end.
+    fn volume_users(&mut self, Volume { name, node, .. }: &Volume) {
+        let node = self.clusters.nodes.iter().find(|found| found.swarm_id == *node);
+        let Some(Node { hostname, dockerd: Some(dockerd), .. }) = node else { return };
+        if dockerd.volumes.iter().any(|found| found.name == *name && found.location == Location::Docker) {
+            return;
+        }
+        for mount in dockerd.drover_mounts.iter().filter(|mount| mount.volume == *name) {
+            let service =
+                self.clusters.drover_services.iter().find(|service| service["ID"] == mount.service_id);
+            if mount.service_id.is_empty()
+                || service.is_some_and(|it| !self.is_member(text(&it["Spec"]["Name"])))
+            {
+                self.findings.refusals.push(format!(
+                    "container {0} mounts volume {name}: run `drover rm {0}` on {hostname}",
+                    mount.container
+                ));
+            }
+        }
+        for container in dockerd.containers.iter().filter(|it| it.started && it.volumes.contains(name)) {
+            self.findings.refusals.push(format!(
+                "Docker's container {} on {hostname} mounts volume {name}: stop it, or its service",
+                container.name
+            ));
+        }
+    }
+
+    /// The spec in Swarm would mount the data from before the replacement.
+    fn replaced_storage(&mut self, service: &Observation<'_>) {
+        let (name, original, current) = (&service.planned.name, &service.planned.spec, service.drover.spec());
+        for old in storage(original) {
+            let is_kept = mounts(current).iter().any(|mount| mount["Source"] == old["Source"]);
+            let new = storage(current)
+                .filter(|new| mounts(original).iter().all(|mount| mount["Source"] != new["Source"]))
+                .find(|new| !is_kept || new["Target"] == old["Target"]);
+            let Some(new) = new else { continue };
+            let (old, new) = (text(&old["Source"]), text(&new["Source"]));
+            self.findings.refusals.push(format!(
+                "{name} mounts {new} in Drover, but {old} in Swarm, which may be outdated: once {old} has the data \
+                 that you need, run `drover service rm {name}`"
+            ));
+        }
+    }
+
+    fn placement(&mut self, spec: &Value, record: &Record) {
+        let (name, nodes) = (text(&spec["Name"]), self.clusters.swarm_nodes);
+        let refusals = &mut self.findings.refusals;
+        for volume in &record.volumes {
+            let is_needed = volume.replicas.iter().any(|replica| Some(replica.slot) <= record.replicas);
+            let node = nodes.iter().find(|node| is_needed && node["ID"] == volume.node);
+            if let Some(obstacle) = node.and_then(|node| obstacle(spec, node)) {
+                return refusals
+                    .push(format!("Swarm cannot start {name} with volume {}: {obstacle}", volume.name));
+            }
+        }
+        let obstacles: Vec<String> = nodes.iter().filter_map(|node| obstacle(spec, node)).collect();
+        let eligible = (nodes.len() - obstacles.len()) as u64;
+        let limit = spec["TaskTemplate"]["Placement"]["MaxReplicas"].as_u64().filter(|limit| *limit > 0);
+        if eligible.saturating_mul(limit.unwrap_or(u64::MAX)) < record.running {
+            refusals.push(format!("Swarm has too few nodes for {name}: {}", obstacles.join("; ")));
+        }
+    }
+
+    fn completed_tasks(&mut self, service: &Observation<'_>, spec: &Value) {
+        let runs_once =
+            matches!(text(&spec["TaskTemplate"]["RestartPolicy"]["Condition"]), "none" | "on-failure");
+        if runs_once && service.drover.running() == 0 && record::replicas(spec) != Some(0) {
+            let name = &service.planned.name;
+            self.findings.warnings.push(format!("the tasks of {name} have ended, and run again in Swarm"));
+        }
+    }
+
+    /// Nothing binds a replica to the node that has the files of a bind mount.
+    fn host_paths(&mut self, service: &Observation<'_>, spec: &Value) {
+        let used = service.drover.nodes();
+        let mut eligible = self.clusters.swarm_nodes.iter().filter(|node| obstacle(spec, node).is_none());
+        let may_move = eligible.any(|node| {
+            self.node(text(&node["ID"])).and_then(|node| node.id.as_ref()).is_none_or(|id| !used.contains(id))
+        });
+        for mount in storage(spec).filter(|_| may_move && record::replicas(spec) > Some(0)) {
+            let options = text(&mount["VolumeOptions"]["DriverConfig"]["Options"]["o"]);
+            if mount["Type"] == "bind" || options.split(',').any(|option| matches!(option, "bind" | "rbind"))
+            {
+                self.findings.warnings.push(format!(
+                    "Swarm may start {} on another node, without the files in {}: add a constraint in Swarm",
+                    service.planned.name,
+                    text(&mount["Source"])
+                ));
+            }
+        }
+    }
+}
+
+fn mounts(spec: &Value) -> &[Value] {
+    items(&spec["TaskTemplate"]["ContainerSpec"]["Mounts"])
+}
+
+/// Returns the mounts to which a service can write data that outlives its tasks.
+fn storage(spec: &Value) -> impl Iterator<Item = &Value> {
+    mounts(spec).iter().filter(|mount| {
+        let source = text(&mount["Source"]);
+        mount["ReadOnly"] != true && !source.is_empty() && !source.ends_with(".sock")
+    })
+}
+
+fn networks(spec: &Value) -> impl Iterator<Item = &str> {
+    let targets = items(&spec["TaskTemplate"]["Networks"]).iter().map(|network| text(&network["Target"]));
+    targets.filter(|target| !matches!(*target, "host" | "bridge"))
+}
+
+#[cfg(test)]
+mod tests;

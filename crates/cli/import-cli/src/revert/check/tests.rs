@@ -1,0 +1,158 @@
+use serde_json::json;
+use swarm_import::{Replica, Service};
+
+use super::*;
+use crate::transfer::observation::Side;
+
+/// Service `db` after a switch, with volume `data` on the first of the nodes `a` and `b`.
+struct Switched {
+    original: Value,
+    swarm_nodes: [Value; 2],
+    services: Vec<Value>,
+    copies: Vec<Value>,
+    volumes: Vec<Volume>,
+    dockerd: import_json::Dockerd,
+}
+
+fn spec(name: &str, source: &str) -> Value {
+    let kind = if source.starts_with('/') { "bind" } else { "volume" };
+    json!({"Name": name, "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"Networks": [{"Target": "net"}],
+        "ContainerSpec": {"Mounts": [{"Type": kind, "Source": source, "Target": "/data"}]}}})
+}
+
+fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
+    let replicas = vec![Replica { service: "db".into(), slot: 1 }];
+    let mut state = Switched {
+        original: spec("db", "data"),
+        swarm_nodes: ["a", "b"].map(|id| {
+            json!({"ID": id, "Description": {"Hostname": id}, "Status": {"State": "ready"},
+                "Spec": {"Availability": "active", "Labels": {"disk": "ssd"}}})
+        }),
+        services: vec![json!({"ID": "db", "Spec": spec("db", "data")})],
+        copies: vec![json!({"Name": "data", "NodeID": "a", "Status": "bound", "Replicas": ["db.1"]})],
+        volumes: vec![Volume { name: "data".into(), node: "a".into(), replicas }],
+        dockerd: import_json::Dockerd::default(),
+    };
+    change(&mut state);
+    let (mut node, mut group, mut planned) = (Node::default(), Group::default(), Service::default());
+    (node.swarm_id, node.hostname, node.id) = ("a".into(), "a".into(), Some("a".into()));
+    (node.dockerd, group.volumes) = (Some(state.dockerd), state.volumes.clone());
+    (planned.name, planned.spec) = ("db".into(), state.original);
+    let record = Record { running: 1, volumes: state.volumes, ..Record::default() };
+    let stopped = record::stop(&planned.spec, record).unwrap();
+    let service = Observation {
+        planned: &planned,
+        record: record::read(&stopped).unwrap(),
+        swarm: Side { service: json!({"Spec": stopped}), tasks: Vec::new() },
+        drover: Side {
+            service: state.services.first().cloned().unwrap_or_default(),
+            tasks: vec![json!({"NodeID": "a"})],
+        },
+        has_container: false,
+    };
+    let clusters = Clusters {
+        nodes: &[node],
+        swarm_nodes: &state.swarm_nodes,
+        drover_nodes: &[],
+        drover_services: &state.services,
+        copies: &state.copies,
+    };
+    run(clusters, &group, &[service]).unwrap()
+}
+
+#[track_caller]
+fn assert_refused(expected: &str, change: impl FnOnce(&mut Switched)) {
+    let refusals = findings(change).refusals;
+    assert!(matches!(&refusals[..], [only] if only.contains(expected)), "{refusals:?}");
+}
+
+impl Switched {
+    fn mount(&mut self, service: &str) {
+        let (volume, container, service_id) = ("data".into(), "backup".into(), service.into());
+        self.dockerd.drover_mounts.push(import_json::DroverMount { volume, container, service_id });
+    }
+
+    fn constrain(&mut self, constraints: &[&str]) {
+        self.original["TaskTemplate"]["Placement"]["Constraints"] = json!(constraints);
+    }
+}
+
+#[test]
+fn own_tasks_and_unused_nodes_are_no_obstacle() {
+    let found = findings(|state| {
+        state.mount("db");
+        state.mount("removed");
+        state.constrain(&["node.labels.disk == SSD", "engine.labels.x!=y", "node.ip==10.0.0.0/8"]);
+        state.swarm_nodes[1]["Spec"]["Availability"] = json!("drain");
+    });
+
+    assert_eq!(found, Findings::default());
+}
+
+#[test]
+fn interrupted_revert_continues_with_paused_nodes() {
+    let found = findings(|state| {
+        state.services.clear();
+        state.swarm_nodes[0]["Spec"]["Availability"] = json!("pause");
+    });
+
+    assert_eq!(found, Findings::default());
+}
+
+#[test]
+fn other_users_of_a_volume_are_refused() {
+    assert_refused("`drover rm backup` on a", |state| state.mount(""));
+    assert_refused("service job uses", |state| state.services.push(json!({"Spec": spec("job", "data")})));
+    assert_refused("container backup", |state| {
+        state.services.push(json!({"ID": "job", "Spec": spec("job", "{{.Service.Labels.volume}}")}));
+        state.mount("job");
+    });
+    assert_refused("Docker's container", |state| {
+        let volumes = vec!["data".into()];
+        state.dockerd.containers.push(import_json::Container {
+            started: true,
+            volumes,
+            ..Default::default()
+        });
+    });
+}
+
+#[test]
+fn service_that_swarm_cannot_place_is_refused() {
+    assert_refused("active a", |state| state.swarm_nodes[0]["Spec"]["Availability"] = json!("drain"));
+    assert_refused("a is down", |state| state.swarm_nodes[0]["Status"]["State"] = json!("down"));
+    assert_refused("a does not meet", |state| state.constrain(&["node.hostname==b"]));
+    assert_refused("too few nodes", |state| {
+        state.volumes.clear();
+        state.constrain(&["node.labels.disk!=ssd"]);
+    });
+}
+
+#[test]
+fn replaced_volume_is_refused() {
+    assert_refused("mounts restored in Drover", |state| state.services[0]["Spec"] = spec("db", "restored"));
+}
+
+#[test]
+fn what_stays_behind_gets_a_warning() {
+    let found = findings(|state| {
+        state.original = spec("db", "/srv");
+        state.services = ["db", "new"].map(|name| json!({"Spec": spec(name, "/srv")})).into();
+        state.copies.push(json!({"Name": "more", "Node": "b", "Status": "bound", "Replicas": ["db.2"]}));
+    });
+
+    assert_eq!((found.refusals.len(), found.warnings.len()), (0, 4), "{found:?}");
+    for (warning, part) in
+        found.warnings.iter().zip(["also mounts /srv", "overlay", "more on b", "another node"])
+    {
+        assert!(warning.contains(part), "{warning}");
+    }
+}
+
+#[test]
+fn service_that_runs_once_gets_a_warning() {
+    let found =
+        findings(|state| state.original["TaskTemplate"]["RestartPolicy"]["Condition"] = json!("on-failure"));
+
+    assert_eq!(found.warnings, ["the tasks of db have ended, and run again in Swarm"]);
+}

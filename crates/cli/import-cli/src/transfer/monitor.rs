@@ -1,0 +1,77 @@
+//! Whether the tasks that Drover has started keep running.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use client::Context;
+use serde_json::Value;
+
+use super::observation::Side;
+use super::{Transfer, Wait, report};
+
+/// The default monitoring period of an update.
+const MONITOR_PERIOD: Duration = Duration::from_secs(5);
+
+impl Transfer<'_> {
+    /// Waits for a period in which no task fails. The first ones may, while their database starts.
+    pub(super) async fn await_stable(&self, context: &mut Context) -> Result<()> {
+        report(context, "Checking that the tasks keep running");
+        let mut wait = Wait::new();
+        while let Some(failure) = self.monitor(context, MONITOR_PERIOD).await? {
+            wait.pause(context, format!("the tasks to keep running: {failure}"), self.timeout).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for a period, and returns a failure in it.
+    pub(super) async fn monitor(&self, context: &mut Context, period: Duration) -> Result<Option<String>> {
+        let before = self.observe_with_retries(context).await?;
+        tokio::time::sleep(period).await;
+        let after = self.observe_with_retries(context).await?;
+        let failing =
+            before.iter().zip(&after).find(|(old, new)| is_failing(&old.drover, &new.drover, new.expected()));
+        Ok(failing.map(|(_, service)| {
+            format!(
+                "{} fails in Drover: {}",
+                service.planned.name,
+                service.drover.error().unwrap_or("a task has ended")
+            )
+        }))
+    }
+}
+
+/// Returns `true` if a task has failed between two observations, or an earlier one was not yet replaced at the first.
+fn is_failing(before: &Side, after: &Side, expected: u64) -> bool {
+    let has_failed = |task: &&Value| task["Status"]["State"] == "failed";
+    let is_new = |task: &Value| before.tasks.iter().filter(has_failed).all(|old| old["ID"] != task["ID"]);
+    let was_incomplete = before.counts().ready < expected;
+    expected > 0 && after.tasks.iter().filter(has_failed).any(|task| was_incomplete || is_new(task))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn side(states: &str) -> Side {
+        let tasks =
+            states.split(' ').zip(0..).map(|(state, id)| json!({"ID": id, "Status": {"State": state}}));
+        Side { tasks: tasks.collect(), ..Side::default() }
+    }
+
+    #[test]
+    fn crash_loop_is_found_in_each_phase() {
+        for (before, after) in
+            [("running", "failed"), ("running", "failed running"), ("failed", "failed running")]
+        {
+            assert!(is_failing(&side(before), &side(after), 1), "{before}, {after}");
+        }
+    }
+
+    #[test]
+    fn recovered_service_and_one_that_did_not_run_in_swarm_pass() {
+        assert!(!is_failing(&side("failed running"), &side("failed running"), 1));
+        assert!(!is_failing(&side("running"), &side("failed"), 0));
+    }
+}
