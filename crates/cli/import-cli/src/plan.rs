@@ -53,7 +53,7 @@ pub(crate) async fn load(context: &Context, state: &State, options: Options) -> 
         ("/configs", &mut cluster.configs),
         ("/services", &mut cluster.services),
     ] {
-        *list = engine.get::<Vec<Value>>(Route::new(path)).await?;
+        *list = engine.get::<Vec<Value>>(Route::new(path).with_flag("status", path == "/services")).await?;
     }
     let mut requests = Vec::new();
     for node in cluster.nodes.iter().filter(|node| node["Status"]["State"] == "ready") {

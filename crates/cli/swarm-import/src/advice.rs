@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::json::{at, entries, text};
-use crate::service::is_job;
+use crate::json::{at, entries, list, text};
+use crate::service::{has_ended, is_job};
 use crate::{Cluster, Level, Service};
 
 /// The last part of the name of an image, and what replaces it.
@@ -25,7 +25,7 @@ pub(crate) fn is_cronjob(spec: &Value) -> bool {
     spec["Labels"]["swarm.cronjob.schedule"].is_string()
 }
 
-pub(crate) fn add(source: &Value, cluster: &Cluster, service: &mut Service) {
+pub(crate) fn add(source: &Value, tasks: &[&Value], cluster: &Cluster, service: &mut Service) {
     let Service { spec, findings, image, .. } = service;
     let is_true =
         |value: &Value| value.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true);
@@ -48,8 +48,17 @@ pub(crate) fn add(source: &Value, cluster: &Cluster, service: &mut Service) {
         findings.add(Level::Warning, message);
     } else if is_job(spec) {
         findings.add(Level::Warning, "the job runs again from its start");
-    } else if text(spec, "/TaskTemplate/RestartPolicy/Condition") == "none" {
+    } else if text(spec, "/TaskTemplate/RestartPolicy/Condition") == "none" || has_exited_replica(spec, tasks)
+    {
         findings.add(Level::Warning, "its tasks start again, also those that have exited");
+    }
+    if list(spec, "/TaskTemplate/ContainerSpec/Hosts")
+        .iter()
+        .any(|host| text(host, "").contains("host-gateway"))
+    {
+        let message = "TaskTemplate.ContainerSpec.Hosts: host-gateway is no longer the address of docker0, unless the \
+                       daemons have --host-gateway-ip: check the addresses on which programs of the host listen";
+        findings.add(Level::Warning, message);
     }
     let labels = entries(spec, "/Labels").chain(entries(spec, "/TaskTemplate/ContainerSpec/Labels"));
     for (name, _) in labels.filter(|(name, _)| label::find(name).is_some()) {
@@ -63,4 +72,16 @@ pub(crate) fn add(source: &Value, cluster: &Cluster, service: &mut Service) {
         );
         findings.add(Level::Warning, &message);
     }
+}
+
+/// Returns `true` if the restart policy has left a task that has exited without a replacement.
+fn has_exited_replica(spec: &Value, tasks: &[&Value]) -> bool {
+    let replica = if at(spec, "/Mode/Global").is_object() { "NodeID" } else { "Slot" };
+    let is_replaced =
+        |task: &Value| tasks.iter().any(|other| other[replica] == task[replica] && !has_ended(other));
+    tasks.iter().any(|task| {
+        matches!(text(task, "/Status/State"), "complete" | "failed")
+            && task["DesiredState"] != "remove"
+            && !is_replaced(task)
+    })
 }

@@ -16,6 +16,7 @@ mod network;
 mod node;
 mod object;
 mod placement;
+mod progress;
 mod report;
 mod secret;
 mod service;

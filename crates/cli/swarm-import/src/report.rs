@@ -36,9 +36,13 @@ impl Plan {
         }
         let count = |wanted| self.groups.iter().filter(|group| status(group) == wanted).count();
         let (ready, refused, switched) = (count("ready"), count("refused"), count("switched"));
+        let partial = match count("partial") {
+            0 => String::new(),
+            count => format!(", {count} partial (run switch or revert)"),
+        };
         lines.extend([
             String::new(),
-            format!("Groups: {ready} ready, {refused} refused, {switched} switched"),
+            format!("Groups: {ready} ready, {refused} refused, {switched} switched{partial}"),
         ]);
         lines.iter().map(|line| format::escape::line(line).into_owned() + "\n").collect()
     }
@@ -97,6 +101,7 @@ fn action(object: &Object) -> &'static str {
 
 fn status(group: &Group) -> &'static str {
     match (group.is_switched(), group.refusals().is_empty()) {
+        _ if group.services.iter().any(|service| service.is_partial) => "partial",
         (true, _) => "switched",
         (false, true) => "ready",
         (false, false) => "refused",

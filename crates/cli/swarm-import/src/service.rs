@@ -11,7 +11,7 @@ use crate::json::{
     CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, list, list_mut, number, remove, text,
 };
 use crate::volume::{self, Storage};
-use crate::{Cluster, Level, Options, Plan, advice, image, network, secret};
+use crate::{Cluster, Level, Options, Plan, advice, image, network, progress, secret};
 
 pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
 /// Stands for the id of a secret or config that is yet to be created.
@@ -33,6 +33,8 @@ pub struct Service {
     pub id: Option<String>,
     /// Set for a job that has ended, which is not created.
     pub is_skipped: bool,
+    /// Whether it is enabled in both clusters or in neither.
+    pub(crate) is_partial: bool,
     /// The number of its running tasks in Swarm.
     pub(crate) running: usize,
     /// The nodes on which its tasks have to stop.
@@ -84,7 +86,7 @@ impl Converter<'_> {
             ..Service::default()
         };
         remove(&mut service.spec["Labels"], label::IMPORT_STATE.name);
-        advice::add(&source.json, self.cluster, &mut service);
+        advice::add(&source.json, tasks, self.cluster, &mut service);
         service.spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
         match self.existing.get(source.name()) {
             Some(it) if import_id(&it["Spec"]) == Some(&source.id) => {
@@ -93,6 +95,8 @@ impl Converter<'_> {
             Some(_) => service.findings.add(Level::Refused, "Drover has another service of this name"),
             None => {}
         }
+        let imported = self.existing.get(source.name()).copied().filter(|_| service.id.is_some());
+        progress::check(&source.json, imported, tasks, &mut service);
         self.convert_networks(&mut service);
         self.convert_secrets(&mut service);
         self.convert_constraints(&mut service);

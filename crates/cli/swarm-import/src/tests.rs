@@ -225,6 +225,7 @@ fn unsupported_and_unknown_settings_are_named_with_their_service() {
             json!({"EndpointSpec": {"Ports": [{"TargetPort": 9, "Protocol": "sctp"}]}}),
             "refused service x: port 9/sctp",
         ),
+        (container(json!({"Hosts": ["host-gateway host"]})), "no longer the address of docker0"),
         (json!({"Labels": {"swarm.cronjob.schedule": "* * * * *"}}), "--cronjob-labels"),
         (container(json!({"Labels": {label::PRIVILEGED.name: "true"}})), "has no effect in Swarm"),
     ] {
@@ -429,17 +430,41 @@ fn tag_that_stands_for_several_images_is_reported() {
 }
 
 #[test]
-fn failures_in_swarm_are_reported_unless_a_later_task_has_succeeded() {
+fn exited_tasks_are_reported_unless_a_later_task_has_succeeded() {
     for (mode, tasks, expected) in [
         ("ReplicatedJob", "0:a:failed 1:a:complete", "warning service x: the job has failed"),
         ("ReplicatedJob", "0:a:failed 0:b:complete", "the job has completed"),
         ("GlobalJob", "0:a:rejected 0:b:complete", "the job has failed"),
         ("Replicated", "1:a:failed 1:a:ready", "its tasks fail in Swarm"),
+        ("Replicated", "1:a:running 2:a:complete", "its tasks start again"),
+        ("Global", "0:a:running 0:b:complete", "its tasks start again"),
         ("Replicated", "1:a:failed 1:a:running", "services x Groups"),
     ] {
         let mut sides = Sides::new();
         sides.service("x", json!({"Mode": {mode: {}}}));
         sides.tasks("x", tasks);
+
+        sides.says(&[expected]);
+    }
+}
+
+#[test]
+fn group_in_both_clusters_or_in_neither_is_partial() {
+    for (is_recorded, tasks, running_in_drover, expected) in [
+        (true, "", None, "partial services x warning service x: a switch or revert has not ended"),
+        (false, "", Some(1), "partial services x warning service x: it is in Drover, but not stopped"),
+        (true, "1:a:running", Some(1), "0 switched, 1 partial"),
+        (true, "", Some(0), "switched services x warning service x: only 0 of 1 tasks"),
+        (true, "", Some(1), "switched services x Groups"),
+    ] {
+        let mut sides = Sides::new();
+        let record = json!({"Labels": {label::IMPORT_STATE.name: r#"{"Running": 1}"#}});
+        sides.service("x", if is_recorded { record } else { json!({}) });
+        sides.tasks("x", tasks);
+        sides.cluster.services.extend(running_in_drover.map(|running| {
+            json!({"Spec": {"Name": "x", "Labels": {label::IMPORT_ID.name: "x"}},
+                "ServiceStatus": {"RunningTasks": running, "DesiredTasks": 1}})
+        }));
 
         sides.says(&[expected]);
     }
