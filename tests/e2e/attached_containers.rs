@@ -32,6 +32,7 @@ fn containers_join_networks_of_the_cluster() {
     invalid_attachments_are_refused(m1_drover, w1_docker);
     running_containers_join_and_leave(w1_drover, w1_docker, m1_drover);
     attachments_survive_daemons_and_end_with_containers(&lab, m1_docker, w1_drover);
+    containers_are_attached_again_after_a_rejoin(&lab, m1_drover, w1_drover);
     for (client, name) in [(w1_docker, "guest"), (m1_drover, "home")] {
         client.run(&format!("rm -f {name}")).success();
     }
@@ -150,4 +151,40 @@ fn attachments_survive_daemons_and_end_with_containers(lab: &Lab, on_m1: Client<
     wait_until_reachable(on_w1, "guest", "home");
     exec_shell(on_w1, "guest", "nslookup home").prints(&["10.78.0.77"]);
     on_w1.run("rm -f brief").success();
+}
+
+/// While their node is outside of the cluster, the addresses of `moved` and `fixed` are taken, but not that of `guest`.
+fn containers_are_attached_again_after_a_rejoin(lab: &Lab, on_m1: Client<'_>, on_w1: Client<'_>) {
+    let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
+    let address = |name: &str| on_w1.run(&format!("inspect --format '{format}' {name}")).success();
+    let hostname = |client: Client<'_>, name: &str| exec_shell(client, name, "hostname").success();
+    on_w1.run(&format!("run -d --name moved --network open {SERVER}")).success();
+    on_w1.run(&format!("run -d --name fixed --network open --ip 10.78.0.88 {SERVER}")).success();
+    let [guest, moved, fixed] = ["guest", "moved", "fixed"].map(address);
+    let instructions = lab.drover("m1", "swarm join-token worker").success();
+    let join = instructions.lines().find_map(|line| line.find("swarm join ").map(|at| &line[at..])).unwrap();
+
+    on_w1.run("swarm leave").success();
+    on_m1.run("node rm -f w1").success();
+    for (name, address) in [("first", &moved), ("second", &fixed)] {
+        on_m1.run(&format!("create --name {name} --network open --ip {address} {SERVER}")).success();
+        eventually(20, "the address is free", || on_m1.run(&format!("start {name}")).into_result());
+    }
+    on_w1.run(join).success();
+
+    for name in ["guest", "moved"] {
+        assert_eq!(wait_until_reachable(on_m1, "home", name), hostname(on_w1, name));
+        wait_until_reachable(on_w1, name, "web");
+    }
+    assert_eq!(address("guest"), guest);
+    assert_ne!(address("moved"), moved);
+    eventually(20, "the container whose fixed address is taken is disconnected", || {
+        let addresses = exec_shell(on_w1, "fixed", "ip address").into_result()?;
+        if addresses.contains("10.78.0.") { Err(addresses) } else { Ok(()) }
+    });
+    for name in ["first", "second"] {
+        assert_eq!(wait_until_reachable(on_w1, "guest", name), hostname(on_m1, name));
+    }
+    on_w1.run("rm -f moved fixed").success();
+    on_m1.run("rm -f first second").success();
 }

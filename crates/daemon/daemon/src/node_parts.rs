@@ -141,6 +141,7 @@ impl WorkerEnvironment for WorkerParts {
         Box::pin(async move {
             tokio::select! {
                 never = overlays.release_unused_forever() => match never {},
+                never = overlays.reattach_forever(&runtime.engine) => never,
                 never = host_report => never,
                 never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
                 never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,

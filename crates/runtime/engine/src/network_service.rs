@@ -199,7 +199,7 @@ impl NetworkService {
         Ok(attachment)
     }
 
-    async fn attach_to_overlay(
+    pub(crate) async fn attach_to_overlay(
         &self,
         record: &Record,
         network: &ContainerNetwork,

@@ -108,7 +108,7 @@ impl Engine {
             .await
     }
 
-    async fn connect_inner(
+    pub(crate) async fn connect_inner(
         &self,
         entry: &Arc<ContainerEntry>,
         network: ContainerNetwork,
@@ -158,7 +158,7 @@ impl Engine {
         self.run_to_completion(|engine| async move { engine.disconnect_inner(&entry, network).await }).await
     }
 
-    async fn disconnect_inner(
+    pub(crate) async fn disconnect_inner(
         &self,
         entry: &Arc<ContainerEntry>,
         network: ContainerNetwork,

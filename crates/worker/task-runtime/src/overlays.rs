@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use agent::{AttachError, Attachments};
 use async_trait::async_trait;
-use engine::{AttachableNetwork, AttachedContainer, Error, ErrorKind};
+use engine::{AttachableNetwork, AttachedContainer, Engine, Error, ErrorKind, OverlayEndpoint};
 use model::{Attachment, AttachmentId, NetworkId, NodeId};
 use network::{LocalAttachmentStatus, LocalInterface, Network};
 use tokio::sync::watch;
@@ -20,8 +20,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(10);
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for telling managers about a removed container. The next periodic check repeats it.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(2);
-/// Interval between checks for attachments without a container.
+/// Interval between checks for attachments without a container, and for the reverse.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a container could not be attached again.
+const REATTACH_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The overlays of the cluster, for standalone containers of this host.
 #[derive(Clone)]
@@ -125,6 +127,31 @@ impl Overlays {
         }
     }
 
+    /// Requests the attachments that running containers lack, periodically and forever. Managers have none for a node
+    /// that has joined again, or after a restore of an older backup, and would give the addresses to others.
+    pub async fn reattach_forever(&self, engine: &Engine) -> std::convert::Infallible {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let ClusterAccess::Active(cluster) = self.access.borrow().clone() else { continue };
+            let mut has_failed = false;
+            for endpoint in cluster.unattached(engine.overlay_endpoints()) {
+                let container = endpoint.container.clone();
+                let result = match cluster.managers.find(&endpoint.network_id).await {
+                    // Containers are left alone while managers are unreachable or refuse this node.
+                    Err(error) if error.code != Code::NotFound => Err(docker_error(error)),
+                    Ok(_) | Err(_) => engine.reattach(endpoint).await,
+                };
+                if let Err(error) = result {
+                    tracing::warn!(container, %error, "cannot attach a container to its overlay again yet");
+                    has_failed = true;
+                }
+            }
+            if has_failed {
+                tokio::time::sleep(REATTACH_BACKOFF).await;
+            }
+        }
+    }
+
     fn lock_requested(&self) -> MutexGuard<'_, BTreeMap<AttachmentId, AttachmentKey>> {
         // Every change is a single step.
         self.requested.lock().unwrap_or_else(PoisonError::into_inner)
@@ -152,6 +179,15 @@ impl Cluster {
         };
         let all = self.networks.cluster_networks().into_iter().flat_map(attachments_of);
         all.filter(|(_, attachment)| attachment.node == self.node).collect()
+    }
+
+    /// Returns the endpoints for which managers hold no attachment.
+    fn unattached(&self, mut endpoints: Vec<OverlayEndpoint>) -> Vec<OverlayEndpoint> {
+        for (network, Attachment { container, address, .. }) in self.attachments() {
+            let attached = OverlayEndpoint { container, network_id: network.to_string(), address };
+            endpoints.retain(|endpoint| *endpoint != attached);
+        }
+        endpoints
     }
 }
 
@@ -212,7 +248,13 @@ impl engine::ClusterNetworks for Overlays {
             Err(error) => Err(docker_error(error)),
         };
         if attached.is_err() {
-            self.detach_container(&container, Some(network_id)).await;
+            // An address must stay reserved while an interface has it.
+            let interfaces = self.network.local_attachment(&container).unwrap_or_default().interfaces;
+            if interfaces.iter().any(|interface| interface.network == network_id) {
+                self.lock_requested().remove(&id);
+            } else {
+                self.detach_container(&container, Some(network_id)).await;
+            }
         }
         attached
     }

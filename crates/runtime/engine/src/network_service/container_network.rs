@@ -13,6 +13,7 @@ use crate::overlays::{AttachableNetwork, attach_error};
 use crate::{Error, ErrorKind, NetworkService};
 
 /// A network that containers can be connected to.
+#[derive(Clone)]
 pub(crate) struct ContainerNetwork {
     /// The ID in the Engine API.
     pub id: String,
@@ -22,6 +23,7 @@ pub(crate) struct ContainerNetwork {
 }
 
 /// The origin of a network.
+#[derive(Clone)]
 enum NetworkOrigin {
     /// A network that every host has.
     Predefined,
