@@ -24,7 +24,7 @@ const FOLDERS: &[(&str, &[&str])] = &[
     ("runtime", &["image", "network"]),
     ("image", &["core"]),
     ("network", &["core"]),
-    ("proxy", &["network"]),
+    ("proxy", &["core"]),
     ("core", &[]),
 ];
 
