@@ -25,6 +25,7 @@ fn pinned_service_starts_on_any_node_without_its_registry(swarm: &Swarm) -> Stri
         image_archive("busybox").display()
     );
     let image = format!("{tag}@{}", lab.sh("w1", &push).success().trim());
+    swarm.docker("w1", &format!("pull {image}")).success();
     let flags = "-d --no-resolve-image --stop-grace-period 0s --constraint node.role==worker";
     swarm.docker("m1", &format!("service create --name box {flags} {image} sleep 1000")).success();
     swarm.wait_until_running("box", 1);
