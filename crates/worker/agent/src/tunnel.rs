@@ -56,14 +56,16 @@ pub(crate) fn vtep(own: Option<&AssignedNode>, other: &AssignedNode) -> Option<I
     if tunnel.is_some_and(|tunnel| tunnel.settings.phase >= EncryptionPhase::Sending) {
         return TunnelPeer::of(other).map(|peer| model::tunnel_address(peer.number).into());
     }
-    other.address
+    // VXLAN refuses a peer of the other IP version, which would fail the whole overlay.
+    let local = own.and_then(|own| own.address);
+    other.address.filter(|remote| local.is_none_or(|local| local.is_ipv4() == remote.is_ipv4()))
 }
 
 #[cfg(test)]
 mod tests {
     use model::EncryptionPhase::{Enforced, Prepared, Probing, Sending};
     use model::{Encryption, NetworkId};
-    use wire::assignment::{AssignedDataPath, AssignedNetwork, AssignmentItem, AssignmentItems};
+    use wire::assignment::{AssignedDataPath, AssignedNetwork, AssignmentItem, AssignmentItems, ItemKey};
 
     use super::*;
     use crate::{NetworkChange, NetworkState};
@@ -103,6 +105,17 @@ mod tests {
 
             assert_eq!(state.overlays[0].ingress_peers, [(2, expected)]);
             assert_eq!(state.tunnel.unwrap().peers[0].address, clear);
+        }
+    }
+
+    #[test]
+    fn node_of_the_other_ip_version_is_a_peer_only_in_the_tunnel() {
+        for (phase, expected) in [(Prepared, 0), (Sending, 1)] {
+            let mut items = items(phase, None);
+            let Some(AssignmentItem::Node(own)) = items.get_mut(&ItemKey::Node(OWN)) else { panic!() };
+            own.address = "fd00::1".parse().ok();
+
+            assert_eq!(NetworkState::from_items(OWN, 5, &items).overlays[0].ingress_peers.len(), expected);
         }
     }
 
