@@ -20,10 +20,10 @@ expect_failure() {
 
 # wait_for COMMAND…: repeats a command until it succeeds.
 wait_for() {
-    local deadline=$((SECONDS + 180))
+    local deadline=$((SECONDS + ${WAIT_SECONDS:-180}))
     until "$@" >/dev/null 2>&1; do
         [ $SECONDS -lt $deadline ] || { "$@"; return; }
-        sleep 0.5
+        sleep "${POLL_SECONDS:-0.5}"
     done
 }
 

@@ -21,6 +21,12 @@ cp "$4" "$work/files/drover.tar"
 cp "$5" "$work/files/busybox.tar"
 cp "$(command -v docker)" "$work/files/docker"
 cp "$(command -v busybox)" "$work/files/busybox"
+# dockerd is not installed in the machine, since most checks need a host without it.
+mkdir "$work/files/dockerd"
+for program in dockerd docker-init docker-proxy containerd containerd-shim-runc-v2 runc iptables ip6tables; do
+    cp "$(command -v $program)" "$work/files/dockerd/"
+done
+cp -a /usr/lib/x86_64-linux-gnu/xtables "$here/../e2e/swarm_import/dockerd.sh" "$work/files/dockerd/"
 shift 5
 [ $# -gt 0 ] || set -- "$here"/checks/*.sh
 # All other checks need the package.
