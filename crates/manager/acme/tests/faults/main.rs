@@ -181,7 +181,7 @@ async fn profile_is_sent_if_the_server_has_it() {
     cluster.set("profile", "long").await;
     cluster.route("b").await;
 
-    assert!(cluster.result("b").await.failure.unwrap().message.contains("one of [short]"));
+    assert!(cluster.result("b").await.failure.unwrap().message.contains("offered: short"));
     assert_eq!(cluster.fields("new-order", "profile"), json!(["short"]));
 
     cluster.set("directory", STAGING).await;
