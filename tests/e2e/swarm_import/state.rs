@@ -72,7 +72,7 @@ fn read_during_writes(swarm: &Swarm, key: &str) {
     });
 }
 
-/// Reads the directory of a stopped manager, which stays unchanged, and then damages it.
+/// Reads the directory of a stopped manager, which stays unchanged, and then corrupts it.
 fn read_copy(swarm: &Swarm, unlock: &str) {
     swarm.lab.run_lab("kill", &["m3"]).success();
     let copy = swarm.data_root("m3").join("swarm");
@@ -86,7 +86,7 @@ fn read_copy(swarm: &Swarm, unlock: &str) {
     assert_eq!(change_times(), before);
 
     log.write_all_at(b"damaged bytes", 1000).unwrap();
-    plan().fails_with(&[".wal is damaged", "another manager"]);
+    plan().fails_with(&[".wal is corrupt", "another manager"]);
 }
 
 fn log_files(directory: &Path) -> Vec<PathBuf> {

@@ -7,16 +7,16 @@ use time::OffsetDateTime;
 use crate::budget::Budget;
 use crate::protobuf::{Fields, Wire, first_fields};
 use crate::schema::{Field, Kind, Presence, Schema};
-use crate::{Damage, Error, Object};
+use crate::{Corruption, Error, Object};
 
 /// The approximate memory of a JSON object, and of any value with its key.
 const MAP_BYTES: usize = 640;
 const VALUE_BYTES: usize = 128;
 const MAX_UNKNOWN_FIELDS: usize = 100;
 
-pub fn id(object: &[u8]) -> Result<&str, Damage> {
+pub fn id(object: &[u8]) -> Result<&str, Corruption> {
     let [id, ..] = first_fields(object)?;
-    Some(id.text()?).filter(|id| !id.is_empty()).ok_or(Damage::Malformed)
+    Some(id.text()?).filter(|id| !id.is_empty()).ok_or(Corruption::Malformed)
 }
 
 pub fn object(message: &[u8], schema: Schema, budget: &mut Budget) -> Result<Object, Error> {
@@ -96,7 +96,7 @@ impl Decoder<'_> {
             Kind::Unsigned => *json = wire.number()?.into(),
             Kind::Signed => *json = wire.number()?.cast_signed().into(),
             // Widening 0.1 would give 0.10000000149.
-            Kind::Float => *json = wire.float()?.to_string().parse().map_err(|_| Damage::Malformed)?,
+            Kind::Float => *json = wire.float()?.to_string().parse().map_err(|_| Corruption::Malformed)?,
             Kind::Text => *json = self.text(wire)?.into(),
             Kind::Base64 => {
                 self.budget.deduct(wire.bytes()?.len() / 3 * 4)?;
@@ -166,7 +166,7 @@ fn member<'a>(json: &'a mut Value, path: &str) -> &'a mut Value {
 }
 
 /// Converts a `Duration` or `Timestamp`.
-fn nanoseconds(wire: Wire) -> Result<i64, Damage> {
+fn nanoseconds(wire: Wire) -> Result<i64, Corruption> {
     let [seconds, nanoseconds, ..] = first_fields(wire.bytes()?)?;
     Ok(seconds
         .number()?
@@ -175,9 +175,9 @@ fn nanoseconds(wire: Wire) -> Result<i64, Damage> {
         .saturating_add(nanoseconds.number()?.cast_signed()))
 }
 
-fn timestamp(nanoseconds: i64) -> Result<String, Damage> {
+fn timestamp(nanoseconds: i64) -> Result<String, Corruption> {
     let time =
-        OffsetDateTime::from_unix_timestamp_nanos(nanoseconds.into()).map_err(|_| Damage::Malformed)?;
+        OffsetDateTime::from_unix_timestamp_nanos(nanoseconds.into()).map_err(|_| Corruption::Malformed)?;
     let (hour, minute, second, nanosecond) = time.to_hms_nano();
     Ok(format!("{}T{hour:02}:{minute:02}:{second:02}.{nanosecond:09}Z", time.date()))
 }

@@ -9,8 +9,8 @@ use crate::budget::{Budget, MAX_BYTES};
 use crate::keys::{self, Key};
 use crate::protobuf::first_fields;
 use crate::store::Store;
-use crate::wal::{End, Log, Position, read_up_to};
-use crate::{Damage, Error, State};
+use crate::wal::{Log, Position, Tail, read_up_to};
+use crate::{Corruption, Error, State};
 
 const KEY_FILE: &str = "certificates/swarm-node.key";
 const SNAPSHOTS: &str = "raft/snap-v3-encrypted";
@@ -27,7 +27,7 @@ pub fn read(directory: &Path, unlock_key: Option<&str>) -> Result<State, Error> 
     let mut write_times = Vec::new();
     loop {
         let error = match read_once(directory, unlock_key, MAX_BYTES) {
-            Err(error @ (Error::Read { .. } | Error::Damaged(_) | Error::DamagedFile { .. })) => error,
+            Err(error @ (Error::Read { .. } | Error::Corrupt(_) | Error::CorruptFile { .. })) => error,
             result => return result,
         };
         write_times.push(last_write(directory));
@@ -56,7 +56,7 @@ pub fn read_once(directory: &Path, unlock_key: Option<&str>, memory_bytes: usize
     let result = read_from(last.as_ref());
     match (&result, &last) {
         // Snapshots are written in place. Until one is complete, its predecessor and the log are kept.
-        (Err(Error::DamagedFile { path, .. }), Some(last)) if *path == last.path => {
+        (Err(Error::CorruptFile { path, .. }), Some(last)) if *path == last.path => {
             read_from(snapshots.last()).or(result)
         }
         _ => result,
@@ -95,7 +95,7 @@ fn replay(
     };
     let log = read_log(log, position, budget)?;
     if log.last_index() < log.commit_index.max(min_index).max(1) {
-        return Err(Damage::MissingEntry(log.last_index() + 1).into());
+        return Err(Corruption::MissingEntry(log.last_index() + 1).into());
     }
     // The recorded commit index lags behind acknowledged writes, on the leader too.
     let committed = log.commit_index.saturating_sub(position.index);
@@ -120,7 +120,7 @@ fn read_snapshot(
     let [crc, snapshot, ..] = first_fields(&content)?;
     let snapshot = snapshot.bytes()?;
     if snapshot.is_empty() || crc.number()? != u64::from(crc32c::crc32c(snapshot)) {
-        return Err(Damage::Checksum.into());
+        return Err(Corruption::Checksum.into());
     }
     let [sealed, metadata, ..] = first_fields(snapshot)?;
     let [_members, index, term, _] = first_fields(metadata.bytes()?)?;
@@ -130,16 +130,16 @@ fn read_snapshot(
 
 fn read_log(directory: &Path, snapshot: Position, budget: &mut Budget) -> Result<Log, Error> {
     let files = list(directory, ".wal")?;
-    let first = files.iter().rposition(|file| file.index <= snapshot.index).ok_or(Damage::MissingFile)?;
+    let first = files.iter().rposition(|file| file.index <= snapshot.index).ok_or(Corruption::MissingFile)?;
     let mut log = Log::after(snapshot);
     for (position, RaftFile { sequence, path, .. }) in files.iter().enumerate().skip(first) {
-        let end = log.read_file(&mut open(path)?.0, path, budget).map_err(|error| error.in_file(path))?;
+        let tail = log.read_file(&mut open(path)?.0, path, budget).map_err(|error| error.in_file(path))?;
         let Some(next) = files.get(position + 1) else { break };
-        if let End::TornWrite { offset } = end {
-            return Err(Error::from(Damage::Record(offset)).in_file(path));
+        if let Tail::TornWrite { offset } = tail {
+            return Err(Error::from(Corruption::Record(offset)).in_file(path));
         }
         if next.sequence - sequence != 1 {
-            return Err(Damage::MissingFile.into());
+            return Err(Corruption::MissingFile.into());
         }
     }
     Ok(log)
@@ -178,7 +178,7 @@ fn parse_name(path: &Path, suffix: &str) -> Option<(u64, u64)> {
 fn open(path: &Path) -> Result<(File, u64), Error> {
     let metadata = fs::metadata(path).map_err(|error| Error::read(path, error))?;
     if !metadata.is_file() {
-        return Err(Error::from(Damage::NotRegular).in_file(path));
+        return Err(Error::from(Corruption::NotRegular).in_file(path));
     }
     Ok((File::open(path).map_err(|error| Error::read(path, error))?, metadata.len()))
 }

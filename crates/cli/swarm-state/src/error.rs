@@ -30,15 +30,15 @@ pub enum Error {
     Unsupported { what: &'static str, number: u64 },
     #[error("the swarm's state needs more than {} GiB of memory", crate::budget::MAX_BYTES >> 30)]
     TooLarge,
-    #[error("{path} is damaged: {damage}; {ADVICE}")]
-    DamagedFile { path: PathBuf, damage: Damage },
-    #[error("the swarm's state is damaged: {0}; {ADVICE}")]
-    Damaged(Damage),
+    #[error("{path} is corrupt: {corruption}; {ADVICE}")]
+    CorruptFile { path: PathBuf, corruption: Corruption },
+    #[error("the swarm's state is corrupt: {0}; {ADVICE}")]
+    Corrupt(Corruption),
 }
 
 /// What is wrong with stored data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Damage {
+pub enum Corruption {
     #[error("a message is malformed")]
     Malformed,
     #[error("the checksum does not match")]
@@ -57,9 +57,9 @@ pub enum Damage {
     NotRegular,
 }
 
-impl From<Damage> for Error {
-    fn from(damage: Damage) -> Self {
-        Self::Damaged(damage)
+impl From<Corruption> for Error {
+    fn from(corruption: Corruption) -> Self {
+        Self::Corrupt(corruption)
     }
 }
 
@@ -68,9 +68,9 @@ impl Error {
         Self::Read { path: path.to_owned(), source }
     }
 
-    /// Names the file in which damage was found.
+    /// Names the file in which corruption was found.
     pub(crate) fn in_file(self, path: &Path) -> Self {
-        let Self::Damaged(damage) = self else { return self };
-        Self::DamagedFile { path: path.to_owned(), damage }
+        let Self::Corrupt(corruption) = self else { return self };
+        Self::CorruptFile { path: path.to_owned(), corruption }
     }
 }

@@ -8,7 +8,7 @@ use salsa20::cipher::{KeyIvInit, StreamCipher};
 use subtle::ConstantTimeEq;
 
 use crate::protobuf::first_fields;
-use crate::{Damage, Error};
+use crate::{Corruption, Error};
 
 pub type Key = [u8; 32];
 
@@ -18,18 +18,19 @@ const FERNET: u64 = 2;
 
 /// Returns the keys in the PEM headers of a node's key: none on a worker, two during a rotation.
 pub fn parse(pem: &[u8], unlock_key: Option<&str>) -> Result<Vec<Key>, Error> {
-    let pem = str::from_utf8(pem).ok().filter(|pem| pem.contains("-----END ")).ok_or(Damage::Malformed)?;
+    let pem =
+        str::from_utf8(pem).ok().filter(|pem| pem.contains("-----END ")).ok_or(Corruption::Malformed)?;
     let unlock_key = unlock_key.map(parse_unlock_key).transpose()?;
     let mut keys = Vec::new();
     for header in ["raft-dek:", "raft-dek-pending:"] {
         let Some(value) = pem.lines().find_map(|line| line.strip_prefix(header)) else { continue };
-        let record = BASE64_STANDARD.decode(value.trim()).map_err(|_| Damage::Malformed)?;
+        let record = BASE64_STANDARD.decode(value.trim()).map_err(|_| Corruption::Malformed)?;
         let key = match open(&record, unlock_key.as_slice()) {
-            Err(Error::Damaged(Damage::NoKey)) if unlock_key.is_none() => Err(Error::Locked),
-            Err(Error::Damaged(Damage::NoKey)) => Err(Error::WrongUnlockKey),
+            Err(Error::Corrupt(Corruption::NoKey)) if unlock_key.is_none() => Err(Error::Locked),
+            Err(Error::Corrupt(Corruption::NoKey)) => Err(Error::WrongUnlockKey),
             result => result,
         }?;
-        keys.push(key.try_into().map_err(|_| Damage::Malformed)?);
+        keys.push(key.try_into().map_err(|_| Corruption::Malformed)?);
     }
     Ok(keys)
 }
@@ -46,8 +47,8 @@ pub fn open(record: &[u8], keys: &[Key]) -> Result<Vec<u8>, Error> {
     match algorithm.number()? {
         PLAIN => Ok(content.to_vec()),
         SECRETBOX => {
-            let nonce = nonce.bytes()?.try_into().map_err(|_| Damage::Malformed)?;
-            Ok(keys.iter().find_map(|key| open_secretbox(content, key, nonce)).ok_or(Damage::NoKey)?)
+            let nonce = nonce.bytes()?.try_into().map_err(|_| Corruption::Malformed)?;
+            Ok(keys.iter().find_map(|key| open_secretbox(content, key, nonce)).ok_or(Corruption::NoKey)?)
         }
         FERNET => Err(Error::Fips),
         number => Err(Error::Unsupported { what: "encryption algorithm", number }),

@@ -18,5 +18,5 @@ mod store;
 mod wal;
 
 pub use directory::{read, read_once};
-pub use error::{Damage, Error};
+pub use error::{Corruption, Error};
 pub use state::{Object, State};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::budget::Budget;
 use crate::protobuf::{Fields, first_fields};
 use crate::schema::{TABLES, Table};
-use crate::{Damage, Error, Object, State, decode};
+use crate::{Corruption, Error, Object, State, decode};
 
 /// The memory of an object besides its content.
 const OBJECT_BYTES: usize = 256;
@@ -46,7 +46,7 @@ impl Store {
             let (2, action) = field else { continue };
             let mut action = Fields(action.bytes()?);
             let (Some((1, kind)), Some((number, object))) = (action.read()?, action.read()?) else {
-                return Err(Damage::Malformed.into());
+                return Err(Corruption::Malformed.into());
             };
             let Some(table) = TABLES.iter().position(|table| table.action_field == number) else {
                 self.has_unknown_objects = true;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::budget::Budget;
 use crate::protobuf::{Fields, first_fields};
-use crate::{Damage, Error};
+use crate::{Corruption, Error};
 
 /// Swarm limits a transaction to 1.5 MB.
 const MAX_RECORD_BYTES: u64 = 16 << 20;
@@ -33,8 +33,8 @@ pub struct Position {
     pub index: u64,
 }
 
-/// How a file ends.
-pub enum End {
+/// The state of the last write to a file.
+pub enum Tail {
     Complete,
     TornWrite { offset: u64 },
 }
@@ -61,18 +61,23 @@ impl Log {
     }
 
     /// Appends the records of the next file.
-    pub fn read_file(&mut self, file: &mut dyn Read, path: &Path, budget: &mut Budget) -> Result<End, Error> {
+    pub fn read_file(
+        &mut self,
+        file: &mut dyn Read,
+        path: &Path,
+        budget: &mut Budget,
+    ) -> Result<Tail, Error> {
         let failed = |error| Error::read(path, error);
         let mut file = BufReader::with_capacity(1 << 18, file);
         let mut frame = Vec::new();
         let mut offset = 0;
-        let end = loop {
+        let tail = loop {
             read_up_to(&mut file, HEADER_BYTES, &mut frame).map_err(failed)?;
             if is_zero(&frame) {
-                break End::Complete;
+                break Tail::Complete;
             }
-            let header = u64::from_le_bytes(frame[..].try_into().map_err(|_| Damage::Truncated(offset))?);
-            let (length, padding) = frame_sizes(header).ok_or(Damage::Record(offset))?;
+            let header = u64::from_le_bytes(frame[..].try_into().map_err(|_| Corruption::Truncated(offset))?);
+            let (length, padding) = frame_sizes(header).ok_or(Corruption::Record(offset))?;
             let start = offset + HEADER_BYTES;
             read_up_to(&mut file, length + padding, &mut frame).map_err(failed)?;
             let record = frame.get(..length as usize);
@@ -80,21 +85,21 @@ impl Log {
                 (Some(_), Some((kind, content, []))) => self.apply(kind, content, offset, budget)?,
                 // Only a write beyond the preallocated size extends the file; a shorter file is an incomplete copy.
                 (None, None) if start + (frame.len() as u64) < PREALLOCATED_BYTES => {
-                    return Err(Damage::Truncated(offset).into());
+                    return Err(Corruption::Truncated(offset).into());
                 }
-                (None, None) => return Ok(End::TornWrite { offset }),
+                (None, None) => return Ok(Tail::TornWrite { offset }),
                 (Some(record), None) if has_unwritten_sector(record, start) => {
-                    break End::TornWrite { offset };
+                    break Tail::TornWrite { offset };
                 }
-                _ => return Err(Damage::Record(offset).into()),
+                _ => return Err(Corruption::Record(offset).into()),
             }
             offset = start + length + padding;
         };
         // A file gets its name after its first records. Data after the end means that records in between were lost.
         if offset == 0 || !is_rest_zero(&mut file).map_err(failed)? {
-            return Err(Damage::Record(offset).into());
+            return Err(Corruption::Record(offset).into());
         }
-        Ok(end)
+        Ok(tail)
     }
 
     /// Returns the type and data of a record with a correct checksum, and the bytes that a wrong length adds to it.
@@ -126,7 +131,7 @@ impl Log {
                 let [index, ..] = first_fields(content)?;
                 self.has_diverged &= index.number()? != self.snapshot.index;
             }
-            _ => return Err(Damage::Record(offset).into()),
+            _ => return Err(Corruption::Record(offset).into()),
         }
         Ok(())
     }
@@ -138,7 +143,7 @@ impl Log {
         let sealed = match (kind.number()?, sealed.bytes()?) {
             (NORMAL_ENTRY, sealed) => sealed,
             // No checksum covers the type of a record. This is a hard state, which would replace an entry.
-            (_, []) => return Err(Damage::Malformed.into()),
+            (_, []) => return Err(Corruption::Malformed.into()),
             _ => &[],
         };
         // Entries that the snapshot includes are never opened: their key may have been replaced.
@@ -151,7 +156,7 @@ impl Log {
             return Ok(());
         }
         if index - 1 > self.last_index() {
-            return Err(Damage::MissingEntry(self.last_index() + 1).into());
+            return Err(Corruption::MissingEntry(self.last_index() + 1).into());
         }
         budget.deduct(sealed.len() + 2 * size_of::<Vec<u8>>())?;
         self.entries.truncate((index - self.snapshot.index - 1) as usize);

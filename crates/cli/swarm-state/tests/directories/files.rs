@@ -72,7 +72,7 @@ fn unusable_keys_are_explained() {
     manager.assert_fails(None, "directory of a worker");
 
     let path = manager.write("certificates/swarm-node.key", b"");
-    manager.assert_fails(None, "swarm-node.key is damaged");
+    manager.assert_fails(None, "swarm-node.key is corrupt");
 
     fs::remove_file(&path).unwrap();
     manager.assert_fails(None, "holds no swarm");
@@ -91,7 +91,7 @@ fn incomplete_snapshot_is_skipped_only_if_the_log_has_its_entries() {
 
     manager.index += 1;
     resize(&manager.snapshot(&["a", "b"]), 20);
-    manager.assert_fails(None, "0002.snap is damaged");
+    manager.assert_fails(None, "0002.snap is corrupt");
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn only_the_last_write_may_be_torn() {
 
     manager.frames[512..1024].fill(0);
     manager.create_secret("c");
-    manager.assert_fails(None, ".wal is damaged: the record at byte");
+    manager.assert_fails(None, ".wal is corrupt: the record at byte");
 }
 
 #[test]

@@ -72,10 +72,10 @@ fn any_field() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn any_spec_is_decoded_or_reported_as_damage(table in 2..12u64, spec in any_field()) {
+    fn any_spec_is_decoded_or_reported_as_corruption(table in 2..12u64, spec in any_field()) {
         let mut manager = Manager::new();
         manager.append(CREATE, table, &object("a", &spec));
 
-        prop_assert!(matches!(manager.read(), Ok(_) | Err(Error::Damaged(_))));
+        prop_assert!(matches!(manager.read(), Ok(_) | Err(Error::Corrupt(_))));
     }
 }
