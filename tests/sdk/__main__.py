@@ -11,7 +11,7 @@ from lab import CONTRACT
 
 # It succeeds only after a restart of the daemon, and has no body; see `tests/e2e/autolock.rs`.
 NOT_COVERED = ["POST /swarm/unlock"]
-# These need a dockerd; see `tests/e2e/swarm_import`.
+# These need a dockerd. `tests/e2e/swarm_import` validates them with `checked_request.py`.
 DOCKERD_PATH = "/drover/nodes/{id}/dockerd"
 
 

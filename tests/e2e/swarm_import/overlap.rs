@@ -22,14 +22,14 @@ fn port_passes_from_dockerd_to_the_proxy_without_a_failed_request() {
     start_in_swarm(&swarm);
     lab.drover("m1", "swarm update --dispatcher-heartbeat 30s").success();
     let web = start_in_drover(lab);
-    port_that_the_firewall_drops_stays_with_dockerd(lab);
-    redirect_ends_with_its_process_and_with_its_service(lab, &web);
+    port_that_the_firewall_drops_stays_with_dockerd(&swarm);
+    redirect_ends_with_its_process_and_with_its_service(&swarm, &web);
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
     start_in_drover(lab);
     let to_swarm = connect(lab);
 
     for host in ["m1", "w1", "w1"] {
-        assert_eq!(take_over(lab, host), "204");
+        assert_eq!(take_over(&swarm, host), "204");
     }
 
     assert!(request(to_swarm).contains(OF_SWARM));
@@ -53,11 +53,12 @@ fn port_passes_from_dockerd_to_the_proxy_without_a_failed_request() {
     keep_alive.stop().assert_no_failures();
 }
 
-fn port_that_the_firewall_drops_stays_with_dockerd(lab: &Lab) {
+fn port_that_the_firewall_drops_stays_with_dockerd(swarm: &Swarm) {
+    let lab = &swarm.lab;
     let chain = format!("chain input {{ type filter hook input priority 0; tcp dport {PORT} drop; }}");
     lab.sh("w1", &format!("nft 'table inet site {{ {chain}; }}'")).success();
 
-    let response = take_over(lab, "w1");
+    let response = take_over(swarm, "w1");
 
     assert!(response.contains("nft insert rule inet site input tcp dport 8080 accept"), "{response}");
     assert!(request(connect(lab)).contains(OF_SWARM));
@@ -67,10 +68,11 @@ fn port_that_the_firewall_drops_stays_with_dockerd(lab: &Lab) {
     lab.sh("w1", &format!("nft 'flush chain inet site input; {rule}'")).success();
 }
 
-fn redirect_ends_with_its_process_and_with_its_service(lab: &Lab, web: &Service<'_>) {
+fn redirect_ends_with_its_process_and_with_its_service(swarm: &Swarm, web: &Service<'_>) {
+    let lab = &swarm.lab;
     let kill = || drop(lab.sh("w1", &format!("kill -KILL {}", dataplane(lab, "w1", None))).success());
     for end in [&kill as &dyn Fn(), &|| web.remove()] {
-        assert_eq!(take_over(lab, "w1"), "204");
+        assert_eq!(take_over(swarm, "w1"), "204");
         assert!(request(connect(lab)).contains(OF_DROVER));
 
         end();
@@ -102,11 +104,8 @@ fn start_in_drover(lab: &Lab) -> Service<'_> {
 }
 
 /// Returns the body of the response, followed by its status.
-fn take_over(lab: &Lab, host: &str) -> String {
-    let url = format!("http://localhost/drover/nodes/{host}/dockerd/ports/{PORT}/import");
-    let socket = lab.socket("m1");
-    lab.sh("m1", &format!("curl -sS -X POST -w '%{{http_code}}' --unix-socket {} {url}", socket.display()))
-        .success()
+fn take_over(swarm: &Swarm, host: &str) -> String {
+    swarm.request(host, "POST", &format!("/ports/{PORT}/import")).success()
 }
 
 fn wait_for_end_of_redirect(lab: &Lab, host: &str) {

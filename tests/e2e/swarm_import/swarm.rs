@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::thread;
 
-use crate::support::{CommandOutput, Lab, eventually, image_archive, tests_dir};
+use crate::support::{CommandOutput, Lab, PYTHON, eventually, image_archive, tests_dir};
 
 /// The address of dockerd on each host.
 pub const DOCKER_HOST: &str = "unix:///run/docker.sock";
@@ -72,6 +72,14 @@ impl Swarm {
     /// Runs a shell command in which `docker` uses dockerd, and `drover` uses Drover.
     pub fn sh(&self, host: &str, line: &str) -> CommandOutput {
         self.lab.sh(host, &format!("export DOCKER_HOST={DOCKER_HOST}; {line}"))
+    }
+
+    /// Asks Drover's manager about the dockerd of a host, and validates the response against the OpenAPI document.
+    /// The output is the body, followed by the status.
+    pub fn request(&self, host: &str, method: &str, suffix: &str) -> CommandOutput {
+        let (script, path) =
+            (tests_dir().join("sdk/checked_request.py"), format!("/drover/nodes/{host}/dockerd{suffix}"));
+        self.lab.run("m1", &[PYTHON, "-B", script.to_str().unwrap(), method, &path])
     }
 
     /// Returns the data root of dockerd.

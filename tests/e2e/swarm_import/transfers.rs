@@ -4,6 +4,7 @@ use super::Swarm;
 use crate::support::{CommandOutput, DockerRegistry, eventually, image_archive};
 
 const REGISTRY: &str = "127.0.0.1:5001";
+const ON_WORKER: &str = "-d --no-resolve-image --stop-grace-period 0s --constraint node.role==worker";
 
 #[test]
 fn images_keep_their_digests_and_volumes_are_used_by_one_daemon() {
@@ -12,6 +13,8 @@ fn images_keep_their_digests_and_volumes_are_used_by_one_daemon() {
     let image = pinned_service_starts_on_any_node_without_its_registry(&swarm);
     volume_moves_only_while_unused(&swarm, &image);
     special_volumes_are_recreated_or_refused(&swarm);
+    aborted_overlap_leaves_the_service_in_swarm(&swarm, &image);
+    copy_that_would_fail_stops_nothing(&swarm, &image);
 }
 
 /// Returns the image, which is in dockerd on `w1`.
@@ -26,8 +29,7 @@ fn pinned_service_starts_on_any_node_without_its_registry(swarm: &Swarm) -> Stri
     );
     let image = format!("{tag}@{}", lab.sh("w1", &push).success().trim());
     swarm.docker("w1", &format!("pull {image}")).success();
-    let flags = "-d --no-resolve-image --stop-grace-period 0s --constraint node.role==worker";
-    swarm.docker("m1", &format!("service create --name box {flags} {image} sleep 1000")).success();
+    swarm.docker("m1", &format!("service create --name box {ON_WORKER} {image} sleep 1000")).success();
     swarm.wait_until_running("box", 1);
     drop(registry);
 
@@ -38,6 +40,7 @@ fn pinned_service_starts_on_any_node_without_its_registry(swarm: &Swarm) -> Stri
     lab.drover("m1", &format!("service update -d {constraints} box")).success();
     wait_for_task(swarm, "box", &format!("m1 {image} Running"));
     post(swarm, &format!("images/import?name={REGISTRY}/absent:1")).prints(&["404", "has no image"]);
+    post(swarm, &format!("images/import?name={image}")).prints(&["Done"]);
     image
 }
 
@@ -94,6 +97,53 @@ fn special_volumes_are_recreated_or_refused(swarm: &Swarm) {
     post(swarm, "volumes/memory/revert").prints(&["Done"]);
 }
 
+fn aborted_overlap_leaves_the_service_in_swarm(swarm: &Swarm, image: &str) {
+    let program = "sh -c 'test -z $DROVER_TASK_ID && sleep 1000'";
+    swarm.docker("m1", &format!("service create --name crash {ON_WORKER} {image} {program}")).success();
+    swarm.wait_until_running("crash", 1);
+
+    swarm
+        .lab
+        .drover("m1", "swarm import switch --overlap --timeout 0s crash")
+        .fails_with(&["still runs in Swarm"]);
+
+    swarm.lab.drover("m1", "swarm import revert crash").prints(&["crash runs in Swarm"]);
+}
+
+/// Gives the volumes of each daemon a small file system.
+fn copy_that_would_fail_stops_nothing(swarm: &Swarm, image: &str) {
+    let import = |arguments: &str| swarm.lab.drover("m1", &format!("swarm import {arguments}"));
+    let on_worker = |line: &str| swarm.sh("w1", line).success();
+    let drover = on_worker("dirname $(dirname $(drover volume inspect -f {{.Mountpoint}} memory))");
+    let (docker, tag) = (swarm.data_root("w1").join("volumes"), format!("{REGISTRY}/copy:1"));
+    let (drover, docker) = (drover.trim(), docker.display());
+    on_worker(&format!(
+        "mount -t tmpfs -o size=3m tmpfs {docker} && mount -t tmpfs -o size=1m tmpfs {drover}"
+    ));
+    on_worker(&format!("docker tag {image} {tag}"));
+    let mounts = "--mount src=large,dst=/data --mount dst=/scratch";
+    let program = "sh -c 'touch /scratch/file; sleep 1000'";
+    swarm.docker("m1", &format!("service create --name copy {ON_WORKER} {mounts} {tag} {program}")).success();
+    swarm.wait_until_running("copy", 1);
+    on_worker(&format!("yes | head -c 2M >{docker}/large/_data/old"));
+    let switch = "switch copy --accept-risk anonymous-volume";
+
+    import(switch).fails_with(&["cannot copy large on w1", "has room for"]);
+    on_worker(&format!("mount -o remount,size=8m {drover}"));
+    import(switch).prints(&["Stopping copy in Swarm", "copy runs in Drover"]);
+
+    swarm.request("w1", "GET", "?volumes=1").prints(&[r#""AnonymousMounts":[{"#, r#""NeedsCopy":true"#]);
+    swarm.request("w1", "GET", "?measure=large").prints(&["RevertSpace"]);
+    on_worker(&format!("yes | head -c 2M >{drover}/large/_data/new && docker rmi {tag}"));
+    import("revert copy").fails_with(&["cannot copy large on w1", "has room for"]);
+    on_worker(&format!("mount -o remount,size=5m {docker}"));
+    import("revert copy").fails_with(&["--accept-risk missing-image", "--accept-risk anonymous-volume"]);
+    on_worker(&format!("docker tag {image} {tag}"));
+    import("revert copy --accept-risk anonymous-volume")
+        .prints(&["Removing copy from Drover", "copy runs in Swarm"]);
+    on_worker(&format!("cd {docker}/large/_data && cmp old new"));
+}
+
 fn wait_for_task(swarm: &Swarm, service: &str, expected: &str) {
     let list = "service ps --no-trunc --format '{{.Node}} {{.Image}} {{.CurrentState}} {{.Error}}'";
     eventually(60, expected, || {
@@ -102,9 +152,6 @@ fn wait_for_task(swarm: &Swarm, service: &str, expected: &str) {
     });
 }
 
-/// Sends a request for the dockerd of `w1` to the manager, and prints its status after the body.
 fn post(swarm: &Swarm, path: &str) -> CommandOutput {
-    let socket = swarm.lab.socket("m1");
-    let curl = format!("curl -sS -m 120 -X POST -w '%{{http_code}}' --unix-socket {}", socket.display());
-    swarm.lab.sh("m1", &format!("{curl} 'http://d/drover/nodes/w1/dockerd/{path}'"))
+    swarm.request("w1", "POST", &format!("/{path}"))
 }

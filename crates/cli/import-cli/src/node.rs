@@ -1,7 +1,7 @@
 //! Requests about the dockerd of a node.
 
 use anyhow::{Result, bail};
-use client::{Context, EngineClient, Error, Route, percent_encode};
+use client::{Context, EngineClient, Error, ResponseStream, Route, percent_encode};
 use format::escape;
 use import_json::{DONE, Dockerd};
 use serde_json::Value;
@@ -12,13 +12,23 @@ pub async fn dockerd(engine: &EngineClient, node: &str, with_volumes: bool) -> R
     engine.get(Route::new(format!("/drover/nodes/{node}/dockerd")).with_flag("volumes", with_volumes)).await
 }
 
+/// Returns a description with the disk space for copying volumes.
+pub async fn measure(engine: &EngineClient, node: &str, volumes: &[&str]) -> Result<Dockerd, Error> {
+    engine.get(Route::new(format!("/drover/nodes/{node}/dockerd")).with("measure", volumes.join(","))).await
+}
+
 pub fn volume_route(node: &str, name: &str, verb: &str) -> Route {
     Route::new(format!("/drover/nodes/{node}/dockerd/volumes/{}/{verb}", percent_encode(name)))
 }
 
 /// Starts an operation of a node, and prints its progress until it has ended.
 pub async fn follow(context: &mut Context, route: Route) -> Result<()> {
-    let mut messages = context.engine.post_lines(route).await?;
+    let messages = context.engine.post_lines(route).await?;
+    print_progress(context, messages).await
+}
+
+/// Prints the progress of an operation until it has ended.
+pub async fn print_progress(context: &mut Context, mut messages: ResponseStream) -> Result<()> {
     let mut last_status = String::new();
     while let Some(message) = messages.next_json::<Value>().await? {
         match (text(&message["error"]), text(&message["status"])) {

@@ -2,21 +2,33 @@
 
 mod check;
 mod placement;
+mod risk;
 
 use anyhow::{Result, ensure};
+use clap::Args;
 use client::{Context, Route};
 use swarm_import::Options;
 
 use crate::lock::Lock;
 use crate::plan;
 use crate::source::{Source, get, items};
-pub use crate::transfer::TransferArguments as Arguments;
 use crate::transfer::step::Goal;
-use crate::transfer::{Transfer, warn};
+use crate::transfer::{Transfer, TransferArguments, warn};
 use check::Clusters;
+use risk::Risk;
+
+/// Arguments of `swarm import revert`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// Revert despite these risks, separated by commas
+    #[arg(long, value_name = "RISK", value_delimiter = ',')]
+    accept_risk: Vec<Risk>,
+    #[command(flatten)]
+    transfer: TransferArguments,
+}
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let source = Source::open(&arguments.source).await?;
+    let source = Source::open(&arguments.transfer.source).await?;
     let docker = source.require_docker()?;
     let lock = Lock::acquire(docker).await?;
     let result = revert(context, &source, &arguments).await;
@@ -26,7 +38,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 
 async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -> Result<()> {
     let plan = plan::load(context, &source.read().await?, Options::default()).await?;
-    let transfer = Transfer::new(source.require_docker()?, &plan, Goal::Revert, arguments)?;
+    let transfer = Transfer::new(source.require_docker()?, &plan, Goal::Revert, &arguments.transfer)?;
     let services = transfer.observe(&context.engine).await?;
     let was_switched = services.iter().any(|service| service.record.is_some());
     for service in &services {
@@ -48,7 +60,14 @@ async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -
         drover_services: items(&drover_services),
         copies: items(&copies["Volumes"]),
     };
-    let findings = check::run(clusters, transfer.group, &services)?;
+    let mut findings = check::run(clusters, transfer.group, &services)?;
+    for (risk, problem) in findings.risks {
+        if arguments.accept_risk.contains(&risk) {
+            findings.warnings.push(problem);
+        } else {
+            findings.refusals.push(format!("{problem}: {}", risk.remedy()));
+        }
+    }
     ensure!(
         findings.refusals.is_empty(),
         "cannot revert {}, and nothing was changed:\n  {}",

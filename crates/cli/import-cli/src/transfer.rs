@@ -1,6 +1,7 @@
 //! The loop of `switch` and `revert`: observes both clusters, and takes the next step.
 
 mod binding;
+mod disk_space;
 mod monitor;
 pub mod observation;
 mod service;
@@ -9,7 +10,7 @@ mod volume;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use client::{Context, EngineClient};
 use format::escape;
@@ -20,8 +21,11 @@ use observation::{Observation, Side};
 use step::{Goal, Step};
 
 const POLL: Duration = Duration::from_millis(100);
+/// The number of nodes that are asked at once, and of volumes that move at once.
+const CONCURRENT_REQUESTS: usize = 16;
 /// The time for which failed observations are repeated. It covers an election, and a restart of a daemon.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+const ADVICE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The arguments that `switch` and `revert` share.
 #[derive(Debug, Args)]
@@ -103,13 +107,27 @@ impl<'a> Transfer<'a> {
 
     /// Takes all steps, with the result of [`Self::movable_volumes`].
     pub async fn run(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
-        self.take_steps(context, volumes).await.map_err(|error| {
-            anyhow!(
-                "{error:#}\nThe group may be unavailable. `drover swarm import switch {0}` runs it in Drover, \
-                 `drover swarm import revert {0}` in Swarm",
-                self.group.name
-            )
-        })
+        let Err(error) = self.take_steps(context, volumes).await else { return Ok(()) };
+        bail!("{error:#}\n{}", self.advice(&context.engine).await)
+    }
+
+    /// Returns where the group runs after an error, and how to continue.
+    async fn advice(&self, drover: &EngineClient) -> String {
+        let [switch, revert] =
+            ["switch", "revert"].map(|verb| format!("`drover swarm import {verb} {}`", self.group.name));
+        if self.goal == Goal::Overlap
+            && let Ok(Ok(services)) = tokio::time::timeout(ADVICE_TIMEOUT, self.observe(drover)).await
+            && services.iter().all(|service| service.record.is_none())
+        {
+            if services.iter().all(|service| service.drover.service.is_null()) {
+                return "The group still runs in Swarm, which gets all requests".to_owned();
+            }
+            return format!(
+                "The group still runs in Swarm. Drover keeps its copy, and any redirected port: repeat the command to \
+                 continue, or remove the copy with {revert}"
+            );
+        }
+        format!("The group may be unavailable. {switch} runs it in Drover, {revert} in Swarm")
     }
 
     async fn take_steps(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
@@ -122,6 +140,14 @@ impl<'a> Transfer<'a> {
                 wait = Wait::new();
             }
             services.retain(|service| service.status().needs(step));
+            // Databases stop last and start first, so that their outage does not grow with the group.
+            let is_stop = matches!(step, Step::StopInSwarm | Step::RemoveFromDrover);
+            let (databases, others): (Vec<_>, Vec<_>) =
+                services.into_iter().partition(|service| self.has_bound_volume(service));
+            let services: Vec<_> = if is_stop { [others, databases] } else { [databases, others] }
+                .into_iter()
+                .flatten()
+                .collect();
             if let Some(awaited) = self.take_step(context, step, &services, volumes).await? {
                 wait.pause(context, awaited, self.timeout).await?;
             }

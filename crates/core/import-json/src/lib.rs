@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The status in the last progress message of an operation that has succeeded.
 pub const DONE: &str = "Done";
 
-/// The dockerd on the host of a node.
+/// The dockerd on the host of a node. The data root and the containers are always set, the rest on request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Dockerd {
@@ -24,9 +24,33 @@ pub struct Dockerd {
     /// The mounts of these volumes by containers of Drover.
     #[serde(default)]
     pub drover_mounts: Vec<DroverMount>,
-    /// The ids of its images, by tag. They are listed together with the volumes.
+    /// The ids of its images, by tag.
     #[serde(default)]
     pub tags: BTreeMap<String, String>,
+    /// The ids and the manifest digests of its images.
+    #[serde(default)]
+    pub digests: Vec<String>,
+    /// The mounts of Drover's anonymous volumes that have files.
+    #[serde(default)]
+    pub anonymous_mounts: Vec<DroverMount>,
+    /// The space for copying the measured volumes to Drover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import_space: Option<DiskSpace>,
+    /// The space for copying them to dockerd.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revert_space: Option<DiskSpace>,
+}
+
+/// What copies of volumes need of a file system, and what it has left for them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DiskSpace {
+    pub directory: String,
+    pub needed_bytes: u64,
+    pub available_bytes: u64,
+    /// 0 if the file system has no limit.
+    pub needed_inodes: u64,
+    pub available_inodes: u64,
 }
 
 /// A mount by a container of Drover, which prevents a move to dockerd even if the container has exited.

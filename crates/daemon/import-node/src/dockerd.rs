@@ -53,13 +53,17 @@ impl Dockerd {
         Ok(items(&all).filter(is_alive).map(describe).collect())
     }
 
-    /// Returns the ids of the images, by tag.
-    pub fn tags(&self) -> Result<BTreeMap<String, String>, Error> {
-        let mut tags = BTreeMap::new();
+    /// Returns the ids of the images by tag, and all their ids and manifest digests.
+    pub fn images(&self) -> Result<(BTreeMap<String, String>, Vec<String>), Error> {
+        let (mut tags, mut digests) = (BTreeMap::new(), Vec::new());
         for image in items(&self.get("/images/json")?) {
-            tags.extend(items(&image["RepoTags"]).map(|tag| (text(tag).into(), text(&image["Id"]).into())));
+            let id = text(&image["Id"]);
+            tags.extend(items(&image["RepoTags"]).map(|tag| (text(tag).into(), id.into())));
+            let manifests =
+                items(&image["RepoDigests"]).filter_map(|name| Some(text(name).split_once('@')?.1));
+            digests.extend(manifests.chain([id]).map(str::to_owned));
         }
-        Ok(tags)
+        Ok((tags, digests))
     }
 
     /// Returns an object, or null if it does not exist.

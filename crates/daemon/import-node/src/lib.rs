@@ -7,6 +7,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod disk_usage;
 mod dockerd;
 mod error;
 mod image;
@@ -38,12 +39,15 @@ pub enum Transfer {
     ImportImage { name: Reference, id: Option<Digest> },
 }
 
-/// The extent of a description of dockerd.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Detail {
+/// What a description of dockerd includes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum InspectScope {
+    /// Only the containers, which a switch polls during the outage.
     Containers,
-    /// Also the tags of images.
-    ContainersAndVolumes,
+    /// Also the node id, the volumes and the images.
+    Inventory,
+    /// The containers, and the space for copying these volumes.
+    DiskSpace(Vec<String>),
 }
 
 /// The operations on the dockerd of this host.
@@ -61,22 +65,25 @@ impl Importer {
     }
 
     /// Describes dockerd, and changes nothing.
-    pub fn inspect(&self, detail: Detail) -> Result<import_json::Dockerd, Error> {
+    pub fn inspect(&self, scope: InspectScope) -> Result<import_json::Dockerd, Error> {
         let dockerd = Dockerd::find()?;
-        let (volumes, tags) = match detail {
-            Detail::Containers => Default::default(),
-            Detail::ContainersAndVolumes => (self.list_volumes(&dockerd)?, dockerd.tags()?),
-        };
         let (containers, data_root) = (dockerd.containers()?, dockerd.data_root.display().to_string());
-        let drover_mounts = volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect();
-        Ok(import_json::Dockerd {
-            node_id: dockerd.node_id()?,
-            data_root,
-            containers,
-            volumes,
-            drover_mounts,
-            tags,
-        })
+        let mut found = import_json::Dockerd { containers, data_root, ..Default::default() };
+        match scope {
+            InspectScope::Containers => {}
+            InspectScope::Inventory => {
+                found.node_id = dockerd.node_id()?;
+                found.volumes = self.list_volumes(&dockerd)?;
+                found.drover_mounts =
+                    found.volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect();
+                found.anonymous_mounts = self.anonymous_mounts();
+                (found.tags, found.digests) = dockerd.images()?;
+            }
+            InspectScope::DiskSpace(names) => {
+                [found.import_space, found.revert_space] = self.measure(&dockerd, &names)?.map(Some);
+            }
+        }
+        Ok(found)
     }
 
     /// Runs a transfer, whether or not its progress is received. Returns the name of the volume or the id of the image.

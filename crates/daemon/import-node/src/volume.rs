@@ -5,14 +5,15 @@ use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use import_json::{DroverMount, Location, Volume};
+use import_json::{DiskSpace, DroverMount, Location, Volume};
 use serde_json::Value;
 use volume::{CreateOptions, DRIVER};
 
+use crate::disk_usage::DiskUsage;
 use crate::dockerd::{Dockerd, items, text, text_map};
 use crate::location::Content;
 use crate::progress::Reporter;
-use crate::volume_move::{DATA, VolumeMove};
+use crate::volume_move::{DATA, VolumeMove, content};
 use crate::{Error, Importer};
 
 /// The time for which a move waits until the containers of removed services are gone.
@@ -71,6 +72,29 @@ impl Importer {
             container,
             service_id: service.unwrap_or_default(),
         })
+    }
+
+    pub(crate) fn anonymous_mounts(&self) -> Vec<DroverMount> {
+        let mut volumes = self.volumes.store().list();
+        volumes.retain(|volume| {
+            volume.is_anonymous() && !matches!(content(&volume.mount_point), Ok(Content::Empty))
+        });
+        volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect()
+    }
+
+    /// Returns the space for copying volumes to Drover, and that for copying them to dockerd.
+    pub(crate) fn measure(&self, dockerd: &Dockerd, names: &[String]) -> Result<[DiskSpace; 2], Error> {
+        let (mut import, mut revert) = (DiskUsage::default(), DiskUsage::default());
+        for name in names {
+            volume::check_name(name)?;
+            let volume = self.volume_move(dockerd, name);
+            import.add(volume.import_usage()?);
+            revert.add(volume.revert_usage()?);
+        }
+        Ok([
+            import.space_in(self.volumes.store().directory())?,
+            revert.space_in(&dockerd.data_root.join(VOLUMES))?,
+        ])
     }
 
     pub(crate) fn import_volume(&self, name: &str, mut reporter: Reporter) -> Result<(), Error> {
@@ -164,7 +188,9 @@ fn locate(volume: &VolumeMove<'_>, original: &Value) -> Result<Location, Error> 
     let (driver, options) = (text(&original["Driver"]), text_map(&original["Options"]));
     let data = volume.directory.join(DATA);
     let reason = if original.is_null() || has_local_files(volume, original) {
-        match volume::find_mount(&volume.directory).or(data.is_symlink().then_some(data)) {
+        let own = volume.drover_volume()?.filter(|own| own.options.is_empty());
+        let mount = volume::find_mount(&volume.directory).or_else(|| volume::find_mount(&own?.mount_point));
+        match mount.or(data.is_symlink().then_some(data)) {
             Some(path) => format!("{} is a mount point or a symbolic link: {REMEDY}", path.display()),
             None => return volume.locate(),
         }

@@ -16,6 +16,7 @@ use import_json::Location;
 use volume::{CopyProgress, RemovalCondition, Volume, Volumes};
 
 use crate::Error;
+use crate::disk_usage::DiskUsage;
 use crate::location::{Content, Copies};
 
 pub(crate) const DATA: &str = "_data";
@@ -57,6 +58,23 @@ impl VolumeMove<'_> {
 
     pub fn locate(&self) -> Result<Location, Error> {
         self.copies()?.locate().map_err(|conflict| Error::blocked(self.name, conflict))
+    }
+
+    /// Returns what a copy adds to Drover's file system.
+    pub fn import_usage(&self) -> Result<DiskUsage, Error> {
+        match self.copies()? {
+            Copies { is_imported: true, .. } => Ok(DiskUsage::default()),
+            Copies { is_moving, .. } => {
+                DiskUsage::measure(&self.directory.join(if is_moving { MOVING } else { DATA }))
+            }
+        }
+    }
+
+    /// Returns what a copy adds to dockerd's file system, where it replaces the outdated original.
+    pub fn revert_usage(&self) -> Result<DiskUsage, Error> {
+        let Some(volume) = self.drover_volume()? else { return Ok(DiskUsage::default()) };
+        Ok(DiskUsage::measure(&volume.mount_point)?
+            .saturating_sub(DiskUsage::measure(&self.directory.join(OUTDATED))?))
     }
 
     /// Takes the files from dockerd, whose containers then fail to start.
@@ -129,7 +147,7 @@ impl VolumeMove<'_> {
     }
 }
 
-fn content(directory: &Path) -> Result<Content, Error> {
+pub(crate) fn content(directory: &Path) -> Result<Content, Error> {
     match fs::read_dir(directory) {
         Ok(mut entries) => Ok(if entries.next().is_some() { Content::Files } else { Content::Empty }),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Content::Absent),

@@ -6,7 +6,8 @@ paths:
       description: The status is 404 if the host has none, and 503 if it does not answer.
       x-drover-extension: true
       parameters:
-        - {name: volumes, in: query, schema: {type: boolean}, description: Lists its volumes too.}
+        - {name: volumes, in: query, schema: {type: boolean}, description: 'Adds the node id, the volumes and the images.'}
+        - {name: measure, in: query, schema: {type: string}, description: 'Instead adds the disk space for copying these volumes, separated by commas.'}
       responses:
         '200':
           description: The daemon.
@@ -71,12 +72,15 @@ components:
       type: object
       required: [NodeID, DataRoot, Containers, Volumes]
       properties:
-        NodeID: {type: string, description: Empty outside of a swarm.}
+        NodeID: {type: string, description: 'Empty outside of a swarm, and without `volumes`.'}
         DataRoot: {type: string}
         Tags:
           type: object
           description: The ids of images, by tag. They are listed together with the volumes.
           additionalProperties: {type: string}
+        Digests: {type: array, items: {type: string}, description: The ids and manifest digests of these images.}
+        ImportSpace: {$ref: '#/components/schemas/CopySpace'}
+        RevertSpace: {$ref: '#/components/schemas/CopySpace'}
         Containers:
           type: array
           description: Those that have not exited.
@@ -100,9 +104,23 @@ components:
         DroverMounts:
           type: array
           description: The mounts of these volumes by containers of Drover, including stopped ones.
-          items:
-            type: object
-            properties:
-              Volume: {type: string}
-              Container: {type: string}
-              ServiceID: {type: string}
+          items: {$ref: '#/components/schemas/DroverMount'}
+        AnonymousMounts:
+          type: array
+          description: The mounts of Drover's anonymous volumes that have files.
+          items: {$ref: '#/components/schemas/DroverMount'}
+    DroverMount:
+      type: object
+      properties:
+        Volume: {type: string}
+        Container: {type: string}
+        ServiceID: {type: string}
+    CopySpace:
+      type: object
+      description: What copies of volumes need of a file system, and what it has left for them.
+      properties:
+        Directory: {type: string}
+        NeededBytes: {type: integer}
+        AvailableBytes: {type: integer}
+        NeededInodes: {type: integer, description: Zero if the file system has no limit.}
+        AvailableInodes: {type: integer}

@@ -8,7 +8,7 @@
 mod pressure;
 mod spare_file;
 
-pub use pressure::{Capacity, PressureMonitor};
+pub use pressure::{Capacity, PressureMonitor, headroom};
 pub use spare_file::{replace_with_spare, reserve_spare};
 
 /// Returns `true` for the error of a write for which the disk or the quota has no room.

@@ -38,6 +38,20 @@ impl Capacity {
     }
 }
 
+/// Returns the bytes and the inodes that can be used without causing disk pressure, or using those reserved for root.
+pub fn headroom(directory: &Path) -> std::io::Result<(Capacity, Capacity)> {
+    let status = statvfs(directory)?;
+    let to_bytes = |blocks: u64| blocks.saturating_mul(status.fragment_size());
+    let above = |min: u64, free: u64, total: u64| Capacity {
+        free: free.saturating_sub(min.min(total / 100 * FREE_PERCENT_MIN)),
+        total,
+    };
+    Ok((
+        above(FREE_BYTES_MIN, to_bytes(status.blocks_available()), to_bytes(status.blocks())),
+        above(FREE_INODES_MIN, status.files_available(), status.files()),
+    ))
+}
+
 impl PressureMonitor {
     pub fn new(directory: PathBuf) -> Self {
         Self { directory, had_pressure: AtomicBool::new(false), was_low: AtomicBool::new(false) }

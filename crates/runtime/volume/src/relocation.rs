@@ -21,6 +21,11 @@ use crate::{Error, Volumes, identity, name, rename};
 pub type CopyProgress<'a> = &'a mut dyn FnMut(usize);
 
 impl Volumes {
+    /// Returns the directory that contains the volumes.
+    pub fn directory(&self) -> &Path {
+        self.disk.root()
+    }
+
     /// Returns `true` if the subdirectories of a directory can be moved in and out without a copy.
     pub fn can_rename(&self, dir: &Path) -> bool {
         rename::is_possible(dir, self.disk.root())

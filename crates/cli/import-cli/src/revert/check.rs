@@ -6,6 +6,7 @@ use serde_json::Value;
 use swarm_import::{Group, Node, Volume};
 
 use super::placement::obstacle;
+use super::risk::{self, Risk};
 use crate::record::{self, Record};
 use crate::source::{items, text};
 use crate::transfer::observation::Observation;
@@ -23,6 +24,7 @@ pub struct Clusters<'a> {
 #[derive(Debug, Default, PartialEq)]
 pub struct Findings {
     pub refusals: Vec<String>,
+    pub risks: Vec<(Risk, String)>,
     pub warnings: Vec<String>,
 }
 
@@ -34,6 +36,7 @@ struct Check<'a> {
 }
 
 pub fn run(clusters: Clusters<'_>, group: &Group, services: &[Observation<'_>]) -> Result<Findings> {
+    let Clusters { nodes, swarm_nodes, .. } = clusters;
     let mut check = Check { clusters, group, services, findings: Findings::default() };
     check.down_nodes();
     check.other_services();
@@ -45,10 +48,14 @@ pub fn run(clusters: Clusters<'_>, group: &Group, services: &[Observation<'_>]) 
     if services.iter().any(|service| !service.drover.service.is_null()) {
         for service in services {
             check.replaced_storage(service);
+            check.changed_mount_options(service);
+            check.changed_image(service);
+            check.findings.risks.extend(risk::anonymous_volumes(&service.drover.service, nodes));
             let Some(record) = &service.record else { continue };
             let mut spec = service.swarm.spec().clone();
             record::undo(&mut spec)?;
             check.placement(&spec, record);
+            check.findings.risks.extend(risk::missing_image(&spec, record, nodes, swarm_nodes));
             check.host_paths(service, &spec);
             check.completed_tasks(service, &spec);
         }
@@ -166,6 +173,39 @@ impl Check<'_> {
                 "{name} mounts {new} in Drover, but {old} in Swarm, which may be outdated: once {old} has the data \
                  that you need, run `drover service rm {name}`"
             ));
+        }
+    }
+
+    /// The same name may stand for another NFS export, or another directory of the volume.
+    fn changed_mount_options(&mut self, service: &Observation<'_>) {
+        let location = |mount: &Value| {
+            let (volume, options) =
+                (&mount["VolumeOptions"], &mount["VolumeOptions"]["DriverConfig"]["Options"]);
+            let server = text(&options["o"]).split(',').find(|option| option.starts_with("addr="));
+            [server.unwrap_or_default(), text(&options["device"]), text(&volume["Subpath"])]
+                .map(str::to_owned)
+        };
+        let name = &service.planned.name;
+        for old in storage(&service.planned.spec) {
+            let mut namesakes =
+                storage(service.drover.spec()).filter(|new| new["Source"] == old["Source"]).peekable();
+            if namesakes.peek().is_some() && namesakes.all(|new| location(new) != location(old)) {
+                self.findings.refusals.push(format!(
+                    "{name} mounts {} with another server, device or subpath in Drover than in Swarm: once the \
+                     original location has the data that you need, run `drover service rm {name}`",
+                    text(&old["Source"])
+                ));
+            }
+        }
+    }
+
+    /// An earlier version of a program may not read the data of a later one.
+    fn changed_image(&mut self, service: &Observation<'_>) {
+        let [old, new] = [service.swarm.spec(), service.drover.spec()].map(risk::image);
+        if !new.is_empty() && risk::tag(old) != risk::tag(new) {
+            self.findings
+                .warnings
+                .push(format!("{} returns from the image {new} to {old}", service.planned.name));
         }
     }
 

@@ -3,11 +3,12 @@
 use anyhow::{Context as _, Result, ensure};
 use client::{EngineClient, Route};
 use engine_json::Filters;
+use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use swarm_import::Service;
 
-use super::Transfer;
 use super::step::{InDrover, InSwarm, Status};
+use super::{CONCURRENT_REQUESTS, Transfer};
 use crate::node;
 use crate::record::{self, Record, TaskCounts};
 use crate::source::{get, items, text};
@@ -138,12 +139,17 @@ impl<'a> Transfer<'a> {
                 .tasks
                 .retain(|task| self.plan.node(text(&task["NodeID"])).is_none_or(|node| node.is_ready));
         }
+        let mut requests = Vec::new();
         for id in distinct(nodes) {
             let Some(node) = self.plan.node(&id) else { continue };
             if !self.group.has_storage && node.dockerd.is_none() {
                 continue;
             }
-            let dockerd = node::dockerd(drover, self.drover_node(&id)?, false).await;
+            let id = self.drover_node(&id)?;
+            requests.push(async move { (node, node::dockerd(drover, id, false).await) });
+        }
+        let mut responses = stream::iter(requests).buffer_unordered(CONCURRENT_REQUESTS);
+        while let Some((node, dockerd)) = responses.next().await {
             let dockerd =
                 dockerd.with_context(|| format!("list Docker's containers on {}", node.hostname))?;
             for service in &mut services {

@@ -51,7 +51,6 @@ impl Transfer<'_> {
         // A redirect ends with its service. After an interrupted switch, Swarm may lack part of the group.
         if self.observe_with_retries(context).await?.iter().all(|service| service.record.is_none()) {
             remove_from_drover(context, services).await?;
-            bail!("{failure}; Swarm was not stopped, and gets the requests again");
         }
         bail!("{failure}")
     }

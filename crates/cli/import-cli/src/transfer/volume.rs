@@ -2,12 +2,13 @@
 
 use anyhow::{Context as _, Result, ensure};
 use client::{Context, Route};
+use futures_util::future::join_all;
 use import_json::{Dockerd, Location};
 use swarm_import::Volume;
 
 use super::observation::Observation;
 use super::step::Goal;
-use super::{Transfer, binding, report};
+use super::{CONCURRENT_REQUESTS, Transfer, binding, report};
 use crate::node;
 use crate::source::{get, items};
 
@@ -15,7 +16,7 @@ impl Transfer<'_> {
     /// Returns the volumes to move. Fails if a move would fail, so that the group keeps running.
     pub async fn movable_volumes(
         &self,
-        context: &Context,
+        context: &mut Context,
         services: &[Observation<'_>],
     ) -> Result<Vec<Volume>> {
         let mut volumes = self.group.volumes.clone();
@@ -61,26 +62,43 @@ impl Transfer<'_> {
                     .with_context(|| format!("cannot move volume {} on {}", volume.name, node.hostname))?;
             }
         }
+        self.check_disk_space(context, services, &volumes).await?;
         Ok(volumes)
     }
 
-    /// Returns `true` if dockerd had the files when the command began.
+    /// Returns a volume as its node described it when the command began.
+    pub(super) fn on_node(&self, volume: &Volume) -> Option<&import_json::Volume> {
+        self.plan.node(&volume.node)?.dockerd.as_ref()?.volumes.iter().find(|found| found.name == volume.name)
+    }
+
     fn was_in_docker(&self, volume: &Volume) -> bool {
-        let dockerd = self.plan.node(&volume.node).and_then(|node| node.dockerd.as_ref());
-        (dockerd.iter().flat_map(|dockerd| &dockerd.volumes))
-            .any(|found| found.name == volume.name && found.location == Location::Docker)
+        self.on_node(volume).is_some_and(|found| found.location == Location::Docker)
+    }
+
+    pub(super) fn has_bound_volume(&self, service: &Observation<'_>) -> bool {
+        let mut replicas = self.group.volumes.iter().flat_map(|volume| &volume.replicas);
+        replicas.any(|replica| replica.service == service.planned.name)
     }
 
     pub(super) async fn move_volumes(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
         let (verb, target) =
             if self.goal == Goal::Revert { ("revert", "Docker") } else { ("import", "Drover") };
-        for volume @ Volume { name, node, .. } in volumes {
-            let description = format!("volume {name} on {} to {target}", self.hostname(node));
-            if self.goal != Goal::Revert || !self.was_in_docker(volume) {
-                report(context, &format!("Moving {description}"));
+        let describe = |volume: &Volume| {
+            format!("volume {} on {} to {target}", volume.name, self.hostname(&volume.node))
+        };
+        for batch in volumes.chunks(CONCURRENT_REQUESTS) {
+            let mut routes = Vec::new();
+            for volume in batch {
+                if self.goal != Goal::Revert || !self.was_in_docker(volume) {
+                    report(context, &format!("Moving {}", describe(volume)));
+                }
+                routes.push(node::volume_route(self.drover_node(&volume.node)?, &volume.name, verb));
             }
-            let route = node::volume_route(self.drover_node(node)?, name, verb);
-            node::follow(context, route).await.with_context(|| format!("move {description}"))?;
+            let responses = join_all(routes.into_iter().map(|route| context.engine.post_lines(route))).await;
+            for (volume, response) in batch.iter().zip(responses) {
+                let failed = || format!("move {}", describe(volume));
+                node::print_progress(context, response.with_context(failed)?).await.with_context(failed)?;
+            }
         }
         if self.goal == Goal::Revert {
             return Ok(());

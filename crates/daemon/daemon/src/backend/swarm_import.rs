@@ -5,7 +5,7 @@ use docker_api::backend::{ProgressStream, SwarmImport};
 use docker_api::{ApiError, Status};
 use engine_json::Progress;
 use futures_util::{StreamExt, stream};
-use import_node::{Detail, Error, Importer, Transfer};
+use import_node::{Error, Importer, InspectScope, Transfer};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -13,8 +13,8 @@ use super::Daemon;
 
 #[async_trait]
 impl SwarmImport for Daemon {
-    async fn inspect_dockerd(&self, detail: Detail) -> Result<import_json::Dockerd, ApiError> {
-        self.run_importer(move |importer| importer.inspect(detail)).await
+    async fn inspect_dockerd(&self, scope: InspectScope) -> Result<import_json::Dockerd, ApiError> {
+        self.run_importer(move |importer| importer.inspect(scope)).await
     }
 
     async fn take_over_port(&self, port: u16) -> Result<(), ApiError> {

@@ -7,7 +7,7 @@ use axum::extract::{Path, Request};
 use axum::response::Response;
 use control::find;
 use http::request::Parts;
-use import_node::{Detail, Transfer};
+use import_node::{InspectScope, Transfer};
 use model::Replicas;
 use node_client::VolumeClient;
 
@@ -33,10 +33,15 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn inspect(app: App, Name(node): Name, query: Query, parts: Parts) -> RouteResult {
-    let detail = if query.flag("volumes") { Detail::ContainersAndVolumes } else { Detail::Containers };
+    let scope = match (query.flag("volumes"), query.text("measure")) {
+        (false, "") => InspectScope::Containers,
+        (true, "") => InspectScope::Inventory,
+        (false, names) => InspectScope::DiskSpace(names.split(',').map(str::to_owned).collect()),
+        (true, _) => return Err(ApiError::bad_request("volumes and measure cannot be combined")),
+    };
     match forward(&app, &node, &parts).await? {
         Some(response) => Ok(response),
-        None => Ok(respond::ok(&app.backend.inspect_dockerd(detail).await?)),
+        None => Ok(respond::ok(&app.backend.inspect_dockerd(scope).await?)),
     }
 }
 

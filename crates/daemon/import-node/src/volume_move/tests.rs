@@ -148,6 +148,21 @@ fn two_copies_with_files_or_none_block_a_move() {
 }
 
 #[test]
+fn copy_needs_no_space_for_holes_links_and_the_original_that_it_replaces() {
+    let host = Host::new(OTHER_FILE_SYSTEM, "_data=");
+    host.sh("cd docker/db/_data; mkdir a; yes | head -c 1M >a/file; ln a/file link; ln -s .. up; truncate -s 9M sparse");
+    let volumes = host.open();
+    let volume = host.volume(&volumes);
+    let usages = || [volume.import_usage(), volume.revert_usage()].map(Result::unwrap);
+    assert_eq!(usages(), [DiskUsage { bytes: 1 << 20, inodes: 4 }, DiskUsage::default()]);
+
+    volume.detach().and_then(|()| volume.move_in(Labels::new(), &mut drop)).unwrap();
+    host.sh("yes | head -c 64K >drover/db/_data/new");
+
+    assert_eq!(usages(), [DiskUsage::default(), DiskUsage { bytes: 64 << 10, inodes: 1 }]);
+}
+
+#[test]
 fn full_disk_and_users_leave_the_files_where_they_are() {
     let host = Host::new(OTHER_FILE_SYSTEM, "_data.moving=rows");
     let volumes = host.open();

@@ -17,7 +17,7 @@ struct Switched {
 fn spec(name: &str, source: &str) -> Value {
     let kind = if source.starts_with('/') { "bind" } else { "volume" };
     json!({"Name": name, "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"Networks": [{"Target": "net"}],
-        "ContainerSpec": {"Mounts": [{"Type": kind, "Source": source, "Target": "/data"}]}}})
+        "ContainerSpec": {"Image": "db", "Mounts": [{"Type": kind, "Source": source, "Target": "/data"}]}}})
 }
 
 fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
@@ -31,7 +31,11 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
         services: vec![json!({"ID": "db", "Spec": spec("db", "data")})],
         copies: vec![json!({"Name": "data", "NodeID": "a", "Status": "bound", "Replicas": ["db.1"]})],
         volumes: vec![Volume { name: "data".into(), node: "a".into(), replicas }],
-        dockerd: import_json::Dockerd::default(),
+        dockerd: import_json::Dockerd {
+            tags: [("db:latest".into(), "id".into())].into(),
+            digests: vec!["sha256:1".into()],
+            ..Default::default()
+        },
     };
     change(&mut state);
     let (mut node, mut group, mut planned) = (Node::default(), Group::default(), Service::default());
@@ -131,6 +135,10 @@ fn service_that_swarm_cannot_place_is_refused() {
 #[test]
 fn replaced_volume_is_refused() {
     assert_refused("mounts restored in Drover", |state| state.services[0]["Spec"] = spec("db", "restored"));
+    assert_refused("another server, device or subpath", |state| {
+        state.services[0]["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] =
+            json!({"Subpath": "new"});
+    });
 }
 
 #[test]
@@ -155,4 +163,18 @@ fn service_that_runs_once_gets_a_warning() {
         findings(|state| state.original["TaskTemplate"]["RestartPolicy"]["Condition"] = json!("on-failure"));
 
     assert_eq!(found.warnings, ["the tasks of db have ended, and run again in Swarm"]);
+}
+
+#[test]
+fn missing_image_is_a_risk_and_another_one_gets_a_warning() {
+    for (image, risks, warnings) in [
+        ("docker.io/library/db", 0, 0),
+        ("db:latest@sha256:1", 0, 0),
+        ("db:latest@sha256:2", 1, 0),
+        ("db:1", 1, 1),
+    ] {
+        let found = findings(|state| state.original["TaskTemplate"]["ContainerSpec"]["Image"] = json!(image));
+
+        assert_eq!((found.risks.len(), found.warnings.len()), (risks, warnings), "{image}: {found:?}");
+    }
 }

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use docker_api::ApiError;
 use docker_api::backend::{ProgressStream, SwarmImport};
-use import_node::{Detail, Transfer};
+use import_node::{InspectScope, Transfer};
 
 use super::FakeEngine;
 
@@ -13,7 +13,7 @@ fn no_dockerd<T>() -> Result<T, ApiError> {
 
 #[async_trait]
 impl SwarmImport for FakeEngine {
-    async fn inspect_dockerd(&self, _detail: Detail) -> Result<import_json::Dockerd, ApiError> {
+    async fn inspect_dockerd(&self, _scope: InspectScope) -> Result<import_json::Dockerd, ApiError> {
         no_dockerd()
     }
 

@@ -1,0 +1,78 @@
+//! What stops a revert unless the user accepts it; pure.
+
+use clap::ValueEnum;
+use import_json::Dockerd;
+use serde_json::Value;
+use swarm_import::Node;
+
+use super::placement::obstacle;
+use crate::record::Record;
+use crate::source::text;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Risk {
+    AnonymousVolume,
+    MissingImage,
+}
+
+impl Risk {
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::AnonymousVolume => "save the files that you need, and add --accept-risk anonymous-volume",
+            Self::MissingImage => {
+                "pull or load it there, or add --accept-risk missing-image if Swarm can pull it"
+            }
+        }
+    }
+}
+
+/// Finds the files that are deleted with the tasks of a service in Drover.
+pub fn anonymous_volumes(service: &Value, nodes: &[Node]) -> Vec<(Risk, String)> {
+    let (name, mut risks) = (text(&service["Spec"]["Name"]), Vec::new());
+    for node in nodes {
+        let mounts = node.dockerd.iter().flat_map(|dockerd| &dockerd.anonymous_mounts);
+        for mount in mounts.filter(|mount| service["ID"] == mount.service_id) {
+            let problem = format!("{name} loses its anonymous volume {} on {}", mount.volume, node.hostname);
+            risks.push((Risk::AnonymousVolume, problem));
+        }
+    }
+    risks
+}
+
+/// Finds the nodes that need the image of a spec in Swarm, and lack it.
+///
+/// These are the eligible nodes that ran the service. If none is left, any eligible node with the image will do.
+pub fn missing_image(
+    spec: &Value,
+    record: &Record,
+    nodes: &[Node],
+    swarm_nodes: &[Value],
+) -> Option<(Risk, String)> {
+    let image = image(spec);
+    let is_eligible =
+        |node: &&Node| swarm_nodes.iter().any(|it| it["ID"] == node.swarm_id && obstacle(spec, it).is_none());
+    let lacks_image = |node: &&Node| node.dockerd.as_ref().is_some_and(|dockerd| !has_image(dockerd, image));
+    let (former, others): (Vec<&Node>, Vec<&Node>) =
+        nodes.iter().filter(is_eligible).partition(|node| record.nodes.contains(&node.swarm_id));
+    let needed = if former.is_empty() && others.iter().all(lacks_image) { others } else { former };
+    let hosts: Vec<&str> =
+        needed.into_iter().filter(lacks_image).map(|node| node.hostname.as_str()).collect();
+    let problem =
+        format!("Docker lacks the image {image} of {} on {}", text(&spec["Name"]), hosts.join(", "));
+    (record.running > 0 && !hosts.is_empty()).then_some((Risk::MissingImage, problem))
+}
+
+pub fn image(spec: &Value) -> &str {
+    text(&spec["TaskTemplate"]["ContainerSpec"]["Image"])
+}
+
+/// Returns the name of an image as dockerd lists it, without a digest.
+pub fn tag(image: &str) -> String {
+    image_reference::familiar(image.split_once('@').map_or(image, |(name, _)| name))
+}
+
+fn has_image(dockerd: &Dockerd, image: &str) -> bool {
+    let digest = image.split_once('@').map_or(image, |(_, digest)| digest);
+    dockerd.digests.iter().any(|known| known == digest)
+        || digest == image && dockerd.tags.contains_key(&tag(image))
+}
