@@ -120,7 +120,8 @@ impl Host {
     fn create_services(&self, count: usize) -> Result<()> {
         for first in (0..count).step_by(SERVICES_PER_STACK) {
             let mut services = String::new();
-            for number in first..count.min(first + SERVICES_PER_STACK) {
+            // All stacks have the same aliases, as real ones have `web` and `db`.
+            for number in 0..SERVICES_PER_STACK.min(count - first) {
                 writeln!(
                     services,
                     "  s{number}: {{image: busybox, environment: [N={number}], deploy: {{replicas: 0}}}}"

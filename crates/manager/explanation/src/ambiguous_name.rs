@@ -21,30 +21,55 @@ struct Owner<'a> {
 /// Returns a warning for each ambiguous name that a stored service has, or that its tasks resolve.
 pub fn ambiguous_name_warnings(view: &View, id: ServiceId) -> Vec<String> {
     let Some(spec) = view.service(id).map(|service| &service.spec) else { return Vec::new() };
-    let own_networks: BTreeSet<&str> = networks(spec).collect();
-    let own_stack = stack(spec);
-    let others = || view.services().map(|other| &other.spec).filter(|other| stack(other) != own_stack);
-    if own_networks.is_empty() || others().next().is_none() {
+    if spec.task.networks.is_empty() || view.services().all(|other| stack(&other.spec) == stack(spec)) {
         return Vec::new();
     }
-    let scopes = scopes(view, &own_networks);
-    let visible: BTreeSet<&str> = scopes.iter().flatten().copied().collect();
-    // A stack that shares no network needs no index of names.
-    if !others().flat_map(networks).any(|network| visible.contains(network)) {
-        return Vec::new();
-    }
-    let mut warnings = Vec::new();
-    for (name, owners) in owners_by_name(view, &visible) {
-        let mut involved = conflicts_as_owner(spec, &owners, &scopes);
-        if involved.is_empty() {
-            involved = conflicts_as_client(own_stack, &own_networks, &owners);
+    AmbiguousNames::new(view, &[spec]).warnings(spec)
+}
+
+/// An index for the warnings of many services, which reads the other services only once.
+pub struct AmbiguousNames<'a> {
+    /// For each network of these services, the networks that share a scope with it.
+    visible: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    /// The names that have owners in several stacks.
+    owners: BTreeMap<String, Vec<Owner<'a>>>,
+}
+
+impl<'a> AmbiguousNames<'a> {
+    /// Indexes the names that concern some stored services.
+    pub fn new(view: &'a View, specs: &[&'a ServiceSpec]) -> Self {
+        let own: BTreeSet<&str> = specs.iter().flat_map(|spec| networks(spec)).collect();
+        let mut visible: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for scope in scopes(view, &own) {
+            for network in scope.intersection(&own) {
+                visible.entry(network).or_default().extend(&scope);
+            }
         }
-        if !involved.is_empty() {
-            warnings.push(message(&name, &involved));
-        }
+        let all: BTreeSet<&str> = visible.values().flatten().copied().collect();
+        let attached = view.services().filter(|service| networks(&service.spec).any(|it| all.contains(it)));
+        let stacks: BTreeSet<_> = attached.map(|service| stack(&service.spec)).collect();
+        // A stack that shares no network needs no index of names.
+        let mut owners = if stacks.len() > 1 { owners_by_name(view, &all) } else { BTreeMap::new() };
+        owners.retain(|_, owners| owners.iter().any(|owner| owner.stack != owners[0].stack));
+        Self { visible, owners }
     }
-    truncate(&mut warnings, "more names are ambiguous");
-    warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
+
+    /// Returns the [`ambiguous_name_warnings`] of one of these services.
+    pub fn warnings(&self, spec: &ServiceSpec) -> Vec<String> {
+        let (own_stack, own_networks) = (stack(spec), networks(spec).collect());
+        let mut warnings = Vec::new();
+        for (name, owners) in &self.owners {
+            let mut involved = conflicts_as_owner(spec, owners, &self.visible);
+            if involved.is_empty() {
+                involved = conflicts_as_client(own_stack, &own_networks, owners);
+            }
+            if !involved.is_empty() {
+                warnings.push(message(name, &involved));
+            }
+        }
+        truncate(&mut warnings, "more names are ambiguous");
+        warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
+    }
 }
 
 fn stack(spec: &ServiceSpec) -> Option<&str> {
@@ -95,12 +120,11 @@ fn owners_by_name<'a>(view: &'a View, networks: &BTreeSet<&str>) -> BTreeMap<Str
 fn conflicts_as_owner<'a>(
     spec: &ServiceSpec,
     owners: &[Owner<'a>],
-    scopes: &BTreeSet<BTreeSet<&str>>,
+    visible: &BTreeMap<&str, BTreeSet<&str>>,
 ) -> BTreeSet<Owner<'a>> {
     let mut involved = BTreeSet::new();
     for own in owners.iter().filter(|owner| owner.service == spec.name).collect::<BTreeSet<_>>() {
-        let visible: BTreeSet<&str> =
-            scopes.iter().filter(|scope| scope.contains(own.network)).flatten().copied().collect();
+        let Some(visible) = visible.get(own.network) else { continue };
         for other in owners.iter().filter(|other| other.stack != own.stack && visible.contains(other.network))
         {
             involved.extend([*own, *other]);
@@ -161,7 +185,11 @@ mod tests {
 
     fn warnings(services: &str, service: &str) -> Vec<String> {
         let view = testkit::notation::parse(&format!("net a | net b | net p | {services}"));
-        ambiguous_name_warnings(&view, view.service_by_name(service).unwrap().id)
+        let service = view.service_by_name(service).unwrap();
+        let all: Vec<_> = view.services().map(|service| &service.spec).collect();
+        let warnings = ambiguous_name_warnings(&view, service.id);
+        assert_eq!(AmbiguousNames::new(&view, &all).warnings(&service.spec), warnings);
+        warnings
     }
 
     #[test]

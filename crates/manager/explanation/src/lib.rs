@@ -32,7 +32,7 @@ use std::sync::Arc;
 use model::{Mode, NodeId, Service, Task, TaskState, Timestamp};
 use store::View;
 
-pub use ambiguous_name::ambiguous_name_warnings;
+pub use ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use capacity::{PlacementLimit, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
 pub use failure::FailureCause;

@@ -41,9 +41,11 @@ async fn dry_run(
         }
         trial.put_service(spec)?;
     }
-    for service in names.iter().filter_map(|name| trial.view().service_by_name(name)) {
-        let ambiguous = explanation::ambiguous_name_warnings(trial.view(), service.id);
-        warnings.entry(service.spec.name.clone()).or_default().extend(ambiguous);
+    let specs: Vec<_> =
+        names.iter().filter_map(|name| Some(&trial.view().service_by_name(name)?.spec)).collect();
+    let ambiguous_names = explanation::AmbiguousNames::new(trial.view(), &specs);
+    for spec in specs {
+        warnings.entry(spec.name.clone()).or_default().extend(ambiguous_names.warnings(spec));
     }
     let mut nodes = Vec::new();
     for (node, availability) in &availability {
