@@ -197,13 +197,9 @@ impl SpecChange<'_> {
         })
     }
 
-    /// Warns about new volumes that stand for a directory of the host, unless a constraint chooses the host.
+    /// Warns about new volumes that stand for a directory of the host, unless constraints allow only one node.
     fn unbound_directories(&self) -> Option<String> {
-        let is_constrained =
-            self.spec.task.placement.as_ref().is_some_and(|placement| !placement.constraints.is_empty());
-        let may_move = self.spec.mode.has_slots()
-            && !self.spec.labels.extensions().has_volumes_per_node
-            && !is_constrained;
+        let may_move = self.spec.mode.has_slots() && !self.spec.labels.extensions().has_volumes_per_node;
         let is_directory = |volume: &VolumeName<'_>| {
             let driver = volume.mount.named_volume().and_then(|options| options.driver.as_ref());
             let flags = driver.and_then(|(_, options)| options.get("o"));
@@ -213,7 +209,8 @@ impl SpecChange<'_> {
         };
         let volumes = VolumeName::all(self.view, self.spec).filter(is_directory);
         let names = short_list(volumes.map(|volume| format!("volume {}", volume.mount.source)).collect())?;
-        (may_move && self.view.node_count() > 1).then(|| {
+        let allowed_nodes = self.view.nodes().filter(|node| matches_constraints(self.spec, node));
+        (may_move && allowed_nodes.count() > 1).then(|| {
             format!(
                 "replicas are not bound to {names}, a directory of whichever node runs them: unless all nodes share \
                  that directory, add a constraint for the node with the data"

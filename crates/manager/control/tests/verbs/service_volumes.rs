@@ -222,6 +222,7 @@ fn directory_of_the_host_gets_a_warning_unless_a_constraint_chooses_the_node() {
         Some("replicas are not bound to volume data"),
     );
     check_warning(&view, &with_flags("db volume=data where=node.hostname==a", "bind"), None);
+    check_warning(&view, &with_flags("db volume=data where=node.hostname!=c", "bind"), Some("are not bound"));
     check_warning(&view, &with_flags("db volume=data", "addr=192.0.2.1"), None);
     check_warning(&notation::parse("node a"), &with_flags("db volume=data", "bind"), None);
 }
