@@ -1,6 +1,6 @@
 //! The dry run of a plan on a manager, which knows what it refuses and where tasks would run.
 
-use anyhow::Result;
+use anyhow::{Result, anyhow, ensure};
 use client::{Context, Error, Route};
 use serde_json::{Value, json};
 use swarm_import::Plan;
@@ -13,12 +13,12 @@ type Outcome = Result<Value, String>;
 
 /// Adds the findings of a dry run to one group of a plan, or to all.
 pub(crate) async fn check(context: &Context, plan: &mut Plan, group: Option<&str>) -> Result<()> {
-    let mut request = json!({"Networks": [], "Services": []});
     let networks = plan.objects.iter().enumerate();
     let (indexes, networks): (Vec<_>, Vec<_>) =
         networks.filter_map(|(index, object)| Some((index, plan.network_to_validate(object)?))).unzip();
-    for (index, outcome) in indexes.into_iter().zip(add(context, &mut request, "Networks", &networks).await?)
-    {
+    let outcomes = find_refusals(context, &networks, &|part| json!({"Networks": part})).await?;
+    let networks = accepted(&networks, &outcomes);
+    for (index, outcome) in indexes.into_iter().zip(outcomes) {
         if let Err(reason) = outcome {
             plan.refuse_object(index, &reason);
         }
@@ -36,8 +36,8 @@ pub(crate) async fn check(context: &Context, plan: &mut Plan, group: Option<&str
         }
     }
     let mut outcomes = Vec::new();
-    for batch in batches {
-        outcomes.extend(add(context, &mut request.clone(), "Services", &batch).await?);
+    for batch in batches.iter().filter(|batch| !batch.is_empty()) {
+        outcomes.extend(forecast_services(context, &networks, batch).await?);
     }
     for ((index, member), outcome) in positions.into_iter().zip(outcomes) {
         let service = &mut plan.groups[index].services[member];
@@ -49,32 +49,65 @@ pub(crate) async fn check(context: &Context, plan: &mut Plan, group: Option<&str
     Ok(())
 }
 
-/// Adds the objects that the manager accepts to a list of the request, and returns the outcome of each. A manager does
-/// not name the object that it refuses, so that a refused part is halved.
-async fn add(context: &Context, request: &mut Value, list: &str, objects: &[Value]) -> Result<Vec<Outcome>> {
-    let (mut outcomes, mut accepted, mut parts) = (Vec::new(), Vec::new(), vec![objects]);
-    while let Some(part) = parts.pop().filter(|part| !part.is_empty()) {
-        request[list] = [&accepted[..], part].concat().into();
-        match context.engine.post_raw(Route::new("/drover/forecast"), request).await {
-            Ok(_) => {
-                accepted.extend_from_slice(part);
-                outcomes.resize(outcomes.len() + part.len(), Ok(Value::Null));
+/// Returns the outcome of each service. This takes one request unless some are refused.
+async fn forecast_services(context: &Context, networks: &[&Value], specs: &[Value]) -> Result<Vec<Outcome>> {
+    // Names make the manager simulate the cluster, which the search for refusals does not need.
+    let with_names = |specs: Vec<&Value>| {
+        let names: Vec<&Value> = specs.iter().map(|spec| &spec["Name"]).collect();
+        json!({"Networks": networks, "Services": specs, "Names": names})
+    };
+    let mut outcomes = vec![Ok(Value::Null); specs.len()];
+    let mut response = dry_run(context, &with_names(accepted(specs, &outcomes))).await?;
+    if response.is_err() {
+        outcomes =
+            find_refusals(context, specs, &|part| json!({"Networks": networks, "Services": part})).await?;
+        response = dry_run(context, &with_names(accepted(specs, &outcomes))).await?;
+    }
+    let forecasts = response.map_err(|reason| anyhow!("check the services in a dry run: {reason}"))?;
+    ensure!(forecasts.len() == outcomes.iter().flatten().count(), "the dry run has omitted services");
+    outcomes.iter_mut().flatten().zip(forecasts).for_each(|(outcome, forecast)| *outcome = forecast);
+    Ok(outcomes)
+}
+
+/// Finds the refused objects by bisection, since a manager does not name them.
+///
+/// The first pass sends each part alone, which keeps requests small. The second one adds the accepted objects before
+/// the part, and so finds conflicts between objects.
+async fn find_refusals(
+    context: &Context,
+    objects: &[Value],
+    request: &(dyn Fn(&[&Value]) -> Value + Sync),
+) -> Result<Vec<Outcome>> {
+    let mut outcomes = vec![Ok(Value::Null); objects.len()];
+    for is_cumulative in [false, true] {
+        let mut parts = vec![(0_usize, objects.len())];
+        while let Some((start, end)) = parts.pop() {
+            if outcomes[start..end].iter().all(Result::is_err) {
+                continue;
             }
-            Err(Error::ErrorResponse { status, message, .. }) if status.as_u16() != 503 => match part.len() {
-                1 => outcomes
-                    .push(Err(message.split_once(" desc = ").map_or(&*message, |(_, text)| text).into())),
-                length => parts.extend([&part[length / 2..], &part[..length / 2]]),
-            },
-            Err(error) => return Err(error.into()),
+            let first = if is_cumulative { 0 } else { start };
+            match dry_run(context, &request(&accepted(&objects[first..end], &outcomes[first..end]))).await? {
+                Ok(_) if end - start == objects.len() => return Ok(outcomes),
+                Ok(_) => {}
+                Err(reason) if end - start == 1 => outcomes[start] = Err(reason),
+                Err(_) => parts.extend([(start.midpoint(end), end), (start, start.midpoint(end))]),
+            }
         }
     }
-    let names: Vec<Value> = accepted.iter().map(|object| object["Name"].clone()).collect();
-    request[list] = accepted.into();
-    // Names make the manager simulate the cluster, which is therefore done once.
-    if list == "Services" && !names.is_empty() {
-        request["Names"] = names.into();
-        let forecasts: Vec<Value> = context.engine.post(Route::new("/drover/forecast"), request).await?;
-        outcomes.iter_mut().flatten().zip(forecasts).for_each(|(outcome, forecast)| *outcome = forecast);
-    }
     Ok(outcomes)
+}
+
+fn accepted<'a>(objects: &'a [Value], outcomes: &[Outcome]) -> Vec<&'a Value> {
+    objects.iter().zip(outcomes).filter(|(_, outcome)| outcome.is_ok()).map(|(object, _)| object).collect()
+}
+
+/// Returns the forecasts for the names in a request, or the reason for which the manager refuses it.
+async fn dry_run(context: &Context, request: &Value) -> Result<Result<Vec<Value>, String>> {
+    match context.engine.post(Route::new("/drover/forecast"), request).await {
+        Ok(forecasts) => Ok(Ok(forecasts)),
+        Err(Error::ErrorResponse { status, message, .. }) if status.as_u16() != 503 => {
+            Ok(Err(message.split_once(" desc = ").map_or(&*message, |(_, text)| text).into()))
+        }
+        Err(error) => Err(error.into()),
+    }
 }
