@@ -96,6 +96,29 @@ fn switched_stack_differs_only_as_planned_and_its_file_keeps_its_objects() {
     assert_eq!(eventually(60, "the task runs", || read_files("drover").into_result()).0, files);
     assert_eq!(inspect("drover")[1]["Endpoint"]["Ports"], original[1]["Endpoint"]["Ports"]);
     sh("drover swarm import plan").prints(&["Group shop: switched", "keep     secret shop_key"]);
+    risks_block_a_switch_until_each_is_accepted(&swarm);
+}
+
+fn risks_block_a_switch_until_each_is_accepted(swarm: &Swarm) {
+    let import = |arguments: &str| swarm.sh("m1", &format!("drover swarm import {arguments}"));
+    let docker = |arguments: &str| swarm.docker("m1", arguments).success();
+    let create = "service create -d --no-resolve-image --init -l com.docker.stack.namespace=blog";
+    docker(&format!("{create} --name cache --mount dst=/data busybox sleep 3600"));
+    docker(&format!("{create} --name seed --restart-condition on-failure busybox true"));
+    swarm.wait_until_running("cache", 1);
+    eventually(60, "the seed has completed", || {
+        swarm.sh("m1", "docker service ps seed | grep Complete").into_result()
+    });
+    let specs = || docker("service inspect -f '{{json .Spec}}' cache seed");
+    let (original, flag) = (specs(), "--accept-risk anonymous-volume,rerun");
+
+    import("plan").prints(&["Group blog: blocked", flag]);
+    import("switch blog").fails_with(&["[anonymous-volume] service cache", "[rerun] service seed", flag]);
+    import("switch blog --overlap --accept-risk rerun").fails_with(&["[anonymous-volume]"]);
+
+    assert_eq!(specs(), original);
+    import(&format!("switch blog {flag}")).success();
+    import("plan").prints(&["Group blog: switched"]);
 }
 
 fn prepare_follows_the_swarm(swarm: &Swarm) {

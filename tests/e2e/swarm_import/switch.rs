@@ -17,6 +17,9 @@ redis-server --dir /data --appendonly yes --appendfsync always --protected-mode 
 wait
 "#;
 
+/// The import cannot know that the hosts share `/witness`.
+const SWITCH: &str = "switch --accept-risk host-path";
+
 #[test]
 fn database_survives_killed_switches_and_reverts() {
     let swarm = Swarm::start("import-switch", 2, 0);
@@ -29,19 +32,21 @@ fn database_survives_killed_switches_and_reverts() {
     assert_eq!(increment(&swarm), ":1");
 
     import(&swarm, "switch shop --overlap").fails_with(&["without --overlap"]);
-    kill_at(&swarm, "switch", "Stopping db");
+    import(&swarm, "switch shop").fails_with(&["[host-path] service db"]);
+    kill_at(&swarm, SWITCH, "Stopping db");
     swarm.lab.drover("m2", "swarm import revert shop").fails_with(&["running on m1"]);
-    kill_at(&swarm, "switch", "Waiting for");
+    kill_at(&swarm, SWITCH, "Waiting for");
     kill_at(&swarm, "revert", "Waiting for db to start");
     for step in ["Waiting for", "Moving volume", "Creating db"] {
-        kill_at(&swarm, "switch", step);
+        kill_at(&swarm, SWITCH, step);
     }
+    // Services that have stopped in Swarm need no further consent.
     import(&swarm, "switch shop").prints(&["shop runs in Drover"]);
     check_refused_revert(&swarm);
     assert_eq!(increment(&swarm), ":2");
 
     kill_at(&swarm, "revert", "Waiting for");
-    kill_at(&swarm, "switch", "Waiting for db to start");
+    kill_at(&swarm, SWITCH, "Waiting for db to start");
     for step in ["Removing db", "Moving volume", "Starting shards"] {
         kill_at(&swarm, "revert", step);
     }
@@ -52,7 +57,7 @@ fn database_survives_killed_switches_and_reverts() {
 
     let second_command = "flock /run/drover-import.lock drover swarm import switch shop";
     swarm.sh("m1", second_command).fails_with(&["another switch or revert"]);
-    swarm.lab.drover("m2", "swarm import switch shop").prints(&["shop runs in Drover"]);
+    swarm.lab.drover("m2", &format!("swarm import {SWITCH} shop")).prints(&["shop runs in Drover"]);
     assert_eq!(increment(&swarm), ":4");
     import(&swarm, "finish").fails_with(&["other is not switched"]);
     import(&swarm, "switch other").success();

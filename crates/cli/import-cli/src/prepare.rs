@@ -18,45 +18,54 @@ pub struct Arguments {
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let state = Source::open(&arguments.source).await?.read().await?;
-    let mut plan = load_with_nodes(context, &state, Options::default()).await?;
+    let mut plan = load_and_update_nodes(context, &state, Options::default()).await?;
     validation::check(context, &mut plan, None).await?;
     let groups: Vec<&Group> = plan.groups.iter().filter(|group| !group.is_switched()).collect();
     let refusals = plan.objects.iter().flat_map(Object::findings).filter(|it| it.level == Level::Refused);
     refusals.for_each(|refusal| context.console.write_error_line(&format!("warning: skipped {refusal}")));
     apply(context, &plan, &Vec::from_iter(0..plan.objects.len()), &groups).await?;
     for group in groups {
-        let status =
-            if group.refusals().is_empty() { "ready" } else { "refused: see 'drover swarm import plan'" };
+        let status = match (&group.refusals()[..], &group.risks()[..]) {
+            ([], []) => "ready",
+            ([], _) => "blocked by risks: see 'drover swarm import plan'",
+            _ => "refused: see 'drover swarm import plan'",
+        };
         context.console.write_line(&format!("Group {} is {status}", escape::line(&group.name)))?;
     }
     Ok(())
 }
 
-/// Prepares one group unless it is refused, and returns a plan with the final specs of its services.
-pub(crate) async fn group(
+/// Prepares one group unless it is refused.
+pub(crate) async fn run_for_group(
     context: &mut Context,
     state: &State,
     options: Options,
     name: &str,
-) -> Result<Plan> {
-    let mut plan = load_with_nodes(context, state, options).await?;
+) -> Result<()> {
+    let mut plan = load_and_update_nodes(context, state, options).await?;
     let missing = || format!("the swarm has no stack or service {name}");
     let name = plan.group(name).with_context(missing)?.name.clone();
     validation::check(context, &mut plan, Some(&name)).await?;
     let group = plan.group(&name).with_context(missing)?;
-    if let refusals @ [_, ..] = &group.refusals()[..] {
-        bail!("group {} is refused:\n{}", escape::line(&name), refusals.join("\n"));
-    }
-    for finding in group.findings().filter(|finding| matches!(finding.level, Level::Warning | Level::Ignored))
+    check_not_refused(group)?;
+    for finding in group
+        .findings()
+        .filter(|finding| matches!(finding.level, Level::Risk(_) | Level::Warning | Level::Ignored))
     {
         context.console.write_error_line(&format!("warning: {finding}"));
     }
-    apply(context, &plan, &group.objects, &[group]).await?;
-    plan::load(context, state, options).await
+    apply(context, &plan, &group.objects, &[group]).await
+}
+
+pub(crate) fn check_not_refused(group: &Group) -> Result<()> {
+    match &group.refusals()[..] {
+        [] => Ok(()),
+        refusals => bail!("group {} is refused:\n{}", escape::line(&group.name), refusals.join("\n")),
+    }
 }
 
 /// Updates the nodes first, since the dry run needs their labels to place tasks.
-async fn load_with_nodes(context: &mut Context, state: &State, options: Options) -> Result<Plan> {
+async fn load_and_update_nodes(context: &mut Context, state: &State, options: Options) -> Result<Plan> {
     let mut plan = plan::load(context, state, options).await?;
     for node in &mut plan.nodes {
         let (Some(id), Some((version, spec))) = (&node.id, node.update.take()) else { continue };
@@ -72,11 +81,11 @@ async fn load_with_nodes(context: &mut Context, state: &State, options: Options)
 async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[&Group]) -> Result<()> {
     let mut failures = Vec::new();
     for object in plan.objects.iter().filter(|object| object.releases_subnet()) {
-        failures.extend(remove(context, object).await.err());
+        failures.extend(remove_object(context, object).await.err());
     }
     for (index, object) in plan.objects.iter().enumerate() {
         if object.releases_subnet() || objects.contains(&index) && !object.is_refused() {
-            failures.extend(write(context, object).await.err());
+            failures.extend(write_object(context, object).await.err());
         }
     }
     for volume in groups.iter().flat_map(|group| &group.external_volumes) {
@@ -91,14 +100,14 @@ async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[
     if lines.is_empty() { Ok(()) } else { bail!(lines.join("\n")) }
 }
 
-async fn remove(context: &mut Context, object: &Object) -> Result<()> {
+async fn remove_object(context: &mut Context, object: &Object) -> Result<()> {
     let (kind, name) = (object.kind.as_str(), escape::line(&object.name));
     let route = Route::new(format!("/{kind}s/{}", object.id));
     context.engine.delete(route).await.with_context(|| format!("remove {kind} {name}"))?;
     Ok(context.console.write_line(&format!("Removed outdated {kind} {name}"))?)
 }
 
-async fn write(context: &mut Context, object: &Object) -> Result<()> {
+async fn write_object(context: &mut Context, object: &Object) -> Result<()> {
     let (kind, name) = (object.kind.as_str(), escape::line(&object.name));
     let (route, done) = match object.action {
         Action::Keep | Action::Remove => return Ok(()),
@@ -109,7 +118,7 @@ async fn write(context: &mut Context, object: &Object) -> Result<()> {
         ),
     };
     if object.action == Action::Replace && object.kind != Kind::Network {
-        remove(context, object).await?;
+        remove_object(context, object).await?;
     }
     match context.engine.post_raw(route, &object.body).await {
         Ok(_) => Ok(context.console.write_line(&format!("{done} {kind} {name}"))?),

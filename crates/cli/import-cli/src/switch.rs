@@ -2,8 +2,9 @@
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::Context;
-use swarm_import::{Group, Options};
+use swarm_import::{Finding, Group, Options, Risk};
 
 use crate::lock::Lock;
 use crate::source::{Source, items, text};
@@ -21,8 +22,16 @@ pub struct Arguments {
     /// Also create the jobs that have completed, which runs them again
     #[arg(long)]
     completed_jobs: bool,
+    /// Switch despite these risks that `plan` shows, separated by commas
+    #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = risk_parser())]
+    accept_risk: Vec<Risk>,
     #[command(flatten)]
     transfer: TransferArguments,
+}
+
+fn risk_parser() -> impl TypedValueParser<Value = Risk> {
+    PossibleValuesParser::new(Risk::ALL.map(Risk::as_str))
+        .try_map(|name| Risk::ALL.into_iter().find(|risk| risk.as_str() == name).ok_or("unknown risk"))
 }
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -54,22 +63,37 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
                 && (service.planned.is_skipped || !service.drover.service.is_null())
         };
         if !services.iter().all(is_complete) {
+            prepare::check_not_refused(group)?;
+            check_risks(group, &arguments.accept_risk)?;
             let members = state
                 .services
                 .iter()
                 .filter(|stored| group.services.iter().any(|own| own.swarm_id == stored.id));
             let specs = Some(members.map(|service| service.json["Spec"].clone()).collect::<Vec<_>>());
             if prepared != specs {
-                prepare::group(context, &state, options, &arguments.transfer.group).await?;
+                prepare::run_for_group(context, &state, options, &arguments.transfer.group).await?;
                 prepared = specs;
                 continue;
             }
-            ensure!(group.refusals().is_empty(), "{}", group.refusals().join("\n"));
         }
         let volumes = transfer.movable_volumes(context, &services).await?;
         transfer.run(context, &volumes).await?;
         return transfer.report_result(context).await;
     }
+}
+
+/// Fails if the group has a risk that the user has not accepted.
+fn check_risks(group: &Group, accepted: &[Risk]) -> Result<()> {
+    let unaccepted = group.findings().filter(|it| it.risk().is_some_and(|risk| !accepted.contains(&risk)));
+    let lines: Vec<String> = unaccepted.map(Finding::to_string).collect();
+    ensure!(
+        lines.is_empty(),
+        "group {} is blocked:\n{}\nResolve the risks in Swarm, or switch with {}",
+        format::escape::line(&group.name),
+        lines.join("\n"),
+        Risk::flag(&group.risks())
+    );
+    Ok(())
 }
 
 fn check_no_running_job(service: &Observation<'_>) -> Result<()> {

@@ -1,10 +1,14 @@
 //! Services that behave differently although their spec stays the same, and those that Drover can replace.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
-use crate::json::{at, entries, list, text};
+use crate::json::{at, entries, list, number, text};
 use crate::service::{has_ended, is_job};
-use crate::{Cluster, Level, Service};
+use crate::{Cluster, Level, Risk, Service};
+
+const RESTART_CONDITION: &str = "/TaskTemplate/RestartPolicy/Condition";
 
 /// The last part of the name of an image, and what replaces it.
 const REPLACEMENTS: [(&str, &str); 2] = [
@@ -25,7 +29,7 @@ pub(crate) fn is_cronjob(spec: &Value) -> bool {
     spec["Labels"]["swarm.cronjob.schedule"].is_string()
 }
 
-pub(crate) fn add(source: &Value, tasks: &[&Value], cluster: &Cluster, service: &mut Service) {
+pub(crate) fn check(source: &Value, tasks: &[&Value], cluster: &Cluster, service: &mut Service) {
     let Service { spec, findings, image, .. } = service;
     let is_true =
         |value: &Value| value.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true);
@@ -45,12 +49,16 @@ pub(crate) fn add(source: &Value, tasks: &[&Value], cluster: &Cluster, service: 
     } else if is_cronjob(spec) {
         let message = "its schedule needs swarm-cronjob in Drover, or 'drover swarm update --cronjob-labels' before the \
                        switch. Without that setting, it also runs once at the switch unless it has 0 replicas";
-        findings.add(Level::Warning, message);
+        findings
+            .add(if replicas(spec) == Some(0) { Level::Warning } else { Level::Risk(Risk::Rerun) }, message);
     } else if is_job(spec) {
         findings.add(Level::Warning, "the job runs again from its start");
-    } else if text(spec, "/TaskTemplate/RestartPolicy/Condition") == "none" || has_exited_replica(spec, tasks)
-    {
-        findings.add(Level::Warning, "its tasks start again, also those that have exited");
+    } else if has_exited_replica(spec, tasks) {
+        let message =
+            "its tasks start again, also those that have exited: remove the service, or scale it to 0";
+        findings.add(Level::Risk(Risk::Rerun), message);
+    } else if text(spec, RESTART_CONDITION) == "none" && replicas(spec) != Some(0) {
+        findings.add(Level::Warning, "its running tasks start again, despite the restart condition none");
     }
     if list(spec, "/TaskTemplate/ContainerSpec/Hosts")
         .iter()
@@ -68,20 +76,29 @@ pub(crate) fn add(source: &Value, tasks: &[&Value], cluster: &Cluster, service: 
         text(source, "/UpdateStatus/State")
     {
         let message = format!(
-            "its update is unfinished ({state}): all tasks start with the newest spec, which may be broken"
+            "its update is unfinished ({state}): all tasks start with the newest spec, which may be broken; \
+             complete the update, or roll it back"
         );
-        findings.add(Level::Warning, &message);
+        findings.add(Level::Risk(Risk::UnfinishedUpdate), &message);
     }
+}
+
+/// Returns the number of replicas of a replicated service.
+fn replicas(spec: &Value) -> Option<u64> {
+    at(spec, "/Mode/Replicated").is_object().then(|| number(spec, "/Mode/Replicated/Replicas"))
 }
 
 /// Returns `true` if the restart policy has left a task that has exited without a replacement.
 fn has_exited_replica(spec: &Value, tasks: &[&Value]) -> bool {
-    let replica = if at(spec, "/Mode/Global").is_object() { "NodeID" } else { "Slot" };
-    let is_replaced =
-        |task: &Value| tasks.iter().any(|other| other[replica] == task[replica] && !has_ended(other));
-    tasks.iter().any(|task| {
-        matches!(text(task, "/Status/State"), "complete" | "failed")
-            && task["DesiredState"] != "remove"
-            && !is_replaced(task)
-    })
+    let may_give_up = matches!(text(spec, RESTART_CONDITION), "none" | "on-failure")
+        || number(spec, "/TaskTemplate/RestartPolicy/MaxAttempts") > 0;
+    let key = if at(spec, "/Mode/Global").is_object() { "NodeID" } else { "Slot" };
+    let tasks = || tasks.iter().filter(|task| task["DesiredState"] != "remove");
+    let active: BTreeSet<String> =
+        tasks().filter(|task| !has_ended(task)).map(|task| task[key].to_string()).collect();
+    let mut exited = tasks().filter(|task| matches!(text(task, "/Status/State"), "complete" | "failed"));
+    // Slots that were scaled down may keep their history.
+    may_give_up
+        && replicas(spec).is_none_or(|count| count > active.len() as u64)
+        && exited.any(|task| !active.contains(&task[key].to_string()))
 }

@@ -6,6 +6,8 @@ use engine_json::ApiVersion;
 use ignored_fields::{Handling, RequestBody};
 use serde_json::Value;
 
+use crate::Risk;
+
 /// A statement about one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
@@ -20,6 +22,8 @@ pub struct Finding {
 pub enum Level {
     /// The object cannot be imported, nor can a group that needs it.
     Refused,
+    /// The group is switched only if the user accepts this risk.
+    Risk(Risk),
     Warning,
     /// A setting has no effect in Drover.
     Ignored,
@@ -32,6 +36,7 @@ impl Level {
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Refused => "refused",
+            Self::Risk(_) => "risk",
             Self::Warning => "warning",
             Self::Ignored => "ignored",
             Self::Changed => "changed",
@@ -40,8 +45,17 @@ impl Level {
     }
 }
 
+impl Finding {
+    pub fn risk(&self) -> Option<Risk> {
+        if let Level::Risk(risk) = self.level { Some(risk) } else { None }
+    }
+}
+
 impl Display for Finding {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(risk) = self.risk() {
+            write!(formatter, "[{}] ", risk.as_str())?;
+        }
         write!(formatter, "{}: {}", format::escape::line(&self.object), format::escape::line(&self.message))
     }
 }
@@ -59,7 +73,7 @@ impl Findings {
     }
 
     /// Starts with the fields of an object that the reader does not know.
-    pub fn of(kind: &str, object: &swarm_state::Object) -> Self {
+    pub fn with_unknown_fields(kind: &str, object: &swarm_state::Object) -> Self {
         let mut findings = Self::about(kind, object.name());
         for field in &object.unknown {
             findings.add(Level::Ignored, &format!("{field} is unknown to this version of Drover"));
@@ -81,13 +95,13 @@ impl Findings {
     }
 
     /// Turns an error into a refusal.
-    pub fn accept<T>(&mut self, result: Result<T, impl Display>) -> Option<T> {
+    pub fn ok_or_refuse<T>(&mut self, result: Result<T, impl Display>) -> Option<T> {
         result.map_err(|error| self.add(Level::Refused, &error.to_string())).ok()
     }
 
     /// Decodes a request as the API does, and adds the fields that the API would ignore.
     pub fn decode<T: RequestBody + Default>(&mut self, body: &Value) -> Option<T> {
-        let decoded: T = self.accept(engine_json::decode(body.to_string().as_bytes()))?;
+        let decoded: T = self.ok_or_refuse(engine_json::decode(body.to_string().as_bytes()))?;
         for field in ignored_fields::find(&decoded, body, ApiVersion::DEFAULT) {
             let level = if field.handling == Handling::Refuse { Level::Refused } else { Level::Ignored };
             self.add(level, &format!("{}: {}", field.path, field.reason));

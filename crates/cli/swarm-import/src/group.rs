@@ -7,7 +7,7 @@ use swarm_state::State;
 
 use crate::json::{list, text};
 use crate::service::{has_ended, push_new};
-use crate::{Finding, Kind, Level, Plan, Service, Volume, volume};
+use crate::{Finding, Kind, Level, Plan, Risk, Service, Volume, volume};
 
 /// Services that are switched together, since the overlays of two clusters cannot be joined.
 #[derive(Clone, Default)]
@@ -40,6 +40,11 @@ impl Group {
         self.findings().filter(|finding| finding.level == Level::Refused).map(Finding::to_string).collect()
     }
 
+    /// Returns the risks that a switch has to accept, each once.
+    pub fn risks(&self) -> Vec<Risk> {
+        Risk::ALL.into_iter().filter(|risk| self.findings().any(|it| it.risk() == Some(*risk))).collect()
+    }
+
     /// Returns `true` if Drover has all its services.
     pub fn is_switched(&self) -> bool {
         self.services.iter().any(|service| service.id.is_some())
@@ -51,14 +56,14 @@ fn stack(service: &Service) -> Option<&str> {
     service.spec["Labels"][model::STACK_LABEL].as_str()
 }
 
-pub(crate) fn form(state: &State, plan: &Plan, services: Vec<Service>) -> Vec<Group> {
+pub(crate) fn partition(state: &State, plan: &Plan, services: Vec<Service>) -> Vec<Group> {
     let mut groups = vec![Group::default(); services.len()];
     for (first, service) in first_members(&services, plan).into_iter().zip(services) {
         groups[first].services.push(service);
     }
     groups.retain(|group| !group.services.is_empty());
     for group in &mut groups {
-        complete(group, plan);
+        derive_fields(group, plan);
     }
     report_attachments(state, plan, &mut groups);
     groups
@@ -95,7 +100,7 @@ fn first_members(services: &[Service], plan: &Plan) -> Vec<usize> {
 }
 
 /// Derives the other fields of a group from its services.
-fn complete(group: &mut Group, plan: &Plan) {
+fn derive_fields(group: &mut Group, plan: &Plan) {
     let mut volume_names = Vec::new();
     for service in &group.services {
         stack(service).into_iter().for_each(|stack| push_new(&mut group.stacks, stack));
@@ -111,7 +116,7 @@ fn complete(group: &mut Group, plan: &Plan) {
         }
     }
     group.name = group.stacks.first().unwrap_or(&group.services[0].name).clone();
-    group.volumes = volume::unite(&group.services, plan, &mut group.findings);
+    group.volumes = volume::selection::select(&group.services, plan, &mut group.findings);
     group.volumes.iter().for_each(|volume| push_new(&mut group.nodes, &volume.node));
     for node in &plan.nodes {
         for volume in volume_names.iter().filter_map(|name| node.volume(name)) {

@@ -2,11 +2,11 @@
 //!
 //! Without a registry, Swarm uses the tag of each node. Drover resolves a tag among all nodes.
 
-use crate::service::push_new;
-use crate::{Level, Plan, Service};
+use crate::service::{RunningContainer, push_new};
+use crate::{Level, Plan, Risk, Service};
 
-/// Warns if the tasks of a service without a digest, and the tags of the nodes, do not all have one image.
-pub(crate) fn check(plan: &Plan, service: &mut Service) {
+/// Reports a risk if the tasks of a service without a digest, and the tags of the nodes, do not all have one image.
+pub(crate) fn check(plan: &Plan, containers: &[RunningContainer<'_>], service: &mut Service) {
     if service.image.contains('@') {
         return;
     }
@@ -14,9 +14,9 @@ pub(crate) fn check(plan: &Plan, service: &mut Service) {
     let (mut ids, mut uses, mut architectures) = (Vec::new(), Vec::new(), Vec::new());
     for node in &plan.nodes {
         let Some(dockerd) = &node.dockerd else { continue };
-        let tasks = dockerd.containers.iter().filter(|it| it.started && it.service_id == service.swarm_id);
+        let tasks = containers.iter().filter(|(host, _)| host.swarm_id == node.swarm_id);
         let tagged = dockerd.tags.get(&tag).map(|id| (id, "is tagged"));
-        for (id, verb) in tasks.map(|task| (&task.image_id, "runs")).chain(tagged) {
+        for (id, verb) in tasks.map(|(_, task)| (&task.image_id, "runs")).chain(tagged) {
             // A multi-platform image has an id for each architecture.
             if !id.is_empty() && !ids.contains(&(id, &node.architecture)) {
                 ids.push((id, &node.architecture));
@@ -32,7 +32,7 @@ pub(crate) fn check(plan: &Plan, service: &mut Service) {
              one: give the right image a tag of its own, and update the service to it",
             uses.join(", ")
         );
-        service.findings.add(Level::Warning, &message);
+        service.findings.add(Level::Risk(Risk::AmbiguousImage), &message);
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! * [`plan`] compares the state of a swarm with a [`Cluster`] of Drover, and converts its objects.
 //! * A [`Group`] has the services that must be switched together, and the copies of their volumes.
-//! * A [`Finding`] is a setting that changes, is ignored or is refused.
+//! * A [`Finding`] is a setting that changes, is ignored or is refused, or a [`Risk`] that the user must accept.
 //!
 //! It does no I/O. `import-cli` fetches both states, adds the findings of a manager's dry run, and executes the plan.
 
@@ -18,6 +18,7 @@ mod object;
 mod placement;
 mod progress;
 mod report;
+mod risk;
 mod secret;
 mod service;
 mod settings;
@@ -32,6 +33,7 @@ pub use finding::{Finding, Level};
 pub use group::Group;
 pub use node::Node;
 pub use object::{Action, Kind, Object};
+pub use risk::Risk;
 pub use service::Service;
 pub use volume::{Replica, Volume};
 
@@ -94,8 +96,8 @@ pub fn plan(state: &State, cluster: &Cluster, options: Options) -> Plan {
     objects.extend(secret::convert_all(state, cluster));
     let mut plan = Plan { nodes, objects, groups: Vec::new(), findings };
     let services = service::convert_all(state, cluster, &plan, options);
-    plan.groups = group::form(state, &plan, services);
-    plan.findings.extend(volume::remaining(&plan));
+    plan.groups = group::partition(state, &plan, services);
+    plan.findings.extend(volume::selection::report_unused(&plan));
     plan
 }
 

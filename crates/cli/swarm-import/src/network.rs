@@ -47,7 +47,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
 }
 
 fn convert(network: &swarm_state::Object, cluster: &Cluster) -> Object {
-    let mut findings = Findings::of("network", network);
+    let mut findings = Findings::with_unknown_fields("network", network);
     let mut body = json!({"Scope": "swarm"});
     for field in FIELDS {
         body[field] = network.json[field].clone();
@@ -70,12 +70,12 @@ fn convert(network: &swarm_state::Object, cluster: &Cluster) -> Object {
 
 fn validate(body: &Value, findings: &mut Findings) -> Option<()> {
     let request: NetworkCreate = findings.decode(body)?;
-    let spec = findings.accept(NetworkSpec::try_from(request))?;
-    findings.accept(spec.unsupported_reason().map_or(Ok(()), Err))?;
+    let spec = findings.ok_or_refuse(NetworkSpec::try_from(request))?;
+    findings.ok_or_refuse(spec.unsupported_reason().map_or(Ok(()), Err))?;
     for option in spec.ignored_options() {
         findings.add(Level::Ignored, &format!("Options.{option}: it has no effect on overlay networks"));
     }
-    findings.accept(spec.validate())
+    findings.ok_or_refuse(spec.validate())
 }
 
 /// Decides what happens to the counterpart of a network. A user may have created it, in place of one that is refused.

@@ -26,10 +26,11 @@ pub struct Node {
     pub(crate) architecture: String,
 }
 
-pub(crate) fn pair(state: &State, cluster: &Cluster, all: &mut Vec<Finding>) -> Vec<Node> {
+/// Returns the nodes of the swarm, each with its counterpart in Drover.
+pub(crate) fn pair(state: &State, cluster: &Cluster, reported: &mut Vec<Finding>) -> Vec<Node> {
     let mut nodes = Vec::new();
     for source in &state.nodes {
-        let mut findings = Findings::of("node", source);
+        let mut findings = Findings::with_unknown_fields("node", source);
         let mut node = Node {
             swarm_id: source.id.clone(),
             hostname: source.name().into(),
@@ -56,7 +57,7 @@ pub(crate) fn pair(state: &State, cluster: &Cluster, all: &mut Vec<Finding>) -> 
                 "it is not in Drover, and will neither run tasks nor serve published ports",
             );
         }
-        all.extend(findings.list);
+        reported.extend(findings.list);
         nodes.push(node);
     }
     nodes

@@ -6,27 +6,33 @@ use serde_json::Value;
 use crate::json::{entries, text};
 use crate::{Cluster, Node, Plan};
 
-/// A node of Drover that the constraints of a service do not exclude.
+/// A node of Drover.
 pub(crate) struct Candidate<'a> {
     pub hostname: &'a str,
     /// Its counterpart, unless only Drover has the host.
     pub node: Option<&'a Node>,
+    json: &'a Value,
 }
 
-/// Returns the candidates whatever their availability, which may change at any time.
-pub(crate) fn candidates<'a>(spec: &ServiceSpec, cluster: &'a Cluster, plan: &'a Plan) -> Vec<Candidate<'a>> {
+/// Returns all nodes whatever their availability, which may change at any time.
+pub(crate) fn candidates<'a>(cluster: &'a Cluster, plan: &'a Plan) -> Vec<Candidate<'a>> {
+    let candidate = |json: &'a Value| {
+        let id = json["ID"].as_str();
+        let node = plan.nodes.iter().find(|node| node.id.as_deref() == id);
+        Candidate { hostname: text(json, "/Description/Hostname"), node, json }
+    };
+    cluster.nodes.iter().map(candidate).collect()
+}
+
+/// Returns the candidates that the constraints of a service do not exclude.
+pub(crate) fn allowed<'a>(spec: &ServiceSpec, candidates: &'a [Candidate<'a>]) -> Vec<&'a Candidate<'a>> {
     let constraints =
         spec.task.placement.as_ref().and_then(|it| it.parse_constraints().ok()).unwrap_or_default();
-    let mut candidates = Vec::new();
-    for target in &cluster.nodes {
-        let id = target["ID"].as_str();
-        let node = plan.nodes.iter().find(|node| node.id.as_deref() == id);
-        let node_spec = node.and_then(|node| node.update.as_ref()).map_or(&target["Spec"], |(_, spec)| spec);
-        if constraints.iter().all(|constraint| may_match(constraint, target, node_spec)) {
-            candidates.push(Candidate { hostname: text(target, "/Description/Hostname"), node });
-        }
-    }
-    candidates
+    let is_allowed = |Candidate { node, json, .. }: &&Candidate<'_>| {
+        let node_spec = node.and_then(|node| node.update.as_ref()).map_or(&json["Spec"], |(_, spec)| spec);
+        constraints.iter().all(|constraint| may_match(constraint, json, node_spec))
+    };
+    candidates.iter().filter(is_allowed).collect()
 }
 
 /// Constraints on platforms and addresses exclude no node here, which errs towards a finding.

@@ -14,12 +14,11 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], 
     }
     let record = import_state(&source["Spec"]);
     let is_wanted = |task: &&Value| task["DesiredState"] == "running" || task["DesiredState"] == "ready";
+    service.is_stopped = !record.is_null() && !tasks.iter().any(is_wanted);
     let problem = match imported {
         None if record.is_null() => return,
         None => "a switch or revert has not ended, so it may run in neither cluster",
-        Some(_) if record.is_null() || tasks.iter().any(is_wanted) => {
-            "it is in Drover, but not stopped in Swarm"
-        }
+        Some(_) if !service.is_stopped => "it is in Drover, but not stopped in Swarm",
         Some(imported) => {
             let running = number(imported, "/ServiceStatus/RunningTasks");
             let expected = number(imported, "/ServiceStatus/DesiredTasks").min(number(&record, "/Running"));

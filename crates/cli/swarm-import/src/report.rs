@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{Finding, Group, Kind, Node, Object, Plan, Volume};
+use crate::{Finding, Group, Kind, Node, Object, Plan, Risk, Volume};
 
 impl Plan {
     pub fn to_text(&self) -> String {
@@ -33,17 +33,21 @@ impl Plan {
                 lines.push(format!("  volume   {} on {node}{separator}{replicas}", volume.name));
             }
             lines.extend(group.findings().map(finding_line));
+            if let risks @ [_, ..] = &group.risks()[..] {
+                lines.push(format!("  Resolve the risks in Swarm, or switch with {}", Risk::flag(risks)));
+            }
         }
         let count = |wanted| self.groups.iter().filter(|group| status(group) == wanted).count();
         let (ready, refused, switched) = (count("ready"), count("refused"), count("switched"));
-        let partial = match count("partial") {
-            0 => String::new(),
-            count => format!(", {count} partial (run switch or revert)"),
-        };
-        lines.extend([
-            String::new(),
-            format!("Groups: {ready} ready, {refused} refused, {switched} switched{partial}"),
-        ]);
+        let mut totals = vec![format!("Groups: {ready} ready, {refused} refused, {switched} switched")];
+        for (status, remedy) in
+            [("blocked", "resolve or accept the risks"), ("partial", "run switch or revert")]
+        {
+            if let count @ 1.. = count(status) {
+                totals.push(format!("{count} {status} ({remedy})"));
+            }
+        }
+        lines.extend([String::new(), totals.join(", ")]);
         lines.iter().map(|line| format::escape::line(line).into_owned() + "\n").collect()
     }
 
@@ -51,8 +55,10 @@ impl Plan {
         let node = |node: &Node| json!({"Hostname": node.hostname, "SwarmID": node.swarm_id, "ID": node.id, "Action": node_action(node)});
         let object = |object: &Object| json!({"Kind": object.kind.as_str(), "Name": object.name, "Action": action(object)});
         let volume = |it: &Volume| json!({"Name": it.name, "Node": self.hostname(&it.node), "Replicas": replica_names(it)});
-        let finding =
-            |it: &Finding| json!({"Level": it.level.as_str(), "Object": it.object, "Message": it.message});
+        let finding = |it: &Finding| {
+            json!({"Level": it.level.as_str(), "Risk": it.risk().map(Risk::as_str),
+                "Object": it.object, "Message": it.message})
+        };
         let group = |group: &Group| {
             json!({
                 "Name": group.name,
@@ -103,7 +109,8 @@ fn status(group: &Group) -> &'static str {
     match (group.is_switched(), group.refusals().is_empty()) {
         _ if group.services.iter().any(|service| service.is_partial) => "partial",
         (true, _) => "switched",
-        (false, true) => "ready",
+        (false, true) if group.risks().is_empty() => "ready",
+        (false, true) => "blocked",
         (false, false) => "refused",
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
 }
 
 fn convert(kind: Kind, secret: &swarm_state::Object, existing: &Value, cluster: &Cluster) -> Object {
-    let mut findings = Findings::of(kind.as_str(), secret);
+    let mut findings = Findings::with_unknown_fields(kind.as_str(), secret);
     let mut body = secret.json["Spec"].clone();
     body["Labels"][label::IMPORT_ID.name] = secret.id.as_str().into();
     let (id, present) = (text(existing, "/ID"), &existing["Spec"]);
@@ -62,8 +62,12 @@ fn convert(kind: Kind, secret: &swarm_state::Object, existing: &Value, cluster: 
 
 fn validate(kind: Kind, body: &Value, findings: &mut Findings) -> Option<()> {
     let request: SecretSpec = findings.decode(body)?;
-    let spec = findings.accept(model::SecretSpec::try_from(request))?;
-    findings.accept(spec.validate(if kind == Kind::Secret { SecretKind::Secret } else { SecretKind::Config }))
+    let spec = findings.ok_or_refuse(model::SecretSpec::try_from(request))?;
+    findings.ok_or_refuse(spec.validate(if kind == Kind::Secret {
+        SecretKind::Secret
+    } else {
+        SecretKind::Config
+    }))
 }
 
 fn is_used(id: &str, cluster: &Cluster) -> bool {

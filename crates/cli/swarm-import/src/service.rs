@@ -11,11 +11,14 @@ use crate::json::{
     CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, list, list_mut, number, remove, text,
 };
 use crate::volume::{self, Storage};
-use crate::{Cluster, Level, Options, Plan, advice, image, network, progress, secret};
+use crate::{Cluster, Level, Node, Options, Plan, advice, image, network, placement, progress, risk, secret};
 
 pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
 /// Stands for the id of a secret or config that is yet to be created.
 const PLACEHOLDER_ID: &str = "0000000000000000000000000";
+
+/// The container of a task in dockerd, and its node.
+pub(crate) type RunningContainer<'a> = (&'a Node, &'a import_json::Container);
 
 /// A service of the swarm.
 #[derive(Clone, Default)]
@@ -35,6 +38,8 @@ pub struct Service {
     pub is_skipped: bool,
     /// Whether it is enabled in both clusters or in neither.
     pub(crate) is_partial: bool,
+    /// Whether a switch has stopped it in Swarm.
+    pub(crate) is_stopped: bool,
     /// The number of its running tasks in Swarm.
     pub(crate) running: usize,
     /// The nodes on which its tasks have to stop.
@@ -55,26 +60,50 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options
     objects.extend(plan.objects.iter().map(|object| object.swarm_id.as_str()).zip(0..));
     existing.extend(cluster.services.iter().map(|service| (text(service, "/Spec/Name"), service)));
     order.extend(state.services.iter().map(swarm_state::Object::name).zip(0_usize..));
-    let converter = Converter { state, cluster, plan, options, tasks, objects, existing };
+    let mut containers: BTreeMap<&str, Vec<RunningContainer<'_>>> = BTreeMap::new();
+    for node in &plan.nodes {
+        for container in node.dockerd.iter().flat_map(|dockerd| &dockerd.containers).filter(|it| it.started) {
+            containers.entry(&container.service_id).or_default().push((node, container));
+        }
+    }
+    let converter = Converter {
+        cluster,
+        plan,
+        options,
+        tasks,
+        containers,
+        objects,
+        existing,
+        network_names: state.networks.iter().map(|network| (network.id.as_str(), network.name())).collect(),
+        ingress: plan.objects.iter().position(|object| object.body["Ingress"] == true),
+        candidates: placement::candidates(cluster, plan),
+    };
     order.into_values().map(|index| converter.convert(&state.services[index])).collect()
 }
 
 struct Converter<'a> {
-    state: &'a State,
     cluster: &'a Cluster,
     plan: &'a Plan,
     options: Options,
     /// By the id of their service.
     tasks: BTreeMap<&'a str, Vec<&'a Value>>,
+    /// By the id of their service.
+    containers: BTreeMap<&'a str, Vec<RunningContainer<'a>>>,
     /// The indexes in the plan, by the id in Swarm.
     objects: BTreeMap<&'a str, usize>,
     /// The services of Drover, by name.
     existing: BTreeMap<&'a str, &'a Value>,
+    /// By the id in Swarm.
+    network_names: BTreeMap<&'a str, &'a str>,
+    /// The index of the ingress network in the plan.
+    ingress: Option<usize>,
+    candidates: Vec<placement::Candidate<'a>>,
 }
 
 impl Converter<'_> {
     fn convert(&self, source: &swarm_state::Object) -> Service {
         let tasks = self.tasks.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
+        let containers = self.containers.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
         let mut service = Service {
             swarm_id: source.id.clone(),
             name: source.name().into(),
@@ -82,11 +111,11 @@ impl Converter<'_> {
             registry_auth: source.registry_auth.clone(),
             image: text(&source.json, "/Spec/TaskTemplate/ContainerSpec/Image").into(),
             is_skipped: !self.options.completed_jobs && is_ended_job(&source.json, tasks),
-            findings: Findings::of("service", source),
+            findings: Findings::with_unknown_fields("service", source),
             ..Service::default()
         };
         remove(&mut service.spec["Labels"], label::IMPORT_STATE.name);
-        advice::add(&source.json, tasks, self.cluster, &mut service);
+        advice::check(&source.json, tasks, self.cluster, &mut service);
         service.spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
         match self.existing.get(source.name()) {
             Some(it) if import_id(&it["Spec"]) == Some(&source.id) => {
@@ -115,7 +144,7 @@ impl Converter<'_> {
             );
             service.findings.add(level, &message);
         } else if service.id.is_none() {
-            image::check(self.plan, &mut service);
+            image::check(self.plan, containers, &mut service);
             if !tasks.iter().any(|task| is_running(task)) && has_failed(&source.json, tasks) {
                 let message =
                     "its tasks fail in Swarm, so the switch does not wait for them to run in Drover";
@@ -123,10 +152,18 @@ impl Converter<'_> {
             }
         }
         if let Some(spec) = spec {
-            service.storage =
-                volume::locate(&source.json, &spec, tasks, self.cluster, self.plan, &mut service.findings);
+            service.storage = volume::locate(
+                &source.json,
+                &spec,
+                tasks,
+                &self.candidates,
+                self.plan,
+                &mut service.findings,
+            );
         }
         self.find_nodes(tasks, &mut service);
+        volume::anonymous::check(self.plan, containers, &mut service);
+        risk::downgrade_past(&mut service);
         service
     }
 
@@ -140,15 +177,13 @@ impl Converter<'_> {
         for attachment in list_mut(&mut service.spec, NETWORKS) {
             let id = text(attachment, "/Target");
             service.objects.extend(self.objects.get(id));
-            match self.state.networks.iter().find(|network| network.id == id) {
-                Some(network) => attachment["Target"] = network.name().into(),
+            match self.network_names.get(id) {
+                Some(&name) => attachment["Target"] = name.into(),
                 None => service.findings.add(Level::Refused, &format!("Swarm has no network {id}")),
             }
         }
         if network::uses_ingress(&service.spec) {
-            service
-                .objects
-                .extend(self.plan.objects.iter().position(|object| object.body["Ingress"] == true));
+            service.objects.extend(self.ingress);
         }
     }
 
@@ -300,8 +335,8 @@ fn validate(Service { spec, findings, .. }: &mut Service) -> Option<model::Servi
         return None;
     }
     let request: ServiceSpec = findings.decode(spec)?;
-    let converted = findings.accept(model::ServiceSpec::try_from(request))?;
-    findings.accept(converted.unsupported_reason().map_or(Ok(()), Err));
+    let converted = findings.ok_or_refuse(model::ServiceSpec::try_from(request))?;
+    findings.ok_or_refuse(converted.unsupported_reason().map_or(Ok(()), Err));
     let driver = text(spec, "/TaskTemplate/LogDriver/Name");
     if !driver.is_empty() && !model::LogDriver::NAMES.contains(&driver) {
         let names = model::LogDriver::NAMES.join(", ");

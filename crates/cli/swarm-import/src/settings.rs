@@ -19,7 +19,7 @@ const SETTINGS: [(&str, &str); 6] = [
 pub(crate) fn compare(state: &State, cluster: &Cluster) -> Vec<Finding> {
     let mut findings = Findings::about("cluster", "settings");
     for swarm in &state.clusters {
-        findings.list.extend(Findings::of("cluster", swarm).list);
+        findings.list.extend(Findings::with_unknown_fields("cluster", swarm).list);
         for (pointer, command) in SETTINGS {
             let value = at(&swarm.json, pointer);
             if !value.is_null() && value != at(&cluster.settings, pointer) {

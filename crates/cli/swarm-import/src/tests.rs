@@ -5,6 +5,8 @@ use serde_json::json;
 
 use super::*;
 
+mod risks;
+
 #[derive(Default)]
 struct Sides {
     state: State,
@@ -38,6 +40,7 @@ impl Sides {
             sides.state.nodes.push(object(name, node.clone()));
             sides.cluster.nodes.push(node);
             sides.dockerd(name).node_id = name.into();
+            sides.dockerd(name).data_root = "/var/lib/docker".into();
         }
         sides
     }
@@ -82,7 +85,7 @@ impl Sides {
     }
 
     #[track_caller]
-    fn says(&self, parts: &[&str]) {
+    fn assert_prints(&self, parts: &[&str]) {
         let text = self.plan().to_text();
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
         parts.iter().for_each(|part| assert!(words.contains(part), "{part:?} is not in\n{text}"));
@@ -106,7 +109,7 @@ fn stacks_overlays_and_volumes_connect_services_but_ingress_and_host_do_not() {
             json!({"Ports": [{"TargetPort": 80}]});
     }
 
-    sides.says(&["Group shop: ready services a, b, c, d, e Group x", "Groups: 3 ready"]);
+    sides.assert_prints(&["Group shop: ready services a, b, c, d, e Group x", "Groups: 3 ready"]);
     let plan = sides.plan();
     assert!(plan.group("e").unwrap().has_storage && !plan.group("x").unwrap().has_storage);
 }
@@ -135,6 +138,7 @@ fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
             "is used in slot 3, but slot 2 is vacant",
         ),
         ("v{{.Node.Hostname}}", "1:b:running", "vb@b", "volume vb on b"),
+        ("v{{.Node.Hostname}}", "", "vb@b", "volume vb on b"),
         ("v{{.Node.ID}}", "1:b:running", "vb@b", "1 refused"),
         ("v{{.Task.Name}}", "1:b:running", "", "depends on the id of the task"),
     ] {
@@ -143,7 +147,7 @@ fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
         sides.tasks("db", tasks);
         sides.volumes(copies);
 
-        sides.says(&[expected]);
+        sides.assert_prints(&[expected]);
     }
 }
 
@@ -171,7 +175,7 @@ fn global_service_takes_all_copies_and_reports_their_obstacles() {
         },
     ];
 
-    sides.says(&[
+    sides.assert_prints(&[
         "v on a: it is copied",
         "refused volume v on b: the container backup",
         "anonymous volume ffff",
@@ -198,7 +202,7 @@ fn node_ids_assigned_ports_and_the_socket_are_rewritten() {
     assert_eq!(json::list(spec, json::PORTS), [port(30000), port(80), port(30001)]);
     assert_eq!(json::list(spec, json::MOUNTS)[0]["Source"], "/run/drover.sock");
     assert!(!plan.groups[0].has_storage);
-    sides.says(&[
+    sides.assert_prints(&[
         "becomes node.id==new-a",
         "published on 30001",
         "becomes /run/drover.sock",
@@ -233,7 +237,7 @@ fn unsupported_and_unknown_settings_are_named_with_their_service() {
         sides.service("x", spec);
         sides.state.services[0].unknown.push("Spec: field 77".into());
 
-        sides.says(&[expected, "ignored service x: Spec: field 77"]);
+        sides.assert_prints(&[expected, "ignored service x: Spec: field 77"]);
     }
 }
 
@@ -256,7 +260,7 @@ fn group_is_refused_for_a_missing_node_or_a_namesake() {
     sides.cluster.services.push(json!({"Spec": {"Name": "web"}}));
     sides.dockerd("b").node_id = "of-another-swarm".into();
 
-    sides.says(&["refused node b: it has tasks", "refused service web: Drover has another service"]);
+    sides.assert_prints(&["refused node b: it has tasks", "refused service web: Drover has another service"]);
 }
 
 #[test]
@@ -285,11 +289,11 @@ fn namesake_without_encryption_does_not_stand_in_for_a_network() {
     sides.state.networks.push(object("net", network("net", "10.1.0.0/24")));
     sides.cluster.networks.push(network("net", "10.2.0.0/24"));
     sides.service("web", attached(&["net"]));
-    sides.says(&["keep network net", "Subnet differs", "1 ready"]);
+    sides.assert_prints(&["keep network net", "Subnet differs", "1 ready"]);
 
     sides.state.networks[0].json["Options"] = json!({"encrypted": ""});
 
-    sides.says(&["Group web: refused services web refused network net: encrypted differs"]);
+    sides.assert_prints(&["Group web: refused services web refused network net: encrypted differs"]);
 }
 
 #[test]
@@ -300,7 +304,7 @@ fn networks_give_way_only_while_unused() {
     }
     sides.cluster.networks = vec![network("ingress", "10.0.0.0/24"), network("old", "10.0.1.0/24")];
     sides.cluster.networks[1]["Labels"] = json!({label::IMPORT_ID.name: "gone"});
-    sides.says(&["replace network ingress", "remove network old", "create network new"]);
+    sides.assert_prints(&["replace network ingress", "remove network old", "create network new"]);
 
     let mut spec = attached(&["old"]);
     spec["EndpointSpec"] = json!({"Ports": [{"TargetPort": 80}]});
@@ -357,7 +361,7 @@ fn copy_of_another_service_does_not_decide_for_a_replica_without_tasks() {
         sides.tasks("job", "0:a:complete");
         sides.volumes(copies);
 
-        sides.says(&[expected]);
+        sides.assert_prints(&[expected]);
     }
 }
 
@@ -392,7 +396,7 @@ fn unbound_data_is_reported_unless_constraints_keep_the_replica_on_its_node() {
             let text = sides.plan().to_text();
 
             assert_eq!(
-                text.contains("constrain the service to b"),
+                text.contains("constrain the service to b") && text.contains("[host-path]"),
                 is_reported,
                 "{mount} {constraint}\n{text}"
             );
@@ -426,6 +430,7 @@ fn tag_that_stands_for_several_images_is_reported() {
         let text = sides.plan().to_text();
 
         assert_eq!(text.contains("several images (1 runs on a, 2 is tagged"), is_reported, "{image}\n{text}");
+        assert_eq!(text.contains("--accept-risk ambiguous-image"), is_reported);
     }
 }
 
@@ -436,15 +441,13 @@ fn exited_tasks_are_reported_unless_a_later_task_has_succeeded() {
         ("ReplicatedJob", "0:a:failed 0:b:complete", "the job has completed"),
         ("GlobalJob", "0:a:rejected 0:b:complete", "the job has failed"),
         ("Replicated", "1:a:failed 1:a:ready", "its tasks fail in Swarm"),
-        ("Replicated", "1:a:running 2:a:complete", "its tasks start again"),
-        ("Global", "0:a:running 0:b:complete", "its tasks start again"),
         ("Replicated", "1:a:failed 1:a:running", "services x Groups"),
     ] {
         let mut sides = Sides::new();
         sides.service("x", json!({"Mode": {mode: {}}}));
         sides.tasks("x", tasks);
 
-        sides.says(&[expected]);
+        sides.assert_prints(&[expected]);
     }
 }
 
@@ -466,6 +469,6 @@ fn group_in_both_clusters_or_in_neither_is_partial() {
                 "ServiceStatus": {"RunningTasks": running, "DesiredTasks": 1}})
         }));
 
-        sides.says(&[expected]);
+        sides.assert_prints(&[expected]);
     }
 }

@@ -3,7 +3,11 @@
 //! Swarm records no such binding, and leaves a namesake wherever a task has ever run. The copy that counts is on the
 //! node on which the replica has last run.
 
+pub(crate) mod anonymous;
+pub(crate) mod selection;
+
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use import_json::Location;
 use model::{Mode, Mount, MountKind, NodeId, Platform, ServiceId, ServiceSpec, TaskId};
@@ -15,7 +19,11 @@ use crate::finding::Findings;
 use crate::json::{import_state, list, number, text};
 use crate::placement::{self, Candidate};
 use crate::service::{DROVER_SOCKET, has_started, is_running, push_new};
-use crate::{Cluster, Finding, Level, Node, Plan, Service};
+use crate::{Level, Node, Plan, Risk};
+
+/// Paths that are often mounted without `readonly`, and have no data of a service.
+const SYSTEM_PATHS: [&str; 7] =
+    ["/dev/fuse", "/dev/log", "/dev/net", "/etc/localtime", "/etc/timezone", "/proc", "/sys"];
 
 /// The copy of a volume on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +78,7 @@ pub(crate) fn locate(
     source: &Value,
     spec: &ServiceSpec,
     tasks: &[&Value],
-    cluster: &Cluster,
+    candidates: &[Candidate<'_>],
     plan: &Plan,
     findings: &mut Findings,
 ) -> Storage {
@@ -78,7 +86,12 @@ pub(crate) fn locate(
         spec,
         plan,
         last_nodes: last_nodes(spec, tasks, plan),
-        candidates: placement::candidates(spec, cluster, plan),
+        running_nodes: tasks
+            .iter()
+            .filter(|task| is_running(task))
+            .map(|task| text(task, "/NodeID"))
+            .collect(),
+        candidates: placement::allowed(spec, candidates),
         findings,
         storage: Storage::default(),
     };
@@ -100,24 +113,20 @@ pub(crate) fn locate(
             replicas: list(recorded, "/Replicas").iter().map(replica).collect(),
         });
     }
-    for node in &plan.nodes {
-        let containers = node.dockerd.iter().flat_map(|dockerd| &dockerd.containers);
-        let own = containers.filter(|container| container.started && source["ID"] == container.service_id);
-        for name in own.flat_map(|container| &container.volumes).filter(|name| is_anonymous(name)) {
-            let message = format!(
-                "the switch deletes the anonymous volume {} on {} (from a VOLUME of the image, or a mount without a \
-                 source): copy its data to a named volume first",
-                format::short_id(name),
-                node.hostname
-            );
-            findings.add(Level::Warning, &message);
-        }
-    }
     storage
 }
 
-fn is_anonymous(name: &str) -> bool {
-    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+/// Returns `true` unless mount options name a file server, as with NFS and CIFS, or memory.
+fn is_local_device(options: &BTreeMap<String, String>) -> bool {
+    let option = |name: &str| options.get(name).map_or("", String::as_str);
+    let has_flag = |prefix| option("o").split(',').any(|flag| flag.starts_with(prefix));
+    let is_remote =
+        has_flag("addr=") || option("device").contains(":/") || option("device").starts_with("//");
+    has_flag("bind") || has_flag("rbind") || !is_remote && option("type") != "tmpfs"
+}
+
+fn is_system_path(path: &Path) -> bool {
+    path.extension().is_some_and(|it| it == "sock") || SYSTEM_PATHS.iter().any(|it| path.starts_with(it))
 }
 
 /// Returns the slots in Swarm in ascending order, each with the node on which it has last run.
@@ -136,11 +145,14 @@ fn last_nodes<'a>(spec: &ServiceSpec, tasks: &[&'a Value], plan: &'a Plan) -> Ve
     last.into_iter().map(|((slot, _), task)| (slot, node(task))).collect()
 }
 
+/// Collects the [`Storage`] of a service, mount by mount.
 struct Locator<'a> {
     spec: &'a ServiceSpec,
     plan: &'a Plan,
     last_nodes: Vec<(u64, Option<&'a Node>)>,
-    candidates: Vec<Candidate<'a>>,
+    /// The ids in Swarm of the nodes with running tasks.
+    running_nodes: Vec<&'a str>,
+    candidates: Vec<&'a Candidate<'a>>,
     findings: &'a mut Findings,
     storage: Storage,
 }
@@ -167,14 +179,7 @@ impl Locator<'_> {
                     }
                     Some((_, options)) if !options.is_empty() => {
                         self.add_external(mount);
-                        // The devices of NFS and CIFS begin with ":" and "//".
-                        let is_local = options
-                            .get("device")
-                            .is_some_and(|it| it.starts_with('/') && !it.starts_with("//"));
-                        let is_reported_by_dry_run =
-                            options.get("o").is_some_and(|flags| flags.contains("bind"))
-                                && self.spec.task.placement.iter().all(|it| it.constraints.is_empty());
-                        if is_local && !mount.read_only && !is_reported_by_dry_run {
+                        if is_local_device(options) && !mount.read_only {
                             self.check_placement(mount, "stands for a path of the host");
                         }
                     }
@@ -189,28 +194,45 @@ impl Locator<'_> {
 
     fn add_bind(&mut self, mount: &Mount) {
         self.storage.is_used |= !mount.read_only;
+        let path = Path::new(&mount.source);
         let mut dockerds = self.plan.nodes.iter().filter_map(|node| node.dockerd.as_ref());
-        if dockerds.any(|dockerd| std::path::Path::new(&mount.source).starts_with(&dockerd.data_root)) {
-            self.report(
-                Level::Warning,
-                mount,
-                "is in Docker's data root, whose volumes and logs move elsewhere",
-            );
+        if let Some(relative) = dockerds.find_map(|dockerd| path.strip_prefix(&dockerd.data_root).ok()) {
+            self.add_docker_path(mount, relative);
         }
-        if self.keeps_name(mount) && !mount.read_only {
+        if self.keeps_name(mount) && !mount.read_only && !is_system_path(path) {
             self.check_placement(mount, "is a path of the host");
         }
     }
 
-    /// Warns if a replica may start elsewhere than it has run, for data to which it is not bound.
+    /// Reports a path below Docker's data root. One in a volume connects the service to the others with that volume.
+    fn add_docker_path(&mut self, mount: &Mount, relative: &Path) {
+        match relative.strip_prefix("volumes").ok().and_then(|path| path.iter().next()?.to_str()) {
+            Some(name) => {
+                push_new(&mut self.storage.names, name);
+                let problem = "is in a volume of Docker, whose files may move: mount the volume by its name";
+                self.report(Level::Risk(Risk::HostPath), mount, problem);
+            }
+            None => self.report(
+                Level::Warning,
+                mount,
+                "is in Docker's data root, whose volumes and logs move elsewhere",
+            ),
+        }
+    }
+
+    /// Reports a task that may start elsewhere than it has run, for data to which it is not bound.
     fn check_placement(&mut self, mount: &Mount, reason: &str) {
         let last = || self.last_nodes.iter().filter_map(|(_, node)| *node);
-        let may_move = match &self.candidates[..] {
-            [] => false,
-            [only] => last().any(|node| only.node.is_none_or(|it| it.swarm_id != node.swarm_id)),
+        let is_allowed =
+            |id: &str| self.candidates.iter().filter_map(|it| it.node).any(|node| node.swarm_id == id);
+        let may_move = match self.candidates.len() {
+            0 => false,
+            // The constraints of a global service select other nodes if roles or labels differ in Drover.
+            _ if !self.spec.mode.has_slots() => !self.running_nodes.iter().all(|id| is_allowed(id)),
+            1 => !last().all(|node| is_allowed(&node.swarm_id)),
             _ => true,
         };
-        if !may_move || !self.spec.mode.has_slots() {
+        if !may_move {
             return;
         }
         let mut hosts = Vec::new();
@@ -221,20 +243,23 @@ impl Locator<'_> {
             "{reason}, and tasks may start on {}: unless the data is shared, constrain the service to {origin}",
             candidates.join(", ")
         );
-        self.report(Level::Warning, mount, &problem);
+        let is_idle = self.spec.mode == Mode::Replicated { replicas: 0 };
+        self.report(if is_idle { Level::Warning } else { Level::Risk(Risk::HostPath) }, mount, &problem);
     }
 
     /// Docker ignores the options of a mount if the volume exists, and Drover applies them.
     fn add_external(&mut self, mount: &Mount) {
-        let name = self.expand(mount, 1, None, Ids::default());
-        if let Some(node) =
-            self.last_nodes.iter().find_map(|(_, node)| node.filter(|node| node.has_files(&name)))
-        {
-            let problem =
-                format!("has mount options, but on {} it has local files: remove the options", node.hostname);
-            self.report(Level::Refused, mount, &problem);
+        for (slot, node) in self.last_nodes.clone().into_iter().chain([(1, None)]) {
+            let name = self.expand(mount, slot, node, Ids::default());
+            if let Some(node) = node.filter(|node| node.has_files(&name)) {
+                let problem = format!(
+                    "has mount options, but on {} it has local files: remove the options",
+                    node.hostname
+                );
+                self.report(Level::Refused, mount, &problem);
+            }
+            push_new(&mut self.storage.names, &name);
         }
-        push_new(&mut self.storage.names, &name);
     }
 
     /// Returns `true` if the source of a mount is the same in Drover, and reports it otherwise.
@@ -242,7 +267,11 @@ impl Locator<'_> {
         let name = |ids| self.expand(mount, u64::from(self.spec.mode.has_slots()), None, ids);
         if name(Ids::default()) != name(Ids { service_and_node: 0, task: 1 }) {
             self.report(
-                Level::Warning,
+                if self.running_nodes.is_empty() {
+                    Level::Warning
+                } else {
+                    Level::Risk(Risk::AnonymousVolume)
+                },
                 mount,
                 "depends on the id of the task, so new tasks start without its data",
             );
@@ -293,17 +322,30 @@ impl Locator<'_> {
 
     fn add_copy(&mut self, mount: &Mount, slot: u64, node: Option<&Node>) {
         let name = self.expand(mount, slot, node, Ids::default());
+        if node.is_none() {
+            // A name with that of the host needs no task to locate it.
+            for node in &self.plan.nodes {
+                let own = self.expand(mount, slot, Some(node), Ids::default());
+                if own != name && node.has_files(&own) {
+                    self.add_copy(mount, slot, Some(node));
+                }
+            }
+        }
         push_new(&mut self.storage.names, &name);
         let is_bound = self.spec.binds_volumes() && name == self.expand(mount, slot, None, Ids::default());
         let is_external =
             |node: &Node| node.volume(&name).is_some_and(|it| it.location == Location::External);
         if !is_bound {
             self.check_placement(mount, "is a volume of each node");
-        } else if self.plan.nodes.iter().any(is_external)
-            && !node.is_some_and(|node| node.has_files(&name))
-            && !self.candidates.iter().all(|it| it.node.is_some_and(is_external))
-        {
-            self.check_placement(mount, "has mount options only on some nodes");
+        } else if self.plan.nodes.iter().any(is_external) && !node.is_some_and(|node| node.has_files(&name)) {
+            if !self.candidates.iter().all(|it| it.node.is_some_and(is_external)) {
+                self.check_placement(mount, "has mount options only on some nodes");
+            } else if !mount.read_only {
+                self.check_placement(
+                    mount,
+                    "was created with mount options, which may name a path of the host",
+                );
+            }
         }
         let replica =
             Replica { service: self.spec.name.clone(), slot: if self.spec.mode.is_job() { 0 } else { slot } };
@@ -343,108 +385,4 @@ impl Locator<'_> {
     fn report(&mut self, level: Level, mount: &Mount, problem: &str) {
         self.findings.add(level, &format!("TaskTemplate.ContainerSpec.Mounts: {} {problem}", mount.source));
     }
-}
-
-/// Returns the copies that a group moves, each once.
-pub(crate) fn unite(services: &[Service], plan: &Plan, all: &mut Vec<Finding>) -> Vec<Volume> {
-    let mut copies: Vec<Volume> = Vec::new();
-    for copy in services.iter().flat_map(|service| &service.storage.copies) {
-        insert(&mut copies, copy.clone());
-    }
-    for service in services {
-        for volume in &service.storage.unlocated {
-            // Drover gives such a replica a copy of its service. That of another service says nothing about its data.
-            let known = if service.is_skipped { &copies } else { &service.storage.copies };
-            if known.iter().all(|copy| copy.name != volume.name) {
-                let findings = choose_copy(service, volume, plan, &mut copies);
-                all.extend(findings.list.into_iter().find(|finding| !all.contains(finding)));
-            }
-        }
-    }
-    all.extend(copies.iter().flat_map(|copy| check_copy(copy, plan)));
-    copies
-}
-
-/// Adds the only copy that a replica without a task can have, or refuses the volume.
-fn choose_copy(service: &Service, volume: &Volume, plan: &Plan, copies: &mut Vec<Volume>) -> Findings {
-    let mut findings = Findings::about("volume", &volume.name);
-    let is_moved = |node: &Node| copies.iter().any(|it| it.name == volume.name && it.node == node.swarm_id);
-    let holders: Vec<&Node> =
-        plan.nodes.iter().filter(|node| node.dockerd.is_none() || node.has_files(&volume.name)).collect();
-    let mut allowed = holders.clone();
-    allowed.retain(|node| node.id.is_none() || service.storage.allowed_nodes.contains(&node.swarm_id));
-    let node = match (&holders[..], &allowed[..]) {
-        ([], _) => return findings,
-        ([node], _) | (_, [node]) if is_moved(node) => node,
-        ([node], _) if node.dockerd.is_some() => {
-            findings.add(Level::Warning, "its only copy is moved, although no task shows that it is current");
-            node
-        }
-        _ => {
-            let hosts: Vec<&str> = holders.iter().map(|node| &*node.hostname).collect();
-            let message = format!(
-                "no task shows which copy counts for {}, of those that may be on {}: run that service on the right node \
-                 first, or remove the outdated copies",
-                service.name,
-                hosts.join(", ")
-            );
-            findings.add(Level::Refused, &message);
-            return findings;
-        }
-    };
-    insert(copies, Volume { node: node.swarm_id.clone(), ..volume.clone() });
-    findings
-}
-
-/// Adds a copy. A replica keeps the first copy of a name that it gets.
-fn insert(copies: &mut Vec<Volume>, mut new: Volume) {
-    new.replicas.retain(|replica| {
-        !copies.iter().any(|copy| copy.name == new.name && copy.replicas.contains(replica))
-    });
-    match copies.iter_mut().find(|copy| copy.name == new.name && copy.node == new.node) {
-        Some(copy) => copy.replicas.append(&mut new.replicas),
-        None => copies.push(new),
-    }
-}
-
-fn check_copy(copy: &Volume, plan: &Plan) -> Vec<Finding> {
-    let Some(node) = plan.node(&copy.node) else { return Vec::new() };
-    let mut findings = Findings::about("volume", &format!("{} on {}", copy.name, node.hostname));
-    match node.volume(&copy.name) {
-        Some(volume) if volume.location == Location::Blocked => findings.add(Level::Refused, &volume.reason),
-        Some(volume) if volume.needs_copy => {
-            findings.add(
-                Level::Warning,
-                "it is copied to another file system, which takes space and prolongs the outage",
-            );
-        }
-        Some(_) | None => {}
-    }
-    let containers = node.dockerd.iter().flat_map(|dockerd| &dockerd.containers);
-    for container in
-        containers.filter(|it| it.started && it.service_id.is_empty() && it.volumes.contains(&copy.name))
-    {
-        findings
-            .add(Level::Refused, &format!("the container {} uses it: stop that container", container.name));
-    }
-    findings.list
-}
-
-/// Names the volumes that no group moves.
-pub(crate) fn remaining(plan: &Plan) -> Vec<Finding> {
-    let mut all = Vec::new();
-    for node in &plan.nodes {
-        let moved =
-            plan.groups.iter().flat_map(|group| &group.volumes).filter(|copy| copy.node == node.swarm_id);
-        let moved: Vec<&str> = moved.map(|copy| copy.name.as_str()).collect();
-        let volumes = node.dockerd.iter().flat_map(|dockerd| &dockerd.volumes);
-        let names =
-            volumes.filter(|volume| volume.location == Location::Docker).map(|volume| volume.name.as_str());
-        let names: Vec<&str> = names.filter(|name| !is_anonymous(name) && !moved.contains(name)).collect();
-        if !names.is_empty() {
-            let message = format!("volumes that no replica uses there stay in Docker: {}", names.join(", "));
-            all.push(Finding { level: Level::Ignored, object: format!("node {}", node.hostname), message });
-        }
-    }
-    all
 }

@@ -1,0 +1,151 @@
+//! Which services need `--accept-risk`.
+
+use super::*;
+
+impl Sides {
+    fn risks(&self) -> Vec<Risk> {
+        self.plan().groups.iter().flat_map(Group::risks).collect()
+    }
+}
+
+fn binding(source: &str) -> Value {
+    let mut spec = mounting(source);
+    json::list_mut(&mut spec, json::MOUNTS)[0]["Type"] = "bind".into();
+    spec
+}
+
+fn mounting_device(source: &str, options: Value) -> Value {
+    let mut spec = mounting(source);
+    json::list_mut(&mut spec, json::MOUNTS)[0]["VolumeOptions"]["DriverConfig"]["Options"] = options;
+    spec
+}
+
+#[test]
+fn data_of_one_host_is_a_risk_for_replicas_that_can_move() {
+    for (spec, is_local) in [
+        (binding("/srv"), true),
+        (binding("/system"), true),
+        (binding("/var/run/docker.sock"), false),
+        (binding("/etc/localtime"), false),
+        (mounting("external"), true),
+        (mounting_device("v", json!({"o": "bind", "device": "/srv"})), true),
+        (mounting_device("v", json!({"type": "zfs", "device": "pool/db"})), true),
+        (mounting_device("v", json!({"type": "nfs", "o": "addr=192.0.2.1", "device": ":/db"})), false),
+        (mounting_device("v", json!({"type": "tmpfs", "device": "tmpfs"})), false),
+    ] {
+        for (mode, tasks, can_move) in [
+            (json!({"Replicated": {"Replicas": 1}}), "1:b:running", true),
+            (json!({"Replicated": {"Replicas": 0}}), "", false),
+            (json!({"Global": {}}), "0:a:running 0:b:running", false),
+        ] {
+            let mut sides = Sides::new();
+            sides.service("db", spec.clone())["Spec"]["Mode"] = mode;
+            sides.tasks("db", tasks);
+            sides.volumes("external@a external@b");
+            for node in ["a", "b"] {
+                sides.dockerd(node).volumes[0].location = Location::External;
+            }
+
+            assert_eq!(
+                sides.risks(),
+                (is_local && can_move).then_some(Risk::HostPath).as_slice(),
+                "{spec} {tasks}"
+            );
+        }
+    }
+}
+
+#[test]
+fn global_service_is_blocked_if_another_node_has_its_role() {
+    let mut sides = Sides::new();
+    let spec = &mut sides.service("db", mounting("v"))["Spec"];
+    spec["Mode"] = json!({"Global": {}});
+    spec["TaskTemplate"]["Placement"] = json!({"Constraints": ["node.role==manager"]});
+    sides.tasks("db", "0:b:running");
+    sides.volumes("v@b");
+    sides.cluster.nodes[0]["Spec"]["Role"] = "manager".into();
+
+    sides.assert_prints(&["Group db: blocked", "risk [host-path] service db", "0 switched, 1 blocked"]);
+}
+
+#[test]
+fn bind_mount_into_a_volume_blocks_the_group_of_that_volume() {
+    let mut sides = Sides::new();
+    sides.service("backup", binding("/var/lib/docker/volumes/v/_data"))["Spec"]["Mode"] =
+        json!({"Global": {}});
+    sides.service("db", mounting("v"));
+
+    sides.assert_prints(&["blocked services backup, db", "mount the volume by its name"]);
+}
+
+#[test]
+fn mount_options_must_not_hide_the_files_of_any_slot() {
+    let mut sides = Sides::new();
+    sides.service("db", mounting_device("v{{.Task.Slot}}", json!({"type": "nfs", "device": ":/db"})));
+    sides.tasks("db", "1:a:running 2:b:running");
+    sides.volumes("v2@b");
+
+    sides.assert_prints(&["on b it has local files", "1 refused"]);
+}
+
+#[test]
+fn task_on_a_node_that_does_not_answer_may_have_anonymous_volumes() {
+    let mut sides = Sides::new();
+    sides.service("db", json!({}));
+    sides.tasks("db", "1:b:running");
+    sides.cluster.dockerds.remove("new-b");
+
+    assert_eq!(sides.risks(), [Risk::AnonymousVolume]);
+}
+
+#[test]
+fn only_a_task_that_swarm_does_not_replace_is_a_rerun() {
+    let replicas = |count: u64| json!({"Replicated": {"Replicas": count}});
+    for (mode, condition, tasks, is_rerun) in [
+        (replicas(2), "on-failure", "1:a:running 2:a:complete", true),
+        (replicas(1), "on-failure", "1:a:running 2:a:failed", false),
+        (replicas(1), "none", "1:a:failed", true),
+        (replicas(1), "none", "1:a:running", false),
+        (replicas(0), "none", "1:a:complete", false),
+        (json!({"Global": {}}), "none", "0:a:running 0:b:complete", true),
+        (json!({"Global": {}}), "any", "0:a:running 0:b:failed", false),
+        (json!({"ReplicatedJob": {}}), "none", "0:a:complete", false),
+    ] {
+        let mut sides = Sides::new();
+        sides
+            .service("x", json!({"Mode": mode, "TaskTemplate": {"RestartPolicy": {"Condition": condition}}}));
+        sides.tasks("x", tasks);
+
+        assert_eq!(sides.risks(), is_rerun.then_some(Risk::Rerun).as_slice(), "{mode} {condition} {tasks}");
+    }
+}
+
+#[test]
+fn risks_block_a_service_only_while_they_can_be_averted() {
+    let all = [Risk::AnonymousVolume, Risk::HostPath, Risk::UnfinishedUpdate];
+    for (is_recorded, tasks, is_in_drover, expected) in [
+        (false, "1:b:running", false, &all[..]),
+        (true, "1:b:running", false, &all),
+        (false, "1:b:running", true, &[Risk::AnonymousVolume]),
+        (true, "", false, &[]),
+    ] {
+        let mut sides = Sides::new();
+        let service = sides.service("db", binding("/srv"));
+        service["UpdateStatus"]["State"] = "paused".into();
+        if is_recorded {
+            service["Spec"]["Labels"] = json!({label::IMPORT_STATE.name: "{}"});
+        }
+        sides.tasks("db", tasks);
+        let (service_id, volumes) = ("db".into(), vec!["f".repeat(64)]);
+        sides.dockerd("b").containers.push(Container {
+            service_id,
+            volumes,
+            started: true,
+            ..Container::default()
+        });
+        let imported = json!({"Spec": {"Name": "db", "Labels": {label::IMPORT_ID.name: "db"}}});
+        sides.cluster.services.extend(is_in_drover.then_some(imported));
+
+        assert_eq!(sides.risks(), expected, "{is_recorded} {tasks} {is_in_drover}");
+    }
+}
