@@ -94,7 +94,14 @@ async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[
         failures.extend(result.with_context(|| format!("create volume {}", volume.name)).err());
     }
     for (image, nodes) in images(groups) {
-        failures.extend(import_image(context, plan, image, &nodes).await.err());
+        let is_pinned =
+            groups.iter().flat_map(|group| &group.services).any(|it| it.is_pinned && it.image == image);
+        match import_image(context, plan, image, &nodes).await {
+            Ok(Some(source)) if is_pinned => {
+                failures.extend(distribute_image(context, plan, image, source).await.err())
+            }
+            result => failures.extend(result.err()),
+        }
     }
     let lines: Vec<String> = failures.iter().map(|failure| format!("{failure:#}")).collect();
     if lines.is_empty() { Ok(()) } else { bail!(lines.join("\n")) }
@@ -147,7 +154,13 @@ fn images<'a>(groups: &[&'a Group]) -> Vec<(&'a str, Vec<String>)> {
 }
 
 /// Imports an image on the nodes that have run it, so that no transfer prolongs the outage, or else on any node.
-async fn import_image(context: &mut Context, plan: &Plan, image: &str, preferred: &[String]) -> Result<()> {
+/// Returns the id of a node that has it.
+async fn import_image<'a>(
+    context: &mut Context,
+    plan: &'a Plan,
+    image: &str,
+    preferred: &[String],
+) -> Result<Option<&'a str>> {
     let mut source = None;
     for is_preferred in [true, false] {
         for node in plan.nodes.iter().filter(|node| preferred.contains(&node.swarm_id) == is_preferred) {
@@ -155,19 +168,18 @@ async fn import_image(context: &mut Context, plan: &Plan, image: &str, preferred
             let Some(id) = node.id.as_ref().filter(|_| is_needed) else { continue };
             announce_image(context, image, &node.hostname);
             match node::follow(context, image_route(id, image)).await {
-                Ok(()) => source = Some(id),
+                Ok(()) => source = Some(id.as_str()),
                 Err(error) if error.downcast_ref().is_some_and(Error::is_not_found) => {}
                 Err(error) => bail!("import image {image} on {}: {error:#}", node.hostname),
             }
         }
     }
-    let Some(source) = source else {
+    if source.is_none() {
         let warning =
             format!("warning: no dockerd has the image {}, so its tasks will pull it", escape::line(image));
         context.console.write_error_line(&warning);
-        return Ok(());
-    };
-    if image.contains('@') { distribute_image(context, plan, image, source).await } else { Ok(()) }
+    }
+    Ok(source)
 }
 
 /// Gives all nodes a pinned image that one has imported. dockerd has no manifest, by which they could find it later.

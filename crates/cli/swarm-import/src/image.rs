@@ -1,39 +1,98 @@
-//! Tags that do not identify the image of a service.
+//! The images of services that have no digest.
 //!
-//! Without a registry, Swarm uses the tag of each node. Drover resolves a tag among all nodes.
+//! Without a registry, Swarm uses the tag of each node. Drover resolves a tag among all nodes, and its deployments pin
+//! it. The import therefore pins the image that Swarm uses, or reports why tasks may get another one.
 
+use crate::json::text;
 use crate::service::{RunningContainer, push_new};
-use crate::{Level, Plan, Risk, Service};
+use crate::{Cluster, Level, Plan, Risk, Service};
 
-/// Reports a risk if the tasks of a service without a digest, and the tags of the nodes, do not all have one image.
-pub(crate) fn check(plan: &Plan, containers: &[RunningContainer<'_>], service: &mut Service) {
-    if service.image.contains('@') {
+const FIELD: &str = "TaskTemplate.ContainerSpec.Image";
+const REMEDY: &str = "give the right image a tag of its own, and update the service to it";
+
+/// Pins the tag of a service if it stands for one image, and reports the other images with that tag.
+pub(crate) fn convert(
+    plan: &Plan,
+    cluster: &Cluster,
+    containers: &[RunningContainer<'_>],
+    service: &mut Service,
+) {
+    service.is_pinned = service.image.contains('@');
+    if service.is_pinned || service.is_skipped || service.id.is_some() {
         return;
     }
     let tag = familiar_tag(&service.image);
+    let ids = find_in_swarm(plan, containers, &tag, service);
+    let copy_of = |id: &str| cluster.dockerds.values().find_map(|dockerd| dockerd.copied_images.get(id));
+    if let [id] = ids[..]
+        && can_pin(plan, cluster, &tag, service)
+    {
+        service.is_pinned = true;
+        service
+            .findings
+            .add(Level::Changed, &format!("{FIELD}: {tag} is pinned to Docker's image {}", short_id(id)));
+        if let Some(copy) = copy_of(id) {
+            service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = format!("{tag}@{copy}").into();
+        }
+    }
+    let other = cluster.nodes.iter().find_map(|node| {
+        let own = cluster.dockerds.get(text(node, "/ID"))?.drover_tags.get(&tag)?;
+        let differs = !ids.is_empty() && ids.iter().all(|id| id != own && copy_of(id) != Some(own));
+        differs.then(|| format!("{} on {}", short_id(own), text(node, "/Description/Hostname")))
+    });
+    let Some(other) = other else { return };
+    let problem = format!("{FIELD}: Drover has another image as {tag} ({other})");
+    if service.is_pinned {
+        service.findings.add(Level::Warning, &format!("{problem}, which a deployment of that tag may start"));
+    } else {
+        service
+            .findings
+            .add(Level::Risk(Risk::AmbiguousImage), &format!("{problem}, which tasks may get: {REMEDY}"));
+    }
+}
+
+/// Returns `true` if the only known image of a tag can be copied, suits all nodes, and no task may have another one.
+fn can_pin(plan: &Plan, cluster: &Cluster, tag: &str, service: &Service) -> bool {
+    let architecture = |node| text(node, "/Description/Platform/Architecture");
+    plan.nodes.iter().flat_map(|node| &node.dockerd).any(|dockerd| dockerd.tags.contains_key(tag))
+        && plan.nodes.windows(2).all(|pair| pair[0].architecture == pair[1].architecture)
+        && cluster.nodes.windows(2).all(|pair| architecture(&pair[0]) == architecture(&pair[1]))
+        && service.nodes.iter().filter_map(|id| plan.node(id)).all(|node| node.dockerd.is_some())
+}
+
+/// Returns the ids of the images that tasks run or nodes have tagged. Several for one architecture are a risk.
+fn find_in_swarm<'a>(
+    plan: &'a Plan,
+    containers: &[RunningContainer<'a>],
+    tag: &str,
+    service: &mut Service,
+) -> Vec<&'a str> {
     let (mut ids, mut uses, mut architectures) = (Vec::new(), Vec::new(), Vec::new());
     for node in &plan.nodes {
         let Some(dockerd) = &node.dockerd else { continue };
         let tasks = containers.iter().filter(|(host, _)| host.swarm_id == node.swarm_id);
-        let tagged = dockerd.tags.get(&tag).map(|id| (id, "is tagged"));
+        let tagged = dockerd.tags.get(tag).map(|id| (id, "is tagged"));
         for (id, verb) in tasks.map(|(_, task)| (&task.image_id, "runs")).chain(tagged) {
             // A multi-platform image has an id for each architecture.
             if !id.is_empty() && !ids.contains(&(id, &node.architecture)) {
                 ids.push((id, &node.architecture));
                 push_new(&mut architectures, &node.architecture);
-                let id = format::short_id(id.trim_start_matches("sha256:"));
-                uses.push(format!("{id} {verb} on {}", node.hostname));
+                uses.push(format!("{} {verb} on {}", short_id(id), node.hostname));
             }
         }
     }
     if ids.len() > architectures.len() {
         let message = format!(
-            "TaskTemplate.ContainerSpec.Image: {tag} stands for several images ({}), so tasks may start with another \
-             one: give the right image a tag of its own, and update the service to it",
+            "{FIELD}: {tag} stands for several images ({}), so tasks may start with another one: {REMEDY}",
             uses.join(", ")
         );
         service.findings.add(Level::Risk(Risk::AmbiguousImage), &message);
     }
+    ids.into_iter().map(|(id, _)| id.as_str()).collect()
+}
+
+fn short_id(id: &str) -> &str {
+    format::short_id(id.trim_start_matches("sha256:"))
 }
 
 /// Returns a name as dockerd lists it.

@@ -5,10 +5,12 @@ use crate::{Level, Service};
 /// A way in which a switch may lose data or run the wrong program. Only the user knows whether it matters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Risk {
-    /// The new tasks do not get a volume that belongs to a running task.
+    /// The new tasks do not get a volume that belongs to a task of Swarm.
     AnonymousVolume,
     /// A task may start on a node that lacks its data.
     HostPath,
+    /// Docker mounts a volume with other options than those of the spec.
+    MountOptions,
     /// A tag stands for several images.
     AmbiguousImage,
     /// Tasks that still have the previous spec get the newest one.
@@ -18,14 +20,21 @@ pub enum Risk {
 }
 
 impl Risk {
-    pub const ALL: [Self; 5] =
-        [Self::AnonymousVolume, Self::HostPath, Self::AmbiguousImage, Self::UnfinishedUpdate, Self::Rerun];
+    pub const ALL: [Self; 6] = [
+        Self::AnonymousVolume,
+        Self::HostPath,
+        Self::MountOptions,
+        Self::AmbiguousImage,
+        Self::UnfinishedUpdate,
+        Self::Rerun,
+    ];
 
     /// Returns its name in plans and in `--accept-risk`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::AnonymousVolume => "anonymous-volume",
             Self::HostPath => "host-path",
+            Self::MountOptions => "mount-options",
             Self::AmbiguousImage => "ambiguous-image",
             Self::UnfinishedUpdate => "unfinished-update",
             Self::Rerun => "rerun",

@@ -25,11 +25,14 @@ pub(crate) type RunningContainer<'a> = (&'a Node, &'a import_json::Container);
 pub struct Service {
     pub swarm_id: String,
     pub name: String,
-    /// The body of the request that creates it. It is complete once its secrets and configs exist.
+    /// The body of the request that creates it. It is complete once its secrets, configs and image exist.
     pub spec: Value,
     /// The header `X-Registry-Auth` of that request.
     pub registry_auth: Option<String>,
+    /// The name of its image in Swarm.
     pub image: String,
+    /// Whether its image has a digest in Drover.
+    pub is_pinned: bool,
     /// The ids in Swarm of the nodes that have run its tasks.
     pub image_nodes: Vec<String>,
     /// Its id in Drover, if it has been created there.
@@ -143,13 +146,12 @@ impl Converter<'_> {
                 "the job {outcome}, and is not created: --completed-jobs creates it, which runs it again"
             );
             service.findings.add(level, &message);
-        } else if service.id.is_none() {
-            image::check(self.plan, containers, &mut service);
-            if !tasks.iter().any(|task| is_running(task)) && has_failed(&source.json, tasks) {
-                let message =
-                    "its tasks fail in Swarm, so the switch does not wait for them to run in Drover";
-                service.findings.add(Level::Warning, message);
-            }
+        } else if service.id.is_none()
+            && !tasks.iter().any(|task| is_running(task))
+            && has_failed(&source.json, tasks)
+        {
+            let message = "its tasks fail in Swarm, so the switch does not wait for them to run in Drover";
+            service.findings.add(Level::Warning, message);
         }
         if let Some(spec) = spec {
             service.storage = volume::locate(
@@ -162,6 +164,7 @@ impl Converter<'_> {
             );
         }
         self.find_nodes(tasks, &mut service);
+        image::convert(self.plan, self.cluster, containers, &mut service);
         volume::anonymous::check(self.plan, containers, &mut service);
         risk::downgrade_past(&mut service);
         service

@@ -74,6 +74,7 @@ impl Sides {
             self.dockerd(node).volumes.push(import_json::Volume {
                 name,
                 location,
+                options: BTreeMap::new(),
                 needs_copy: false,
                 reason,
             });

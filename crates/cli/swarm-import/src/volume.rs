@@ -67,6 +67,11 @@ impl Node {
         volumes.binary_search_by(|volume| volume.name.as_str().cmp(name)).ok().map(|index| &volumes[index])
     }
 
+    /// Returns the options with which its dockerd mounts a volume, whatever a spec says.
+    fn mount_options(&self, name: &str) -> Option<&BTreeMap<String, String>> {
+        self.volume(name).map(|volume| &volume.options).filter(|options| options.contains_key("device"))
+    }
+
     /// Returns `true` if its dockerd has a volume without mount options.
     fn has_files(&self, name: &str) -> bool {
         self.volume(name).is_some_and(|volume| volume.location != Location::External)
@@ -178,7 +183,7 @@ impl Locator<'_> {
                         );
                     }
                     Some((_, options)) if !options.is_empty() => {
-                        self.add_external(mount);
+                        self.add_external(mount, options);
                         if is_local_device(options) && !mount.read_only {
                             self.check_placement(mount, "stands for a path of the host");
                         }
@@ -248,10 +253,17 @@ impl Locator<'_> {
     }
 
     /// Docker ignores the options of a mount if the volume exists, and Drover applies them.
-    fn add_external(&mut self, mount: &Mount) {
+    fn add_external(&mut self, mount: &Mount, options: &BTreeMap<String, String>) {
+        let has_run = self.last_nodes.iter().any(|(_, node)| node.is_some());
         for (slot, node) in self.last_nodes.clone().into_iter().chain([(1, None)]) {
             let name = self.expand(mount, slot, node, Ids::default());
-            if let Some(node) = node.filter(|node| node.has_files(&name)) {
+            // Without a task, the volume of any node may be the one that was in use.
+            for node in node.into_iter().chain(self.plan.nodes.iter().filter(|_| !has_run)) {
+                self.compare_options(mount, options, slot, node);
+            }
+            if let Some(node) =
+                node.filter(|node| node.has_files(&name) && node.mount_options(&name).is_none())
+            {
                 let problem = format!(
                     "has mount options, but on {} it has local files: remove the options",
                     node.hostname
@@ -259,6 +271,34 @@ impl Locator<'_> {
                 self.report(Level::Refused, mount, &problem);
             }
             push_new(&mut self.storage.names, &name);
+        }
+    }
+
+    /// Reports the options that Docker does not apply on a node. It omits their values, which may have a password.
+    fn compare_options(&mut self, mount: &Mount, options: &BTreeMap<String, String>, slot: u64, node: &Node) {
+        let name = self.expand(mount, slot, Some(node), Ids::default());
+        let Some(applied) = node.mount_options(&name).filter(|applied| *applied != options) else { return };
+        let mut keys = Vec::new();
+        for key in options.keys().chain(applied.keys()).filter(|key| options.get(*key) != applied.get(*key)) {
+            push_new(&mut keys, key);
+        }
+        let problem = format!(
+            "has other options ({}) than Docker applies on {}, so Drover may mount other data: give the service those \
+             of 'docker volume inspect {name}'",
+            keys.join(", "),
+            node.hostname
+        );
+        self.report(Level::Risk(Risk::MountOptions), mount, &problem);
+    }
+
+    /// Checks a volume that has mount options on all candidates, but none in the spec.
+    fn check_precreated(&mut self, mount: &Mount, name: &str, last: Option<&Node>) {
+        let nodes = self.candidates.iter().filter_map(|it| it.node).chain(last);
+        let options: Vec<_> = nodes.map(|node| node.mount_options(name)).collect();
+        if options.windows(2).any(|pair| pair[0] != pair[1]) {
+            self.check_placement(mount, "has mount options that differ between nodes");
+        } else if !mount.read_only && options.iter().any(|it| it.is_none_or(is_local_device)) {
+            self.check_placement(mount, "stands for a path of the host");
         }
     }
 
@@ -340,11 +380,8 @@ impl Locator<'_> {
         } else if self.plan.nodes.iter().any(is_external) && !node.is_some_and(|node| node.has_files(&name)) {
             if !self.candidates.iter().all(|it| it.node.is_some_and(is_external)) {
                 self.check_placement(mount, "has mount options only on some nodes");
-            } else if !mount.read_only {
-                self.check_placement(
-                    mount,
-                    "was created with mount options, which may name a path of the host",
-                );
+            } else {
+                self.check_precreated(mount, &name, node);
             }
         }
         let replica =

@@ -19,6 +19,9 @@ pub struct Dockerd {
     pub data_root: String,
     /// The containers that have not exited.
     pub containers: Vec<Container>,
+    /// The containers of tasks that have exited, each with those of its volumes that are not empty.
+    #[serde(default)]
+    pub exited_tasks: Vec<Container>,
     /// Its volumes, and those that were moved from it, sorted by name.
     pub volumes: Vec<Volume>,
     /// The mounts of these volumes by containers of Drover.
@@ -30,6 +33,12 @@ pub struct Dockerd {
     /// The ids and the manifest digests of its images.
     #[serde(default)]
     pub digests: Vec<String>,
+    /// The ids of Drover's copies of these images, by those digests. With containerd's image store, the ids differ.
+    #[serde(default)]
+    pub copied_images: BTreeMap<String, String>,
+    /// The ids of Drover's images on this node, by tag.
+    #[serde(default)]
+    pub drover_tags: BTreeMap<String, String>,
     /// The mounts of Drover's anonymous volumes that have files.
     #[serde(default)]
     pub anonymous_mounts: Vec<DroverMount>,
@@ -86,6 +95,9 @@ pub struct Container {
 pub struct Volume {
     pub name: String,
     pub location: Location,
+    /// The options of the driver `local`, with which dockerd has created it. They may contain a password.
+    #[serde(default)]
+    pub options: BTreeMap<String, String>,
     /// Whether a move copies the files, since the daemons keep them on different file systems.
     pub needs_copy: bool,
     /// Why the volume is [`Location::Blocked`], and what to do.

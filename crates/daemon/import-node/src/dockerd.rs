@@ -38,6 +38,14 @@ impl Dockerd {
 
     /// Returns the containers that have not exited.
     pub fn containers(&self) -> Result<Vec<Container>, Error> {
+        self.containers_in(|state| !matches!(state, "exited" | "removing" | "dead"))
+    }
+
+    pub fn exited_containers(&self) -> Result<Vec<Container>, Error> {
+        self.containers_in(|state| matches!(state, "exited" | "dead"))
+    }
+
+    fn containers_in(&self, is_selected: fn(&str) -> bool) -> Result<Vec<Container>, Error> {
         let all = self.get("/containers/json?all=1")?;
         let describe = |container: &Value| Container {
             name: text(&container["Names"][0]).trim_start_matches('/').to_owned(),
@@ -48,9 +56,7 @@ impl Dockerd {
                 .filter_map(|mount| Some(mount["Name"].as_str()?.to_owned()))
                 .collect(),
         };
-        let is_alive =
-            |container: &&Value| !matches!(text(&container["State"]), "exited" | "removing" | "dead");
-        Ok(items(&all).filter(is_alive).map(describe).collect())
+        Ok(items(&all).filter(|container| is_selected(text(&container["State"]))).map(describe).collect())
     }
 
     /// Returns the ids of the images by tag, and all their ids and manifest digests.

@@ -12,6 +12,20 @@ use crate::Error;
 use crate::dockerd::{Dockerd, items, text};
 use crate::progress::Reporter;
 
+/// Adds Drover's tags, and its copies of dockerd's images, to a description that has the digests of these.
+pub(crate) fn add_drover_images(images: &ImageStore, found: &mut import_json::Dockerd) {
+    for image in images.list() {
+        let id = image.id.to_string();
+        let manifests = image.repo_digests.iter().filter_map(|name| Some(name.split_once('@')?.1));
+        for digest in manifests.chain([id.as_str()]) {
+            if found.digests.iter().any(|known| known == digest) {
+                found.copied_images.insert(digest.to_owned(), id.clone());
+            }
+        }
+        found.drover_tags.extend(image.repo_tags.into_iter().map(|tag| (tag, id.clone())));
+    }
+}
+
 /// Makes an image available on this node under the name that a service has for it. Returns its id.
 pub(crate) fn import(
     images: &ImageStore,
@@ -21,6 +35,8 @@ pub(crate) fn import(
 ) -> Result<Digest, Error> {
     let lookup = name.digest().map_or_else(|| name.familiar(), |digest| name.by_digest(digest).familiar());
     let present = images.find(&lookup).map(|image| image.id);
+    // Unlike a digest, a tag may stand for another image here.
+    let present = present.filter(|present| name.digest().is_some() || id.is_none_or(|id| id == *present));
     match Dockerd::find() {
         Ok(dockerd) => {
             let original = dockerd.get(&format!("/images/{lookup}/json"))?;
@@ -60,6 +76,8 @@ async fn copy(
     };
     let mut digests = references("RepoDigests");
     digests.push(name.clone());
+    let manifest = text(&original["Id"]).parse::<Digest>().ok().filter(|digest| *digest != id);
+    digests.extend(manifest.map(|digest| name.by_digest(digest)));
     images.record_digests(id, digests).await?;
     let is_requested = |tag: &Reference| tag.is_same_repository(name) && tag.tag() == name.tag();
     // A repeated import must not undo a later build or pull.

@@ -44,7 +44,7 @@ pub enum Transfer {
 pub enum InspectScope {
     /// Only the containers, which a switch polls during the outage.
     Containers,
-    /// Also the node id, the volumes and the images.
+    /// Also the node id, the exited tasks, the volumes and the images.
     Inventory,
     /// The containers, and the space for copying these volumes.
     DiskSpace(Vec<String>),
@@ -78,6 +78,8 @@ impl Importer {
                     found.volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect();
                 found.anonymous_mounts = self.anonymous_mounts();
                 (found.tags, found.digests) = dockerd.images()?;
+                image::add_drover_images(&self.images, &mut found);
+                found.exited_tasks = volume::exited_tasks(&dockerd)?;
             }
             InspectScope::DiskSpace(names) => {
                 [found.import_space, found.revert_space] = self.measure(&dockerd, &names)?.map(Some);

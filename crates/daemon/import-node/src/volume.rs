@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use import_json::{DiskSpace, DroverMount, Location, Volume};
+use import_json::{Container, DiskSpace, DroverMount, Location, Volume};
 use serde_json::Value;
 use volume::{CreateOptions, DRIVER};
 
@@ -59,6 +59,11 @@ impl Importer {
             Volume {
                 name: name.to_owned(),
                 location,
+                options: if original["Driver"] == DRIVER {
+                    text_map(&original["Options"])
+                } else {
+                    BTreeMap::new()
+                },
                 needs_copy: needs_copy && location != Location::External,
                 reason,
             }
@@ -180,6 +185,18 @@ impl Importer {
     fn lock_moving(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.moving.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the containers of exited tasks, each with those of its volumes that may have files.
+pub(crate) fn exited_tasks(dockerd: &Dockerd) -> Result<Vec<Container>, Error> {
+    let (mut containers, directory) = (dockerd.exited_containers()?, dockerd.data_root.join(VOLUMES));
+    containers.retain(|container| !container.service_id.is_empty());
+    for container in &mut containers {
+        container
+            .volumes
+            .retain(|name| !matches!(content(&directory.join(name).join(DATA)), Ok(Content::Empty)));
+    }
+    Ok(containers)
 }
 
 /// Returns the location of a volume that can be moved. `original` is dockerd's description, or null.

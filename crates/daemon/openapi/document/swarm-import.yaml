@@ -79,19 +79,24 @@ components:
           description: The ids of images, by tag. They are listed together with the volumes.
           additionalProperties: {type: string}
         Digests: {type: array, items: {type: string}, description: The ids and manifest digests of these images.}
+        CopiedImages:
+          type: object
+          description: The ids of Drover's copies of these images, by those digests.
+          additionalProperties: {type: string}
+        DroverTags:
+          type: object
+          description: The ids of Drover's images on this node, by tag.
+          additionalProperties: {type: string}
         ImportSpace: {$ref: '#/components/schemas/CopySpace'}
         RevertSpace: {$ref: '#/components/schemas/CopySpace'}
         Containers:
           type: array
           description: Those that have not exited.
-          items:
-            type: object
-            properties:
-              Name: {type: string}
-              ServiceID: {type: string}
-              ImageID: {type: string}
-              Started: {type: boolean}
-              Volumes: {type: array, items: {type: string}}
+          items: {$ref: '#/components/schemas/DockerdContainer'}
+        ExitedTasks:
+          type: array
+          description: The containers of tasks that have exited, each with those of its volumes that are not empty.
+          items: {$ref: '#/components/schemas/DockerdContainer'}
         Volumes:
           type: array
           items:
@@ -99,6 +104,7 @@ components:
             properties:
               Name: {type: string}
               Location: {type: string, enum: [docker, drover, moving, external, blocked]}
+              Options: {type: object, additionalProperties: {type: string}, description: Those of the driver `local`.}
               NeedsCopy: {type: boolean}
               Reason: {type: string, description: Why it is blocked.}
         DroverMounts:
@@ -109,6 +115,14 @@ components:
           type: array
           description: The mounts of Drover's anonymous volumes that have files.
           items: {$ref: '#/components/schemas/DroverMount'}
+    DockerdContainer:
+      type: object
+      properties:
+        Name: {type: string}
+        ServiceID: {type: string}
+        ImageID: {type: string}
+        Started: {type: boolean}
+        Volumes: {type: array, items: {type: string}}
     DroverMount:
       type: object
       properties:

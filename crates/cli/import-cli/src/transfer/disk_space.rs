@@ -88,6 +88,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn copy_needs_an_inode_for_each_file() {
+        let space = |needed_inodes| DiskSpace { needed_inodes, available_inodes: 10, ..DiskSpace::default() };
+
+        assert!(check(&space(10)).is_ok());
+        assert!(check(&space(11)).is_err_and(|error| error.to_string().contains("inodes for 10 of 11")));
+    }
+
+    #[test]
     fn return_to_a_former_node_is_a_move() {
         let side = |tasks: &[(&str, &str)]| {
             let tasks = tasks

@@ -3,6 +3,16 @@
 use super::*;
 
 impl Sides {
+    /// Creates the volume `v` with a device on `a`, and one on `b`.
+    fn devices(&mut self, devices: [&str; 2]) {
+        self.volumes("v@a v@b");
+        for (node, device) in ["a", "b"].into_iter().zip(devices) {
+            let volume = &mut self.dockerd(node).volumes[0];
+            volume.location = Location::External;
+            volume.options.insert("device".into(), device.into());
+        }
+    }
+
     fn risks(&self) -> Vec<Risk> {
         self.plan().groups.iter().flat_map(Group::risks).collect()
     }
@@ -147,5 +157,66 @@ fn risks_block_a_service_only_while_they_can_be_averted() {
         sides.cluster.services.extend(is_in_drover.then_some(imported));
 
         assert_eq!(sides.risks(), expected, "{is_recorded} {tasks} {is_in_drover}");
+    }
+}
+
+#[test]
+fn mount_options_that_docker_applies_decide() {
+    for (in_spec, devices, tasks, expected) in [
+        (Some(":/new"), [":/new", ":/old"], "1:b:running", Some(Risk::MountOptions)),
+        (Some(":/new"), [":/old", ":/new"], "1:b:running", None),
+        (Some(":/new"), [":/old", ":/new"], "", Some(Risk::MountOptions)),
+        (None, [":/old", ":/old"], "1:b:running", None),
+        (None, [":/new", ":/old"], "1:b:running", Some(Risk::HostPath)),
+        (None, ["/dev/sdb", "/dev/sdb"], "1:b:running", Some(Risk::HostPath)),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("db", in_spec.map_or(mounting("v"), |it| mounting_device("v", json!({"device": it}))));
+        sides.tasks("db", tasks);
+        sides.devices(devices);
+
+        assert_eq!(sides.risks(), expected.as_slice(), "{in_spec:?} {devices:?} {tasks}");
+        assert!(!sides.plan().to_text().contains(":/old"));
+    }
+}
+
+#[test]
+fn anonymous_volume_of_an_exited_task_is_a_risk_if_the_switch_deletes_it() {
+    let anonymous = "f".repeat(64);
+    for (mode, owner, volume, is_risk) in [
+        ("Replicated", "db", &*anonymous, true),
+        ("Global", "db", &anonymous, true),
+        ("ReplicatedJob", "db", &anonymous, false),
+        ("Replicated", "other", &anonymous, false),
+        ("Replicated", "db", "named", false),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("db", json!({"Mode": {mode: {}}}));
+        sides.tasks("db", "1:b:failed 1:b:ready");
+        let task =
+            Container { service_id: owner.into(), volumes: vec![volume.into()], ..Container::default() };
+        sides.dockerd("b").exited_tasks.push(task);
+
+        assert_eq!(sides.risks().contains(&Risk::AnonymousVolume), is_risk, "{mode} {owner} {volume}");
+    }
+}
+
+#[test]
+fn other_image_of_drover_is_a_risk_unless_the_service_is_pinned() {
+    for (in_drover, architecture, image, expected) in [
+        ("copy", "", "app:1@copy", "pinned to Docker's image original Groups: 1 ready"),
+        ("newer", "", "app:1@copy", "(newer on b), which a deployment"),
+        ("copy", "aarch64", "app:1", "services web Groups: 1 ready"),
+        ("newer", "aarch64", "app:1", "--accept-risk ambiguous-image"),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("web", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] = "app:1".into();
+        sides.cluster.nodes[1]["Description"]["Platform"] = json!({"Architecture": architecture});
+        sides.dockerd("a").tags.insert("app:1".into(), "original".into());
+        sides.dockerd("a").copied_images.insert("original".into(), "copy".into());
+        sides.dockerd("b").drover_tags.insert("app:1".into(), in_drover.into());
+
+        assert_eq!(sides.plan().groups[0].services[0].spec["TaskTemplate"]["ContainerSpec"]["Image"], image);
+        sides.assert_prints(&[expected]);
     }
 }
