@@ -13,6 +13,7 @@ fn images_keep_their_digests_and_volumes_are_used_by_one_daemon() {
     let image = pinned_service_starts_on_any_node_without_its_registry(&swarm);
     volume_moves_only_while_unused(&swarm, &image);
     special_volumes_are_recreated_or_refused(&swarm);
+    plan_sees_old_options_and_exited_tasks(&swarm, &image);
     aborted_overlap_leaves_the_service_in_swarm(&swarm, &image);
     copy_that_would_fail_stops_nothing(&swarm, &image);
 }
@@ -97,6 +98,20 @@ fn special_volumes_are_recreated_or_refused(swarm: &Swarm) {
     post(swarm, "volumes/memory/revert").prints(&["Done"]);
 }
 
+fn plan_sees_old_options_and_exited_tasks(swarm: &Swarm, image: &str) {
+    let changed = "src=memory,dst=/memory,volume-opt=type=tmpfs,volume-opt=device=other";
+    let flags = format!("{ON_WORKER} --restart-condition none --mount dst=/data --mount {changed}");
+    swarm.docker("m1", &format!("service create --name once {flags} {image} touch /data/file")).success();
+    eventually(60, "the task has exited", || {
+        swarm.sh("m1", "docker service ps once | grep Complete").into_result()
+    });
+
+    swarm
+        .lab
+        .drover("m1", "swarm import switch once")
+        .fails_with(&["other options (device)", "exited containers on w1 (once.1."]);
+}
+
 fn aborted_overlap_leaves_the_service_in_swarm(swarm: &Swarm, image: &str) {
     let program = "sh -c 'test -z $DROVER_TASK_ID && sleep 1000'";
     swarm.docker("m1", &format!("service create --name crash {ON_WORKER} {image} {program}")).success();
@@ -132,6 +147,10 @@ fn copy_that_would_fail_stops_nothing(swarm: &Swarm, image: &str) {
     on_worker(&format!("mount -o remount,size=8m {drover}"));
     import(switch).prints(&["Stopping copy in Swarm", "copy runs in Drover"]);
 
+    wait_for_task(swarm, "copy", &format!("w1 {tag}@sha256:"));
+    on_worker(&format!("cd {drover}/large/_data && mkdir disk && mount -t tmpfs tmpfs disk"));
+    import("revert copy").fails_with(&["cannot move volume large on w1", "is a mount point"]);
+    on_worker(&format!("umount {drover}/large/_data/disk"));
     swarm.request("w1", "GET", "?volumes=1").prints(&[r#""AnonymousMounts":[{"#, r#""NeedsCopy":true"#]);
     swarm.request("w1", "GET", "?measure=large").prints(&["RevertSpace"]);
     on_worker(&format!("yes | head -c 2M >{drover}/large/_data/new && docker rmi {tag}"));
