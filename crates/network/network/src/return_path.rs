@@ -111,6 +111,9 @@ fn install(path: &ReturnPath, namespace: &NamespaceHandle, netfilter: &Socket) -
             Side::Container { .. } => {
                 // With its mark in the socket, a connection outlives its conntrack entry.
                 namespace::set_sysctl("net/ipv4/tcp_fwmark_accept", "1")?;
+                // Otherwise Linux 6.1 finds the socket before source NAT has separated two proxies' connections with the
+                // same client address and port.
+                namespace::set_sysctl("net/ipv4/ip_early_demux", "0")?;
                 // A refusal has no socket, and without a default route it would find no way back.
                 namespace::set_sysctl("net/ipv4/fwmark_reflect", "1")?;
                 namespace::set_sysctl(&format!("net/ipv4/conf/{}/src_valid_mark", path.link), "1")?;
