@@ -3,7 +3,7 @@
 # QEMU emulates the processor, so that this needs no KVM. KERNEL_ARGUMENTS is added to the kernel's command line.
 set -euo pipefail
 
-readonly TIME_LIMIT=40m
+readonly TIME_LIMIT=90m
 here=$(cd "$(dirname "$0")" && pwd)
 machine=$1/$2
 if ! [ -e "$machine/disk" ] || ! cmp -s "$here/disk.sh" "$machine/disk.sh"; then
@@ -34,11 +34,11 @@ cp "$here/checks/10-installation.sh" "$work/files/checks/"
 cp "$@" "$work/files/checks/"
 mke2fs -q -t ext4 -d "$work/files" "$work/files.disk" 1G >/dev/null
 
-# Changes of the disk go to a temporary file.
+# Changes of the disk go to a temporary file. The kernel would distrust the emulated TSC, and its other clocks are slow.
 TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max -smp 2 -m 3G \
     -nodefaults -display none -serial stdio -nic none -device virtio-rng-pci \
     -kernel "$machine/kernel" -initrd "$machine/initrd" \
-    -append "root=/dev/vda rw console=ttyS0 quiet loglevel=2 systemd.show_status=0 mitigations=off panic=-1 ${KERNEL_ARGUMENTS:-}" \
+    -append "root=/dev/vda rw console=ttyS0 quiet loglevel=2 systemd.show_status=0 mitigations=off tsc=reliable clocksource=tsc panic=-1 ${KERNEL_ARGUMENTS:-}" \
     -drive "file=$machine/disk,format=raw,if=virtio,snapshot=on" \
     -drive "file=$work/files.disk,format=raw,if=virtio,readonly=on" \
     </dev/null | sed -u 's/\r//g' | tee "$machine/console.log"
