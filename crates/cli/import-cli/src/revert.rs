@@ -3,6 +3,7 @@
 mod check;
 mod placement;
 mod risk;
+mod storage;
 
 use anyhow::{Result, ensure};
 use clap::Args;

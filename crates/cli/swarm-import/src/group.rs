@@ -66,7 +66,25 @@ pub(crate) fn partition(state: &State, plan: &Plan, services: Vec<Service>) -> V
         derive_fields(group, plan);
     }
     report_attachments(state, plan, &mut groups);
+    report_volume_readers(&mut groups);
     groups
+}
+
+/// Reports the services in Swarm that reach the volumes of all groups by a path, such as backups.
+fn report_volume_readers(groups: &mut [Group]) {
+    let mut findings = Vec::new();
+    for service in groups.iter().flat_map(|group| &group.services).filter(|it| it.storage.mounts_all_volumes)
+    {
+        let message = "it mounts the directory of Docker's volumes, which those of this group leave".into();
+        findings.push(Finding {
+            level: Level::Warning,
+            object: format!("service {}", service.name),
+            message,
+        });
+    }
+    for group in groups.iter_mut().filter(|group| !group.volumes.is_empty()) {
+        group.findings.extend_from_slice(&findings);
+    }
 }
 
 /// Returns for each service the index of the first one of its group, by union-find.

@@ -22,6 +22,7 @@ mod risk;
 mod secret;
 mod service;
 mod settings;
+mod template;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ pub use node::Node;
 pub use object::{Action, Kind, Object};
 pub use risk::Risk;
 pub use service::Service;
+pub use volume::backing::{Backing, Daemon, MountedStorage, Mounts};
+pub use volume::selection::find_stray_copy;
 pub use volume::{Replica, Volume};
 
 /// The objects of a cluster of Drover, as its API returns them.

@@ -1,6 +1,7 @@
 //! Conversion of services.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use engine_json::ServiceSpec;
 use serde_json::Value;
@@ -11,8 +12,11 @@ use crate::json::{
     CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, list, list_mut, number, remove, text,
 };
 use crate::volume::{self, Storage};
-use crate::{Cluster, Level, Node, Options, Plan, advice, image, network, placement, progress, risk, secret};
+use crate::{
+    Cluster, Level, Node, Options, Plan, advice, image, network, placement, progress, risk, secret, template,
+};
 
+pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
 pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
 /// Stands for the id of a secret or config that is yet to be created.
 const PLACEHOLDER_ID: &str = "0000000000000000000000000";
@@ -136,17 +140,9 @@ impl Converter<'_> {
         replace_docker_socket(&mut service);
         let spec = validate(&mut service);
         if service.is_skipped {
-            service.findings.list.clear();
-            let (level, outcome) = match tasks {
-                [] => (Level::Ignored, "has no tasks"),
-                _ if has_failed(&source.json, tasks) => (Level::Warning, "has failed"),
-                _ => (Level::Ignored, "has completed"),
-            };
-            let message = format!(
-                "the job {outcome}, and is not created: --completed-jobs creates it, which runs it again"
-            );
-            service.findings.add(level, &message);
+            report_skipped(&source.json, tasks, &mut service);
         } else if service.id.is_none()
+            && *at(&service.spec, "/Mode/Replicated/Replicas") != 0
             && !tasks.iter().any(|task| is_running(task))
             && has_failed(&source.json, tasks)
         {
@@ -154,6 +150,12 @@ impl Converter<'_> {
             service.findings.add(Level::Warning, message);
         }
         if let Some(spec) = spec {
+            template::check_secrets(
+                &spec,
+                &volume::last_nodes(&spec, tasks, self.plan),
+                self.plan,
+                &mut service,
+            );
             service.storage = volume::locate(
                 &source.json,
                 &spec,
@@ -242,6 +244,19 @@ impl Converter<'_> {
     }
 }
 
+/// Replaces the findings of a job that is not created.
+fn report_skipped(source: &Value, tasks: &[&Value], service: &mut Service) {
+    service.findings.list.clear();
+    let (level, outcome) = match tasks {
+        [] => (Level::Ignored, "has no tasks"),
+        _ if has_failed(source, tasks) => (Level::Warning, "has failed"),
+        _ => (Level::Ignored, "has completed"),
+    };
+    let message =
+        format!("the job {outcome}, and is not created: --completed-jobs creates it, which runs it again");
+    service.findings.add(level, &message);
+}
+
 pub(crate) fn push_new(list: &mut Vec<String>, item: &str) {
     if !list.iter().any(|other| other == item) {
         list.push(item.into());
@@ -320,7 +335,8 @@ fn keep_assigned_ports(source: &Value, service: &mut Service) {
 /// While dockerd runs, its socket would show a proxy such as Traefik the stopped services of Swarm.
 fn replace_docker_socket(service: &mut Service) {
     for mount in list_mut(&mut service.spec, MOUNTS) {
-        if let source @ ("/run/docker.sock" | "/var/run/docker.sock") = text(mount, "/Source") {
+        let source = text(mount, "/Source");
+        if DOCKER_SOCKETS.map(Path::new).contains(&Path::new(source)) {
             let message = format!(
                 "TaskTemplate.ContainerSpec.Mounts: the source {source} becomes {DROVER_SOCKET}; change it in compose \
                  files too, as long as dockerd runs"

@@ -473,3 +473,24 @@ fn group_in_both_clusters_or_in_neither_is_partial() {
         sides.assert_prints(&[expected]);
     }
 }
+
+#[test]
+fn template_that_drover_cannot_expand_is_refused() {
+    // `{{env "A"}}` and `{{env "A" | urlquery}}`
+    for (data, expected) in
+        [("e3tlbnYgIkEifX0=", "1 ready"), ("e3tlbnYgIkEiIHwgdXJscXVlcnl9fQ==", "cannot expand the template")]
+    {
+        for kind in ["Secret", "Config"] {
+            let mut sides = Sides::new();
+            let objects = if kind == "Secret" { &mut sides.state.secrets } else { &mut sides.state.configs };
+            let spec = json!({"Name": "url", "Data": data, "Templating": {"Name": "golang"}});
+            objects.push(object("url", json!({"Spec": spec})));
+            let file = json!({"Name": "url", "UID": "0", "GID": "0"});
+            let reference = json!({format!("{kind}ID"): "url", format!("{kind}Name"): "url", "File": file});
+            sides
+                .service("db", json!({"TaskTemplate": {"ContainerSpec": {format!("{kind}s"): [reference]}}}));
+
+            sides.assert_prints(&[expected]);
+        }
+    }
+}

@@ -4,26 +4,23 @@
 //! node on which the replica has last run.
 
 pub(crate) mod anonymous;
+pub(crate) mod backing;
 pub(crate) mod selection;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use import_json::Location;
-use model::{Mode, Mount, MountKind, NodeId, Platform, ServiceId, ServiceSpec, TaskId};
-use placeholder::{Placeholders, TaskContext};
+use model::{Mode, Mount, MountKind, ServiceSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::finding::Findings;
 use crate::json::{import_state, list, number, text};
 use crate::placement::{self, Candidate};
-use crate::service::{DROVER_SOCKET, has_started, is_running, push_new};
-use crate::{Level, Node, Plan, Risk};
-
-/// Paths that are often mounted without `readonly`, and have no data of a service.
-const SYSTEM_PATHS: [&str; 7] =
-    ["/dev/fuse", "/dev/log", "/dev/net", "/etc/localtime", "/etc/timezone", "/proc", "/sys"];
+use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, has_started, is_running, push_new};
+use crate::template::{Ids, placeholders};
+use crate::{Backing, Daemon, Level, Node, Plan, Risk};
 
 /// The copy of a volume on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +51,10 @@ pub(crate) struct Storage {
     pub names: Vec<String>,
     /// The copies on the nodes where its replicas have last run.
     pub copies: Vec<Volume>,
+    /// Those of the copies that a switch has recorded.
+    pub recorded: Vec<Volume>,
+    /// Whether it mounts a directory that contains the volumes of Docker.
+    pub mounts_all_volumes: bool,
     /// The volumes of the other replicas, without a node.
     pub unlocated: Vec<Volume>,
     /// The ids in Swarm of the nodes that its constraints allow.
@@ -102,6 +103,8 @@ pub(crate) fn locate(
     };
     for mount in &spec.task.container.mounts {
         locator.add_mount(mount);
+        locator.check_slots(mount);
+        locator.check_backing(mount);
     }
     let mut storage = locator.storage;
     storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
@@ -112,30 +115,22 @@ pub(crate) fn locate(
     for recorded in list(&record, "/Volumes") {
         let (name, node) = (text(recorded, "/Name").into(), text(recorded, "/Node").into());
         let replica = |it| Replica { service: text(it, "/Service").into(), slot: number(it, "/Slot") };
-        storage.copies.push(Volume {
+        storage.recorded.push(Volume {
             name,
             node,
             replicas: list(recorded, "/Replicas").iter().map(replica).collect(),
         });
     }
+    storage.copies.extend_from_slice(&storage.recorded);
     storage
 }
 
-/// Returns `true` unless mount options name a file server, as with NFS and CIFS, or memory.
-fn is_local_device(options: &BTreeMap<String, String>) -> bool {
-    let option = |name: &str| options.get(name).map_or("", String::as_str);
-    let has_flag = |prefix| option("o").split(',').any(|flag| flag.starts_with(prefix));
-    let is_remote =
-        has_flag("addr=") || option("device").contains(":/") || option("device").starts_with("//");
-    has_flag("bind") || has_flag("rbind") || !is_remote && option("type") != "tmpfs"
-}
-
-fn is_system_path(path: &Path) -> bool {
-    path.extension().is_some_and(|it| it == "sock") || SYSTEM_PATHS.iter().any(|it| path.starts_with(it))
-}
-
 /// Returns the slots in Swarm in ascending order, each with the node on which it has last run.
-fn last_nodes<'a>(spec: &ServiceSpec, tasks: &[&'a Value], plan: &'a Plan) -> Vec<(u64, Option<&'a Node>)> {
+pub(crate) fn last_nodes<'a>(
+    spec: &ServiceSpec,
+    tasks: &[&'a Value],
+    plan: &'a Plan,
+) -> Vec<(u64, Option<&'a Node>)> {
     let rank = |task: &'a Value| (is_running(task), has_started(task), text(task, "/CreatedAt"));
     let mut last: BTreeMap<(u64, &str), &Value> = BTreeMap::new();
     for &task in tasks.iter().filter(|task| task["DesiredState"] != "remove") {
@@ -162,13 +157,6 @@ struct Locator<'a> {
     storage: Storage,
 }
 
-/// The ids with which a name is expanded. Only whether the name depends on them matters.
-#[derive(Clone, Copy, Default)]
-struct Ids {
-    service_and_node: u128,
-    task: u128,
-}
-
 impl Locator<'_> {
     fn add_mount(&mut self, mount: &Mount) {
         match &mount.kind {
@@ -182,46 +170,96 @@ impl Locator<'_> {
                             &format!("has the driver {driver}, which is not supported"),
                         );
                     }
-                    Some((_, options)) if !options.is_empty() => {
-                        self.add_external(mount, options);
-                        if is_local_device(options) && !mount.read_only {
-                            self.check_placement(mount, "stands for a path of the host");
-                        }
-                    }
+                    Some((_, options)) if !options.is_empty() => self.add_external(mount, options),
                     Some(_) | None if self.keeps_name(mount) => self.add_local(mount),
                     Some(_) | None => {}
                 }
             }
-            MountKind::Bind(_) if mount.source != DROVER_SOCKET => self.add_bind(mount),
-            MountKind::Bind(_) | MountKind::Volume(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => {}
-        }
-    }
-
-    fn add_bind(&mut self, mount: &Mount) {
-        self.storage.is_used |= !mount.read_only;
-        let path = Path::new(&mount.source);
-        let mut dockerds = self.plan.nodes.iter().filter_map(|node| node.dockerd.as_ref());
-        if let Some(relative) = dockerds.find_map(|dockerd| path.strip_prefix(&dockerd.data_root).ok()) {
-            self.add_docker_path(mount, relative);
-        }
-        if self.keeps_name(mount) && !mount.read_only && !is_system_path(path) {
-            self.check_placement(mount, "is a path of the host");
-        }
-    }
-
-    /// Reports a path below Docker's data root. One in a volume connects the service to the others with that volume.
-    fn add_docker_path(&mut self, mount: &Mount, relative: &Path) {
-        match relative.strip_prefix("volumes").ok().and_then(|path| path.iter().next()?.to_str()) {
-            Some(name) => {
-                push_new(&mut self.storage.names, name);
-                let problem = "is in a volume of Docker, whose files may move: mount the volume by its name";
-                self.report(Level::Risk(Risk::HostPath), mount, problem);
+            MountKind::Bind(_) if mount.source != DROVER_SOCKET => {
+                self.storage.is_used |= !mount.read_only;
+                self.keeps_name(mount);
             }
-            None => self.report(
+            MountKind::Volume(_) => self.storage.is_used |= self.backing(mount, 1, None).is_some(),
+            MountKind::Bind(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => {}
+        }
+    }
+
+    fn backing(&self, mount: &Mount, slot: u64, node: Option<&Node>) -> Option<Backing> {
+        backing::resolve(self.spec, mount, Daemon::Drover, slot, node).map(|(_, storage)| storage.backing)
+    }
+
+    /// Swarm leaves gaps between slots when it scales down, and Drover counts from 1.
+    fn check_slots(&mut self, mount: &Mount) {
+        if !matches!(self.spec.mode, Mode::Replicated { .. }) {
+            return;
+        }
+        let gap = self.last_nodes.iter().copied().zip(1..).find(|&((old, node), new)| {
+            old != new && self.backing(mount, old, node) != self.backing(mount, new, node)
+        });
+        if let Some(((old, _), new)) = gap {
+            let problem =
+                format!("is used in slot {old}, but slot {new} is vacant: scale up until no slot is");
+            self.report(Level::Refused, mount, &problem);
+        }
+    }
+
+    /// Checks storage that does not move. Unless it is known to be the same on all candidates, tasks must keep their node.
+    fn check_backing(&mut self, mount: &Mount) {
+        let mut replicas = self.last_nodes.clone();
+        replicas.extend(replicas.is_empty().then_some((1, None)));
+        let (plan, mut reason) = (self.plan, None);
+        for (slot, last) in replicas {
+            // Without a task, any node may have the data.
+            for node in last.into_iter().chain(plan.nodes.iter().filter(|_| last.is_none())) {
+                let Some(backing @ (Backing::Path(_) | Backing::Device(_))) =
+                    self.backing(mount, slot, Some(node))
+                else {
+                    continue;
+                };
+                backing.host_paths().iter().for_each(|path| self.check_docker_path(mount, path, node));
+                if !backing.is_shared() {
+                    reason = Some("is a path or device of the host");
+                } else if self
+                    .candidates
+                    .iter()
+                    .any(|it| self.backing(mount, slot, it.node).as_ref() != Some(&backing))
+                {
+                    reason = Some("has mount options that differ between nodes");
+                }
+            }
+        }
+        if let Some(reason) = reason {
+            self.check_placement(mount, reason);
+        }
+    }
+
+    /// Reports a path to the files of Docker. One in a volume connects the service to the others with that volume.
+    fn check_docker_path(&mut self, mount: &Mount, path: &Path, node: &Node) {
+        if DOCKER_SOCKETS.iter().any(|socket| Path::new(socket).starts_with(path)) {
+            let problem = format!(
+                "contains the socket of dockerd, which does not show Drover's tasks: use {DROVER_SOCKET}"
+            );
+            self.report(Level::Warning, mount, &problem);
+        }
+        let Some(dockerd) = &node.dockerd else { return };
+        let volumes = Path::new(&dockerd.data_root).join("volumes");
+        if let Some(name) = path.strip_prefix(&volumes).ok().and_then(|path| path.iter().next()?.to_str()) {
+            push_new(&mut self.storage.names, name);
+            let problem = "is in a volume of Docker, whose files may move: mount the volume by its name";
+            self.report(Level::Risk(Risk::HostPath), mount, problem);
+        } else if volumes.starts_with(path) && path.parent().is_some() {
+            self.storage.mounts_all_volumes = true;
+            self.report(
+                Level::Risk(Risk::HostPath),
+                mount,
+                "contains Docker's volumes, which move elsewhere",
+            );
+        } else if path.starts_with(&dockerd.data_root) {
+            self.report(
                 Level::Warning,
                 mount,
                 "is in Docker's data root, whose volumes and logs move elsewhere",
-            ),
+            );
         }
     }
 
@@ -291,17 +329,6 @@ impl Locator<'_> {
         self.report(Level::Risk(Risk::MountOptions), mount, &problem);
     }
 
-    /// Checks a volume that has mount options on all candidates, but none in the spec.
-    fn check_precreated(&mut self, mount: &Mount, name: &str, last: Option<&Node>) {
-        let nodes = self.candidates.iter().filter_map(|it| it.node).chain(last);
-        let options: Vec<_> = nodes.map(|node| node.mount_options(name)).collect();
-        if options.windows(2).any(|pair| pair[0] != pair[1]) {
-            self.check_placement(mount, "has mount options that differ between nodes");
-        } else if !mount.read_only && options.iter().any(|it| it.is_none_or(is_local_device)) {
-            self.check_placement(mount, "stands for a path of the host");
-        }
-    }
-
     /// Returns `true` if the source of a mount is the same in Drover, and reports it otherwise.
     fn keeps_name(&mut self, mount: &Mount) -> bool {
         let name = |ids| self.expand(mount, u64::from(self.spec.mode.has_slots()), None, ids);
@@ -329,13 +356,7 @@ impl Locator<'_> {
         let is_per_slot =
             self.expand(mount, 1, None, Ids::default()) != self.expand(mount, 2, None, Ids::default());
         let is_replicated = matches!(self.spec.mode, Mode::Replicated { .. });
-        // Swarm leaves gaps between slots when it scales down, and Drover counts from 1.
         for ((old, node), new) in self.last_nodes.clone().into_iter().zip(1..) {
-            if is_replicated && is_per_slot && old != new {
-                let problem =
-                    format!("is used in slot {old}, but slot {new} is vacant: scale up until no slot is");
-                return self.report(Level::Refused, mount, &problem);
-            }
             self.add_copy(mount, if is_replicated { new } else { old }, node);
         }
         // The volumes of replicas that are scaled down, and of nodes that are drained, are needed later.
@@ -373,16 +394,8 @@ impl Locator<'_> {
         }
         push_new(&mut self.storage.names, &name);
         let is_bound = self.spec.binds_volumes() && name == self.expand(mount, slot, None, Ids::default());
-        let is_external =
-            |node: &Node| node.volume(&name).is_some_and(|it| it.location == Location::External);
         if !is_bound {
             self.check_placement(mount, "is a volume of each node");
-        } else if self.plan.nodes.iter().any(is_external) && !node.is_some_and(|node| node.has_files(&name)) {
-            if !self.candidates.iter().all(|it| it.node.is_some_and(is_external)) {
-                self.check_placement(mount, "has mount options only on some nodes");
-            } else {
-                self.check_precreated(mount, &name, node);
-            }
         }
         let replica =
             Replica { service: self.spec.name.clone(), slot: if self.spec.mode.is_job() { 0 } else { slot } };
@@ -403,20 +416,8 @@ impl Locator<'_> {
         if !mount.source.contains("{{") {
             return mount.source.clone();
         }
-        let architecture = node.map(|node| node.architecture.clone()).unwrap_or_default();
-        let placeholders = Placeholders::new(TaskContext {
-            service: ServiceId::from_bits(ids.service_and_node),
-            service_name: &self.spec.name,
-            service_labels: &self.spec.labels,
-            task: TaskId::from_bits(ids.task),
-            task_name: &TaskId::from_bits(ids.task).to_string(),
-            slot: u32::try_from(slot).unwrap_or(u32::MAX),
-            node: NodeId::from_bits(ids.service_and_node),
-            hostname: node.map_or("", |node| &node.hostname),
-            platform: &Platform { architecture, os: "linux".into() },
-        });
         // The dry run refuses placeholders that cannot be expanded.
-        placeholders.expand_source(mount).unwrap_or_else(|_| mount.source.clone())
+        placeholders(self.spec, slot, node, ids).expand_source(mount).unwrap_or_else(|_| mount.source.clone())
     }
 
     fn report(&mut self, level: Level, mount: &Mount, problem: &str) {

@@ -7,6 +7,7 @@ use swarm_import::{Group, Node, Volume};
 
 use super::placement::obstacle;
 use super::risk::{self, Risk};
+use super::storage;
 use crate::record::{self, Record};
 use crate::source::{items, text};
 use crate::transfer::observation::Observation;
@@ -44,21 +45,22 @@ pub fn run(clusters: Clusters<'_>, group: &Group, services: &[Observation<'_>]) 
     for volume in &group.volumes {
         check.volume_users(volume);
     }
-    // Once the services are removed, a refusal would only keep the rest of the group from starting.
-    if services.iter().any(|service| !service.drover.service.is_null()) {
-        for service in services {
-            check.replaced_storage(service);
-            check.changed_mount_options(service);
-            check.changed_image(service);
-            check.findings.risks.extend(risk::anonymous_volumes(&service.drover.service, nodes));
-            let Some(record) = &service.record else { continue };
-            let mut spec = service.swarm.spec().clone();
-            record::undo(&mut spec)?;
-            check.placement(&spec, record);
-            check.findings.risks.extend(risk::missing_image(&spec, record, nodes, swarm_nodes));
-            check.host_paths(service, &spec);
-            check.completed_tasks(service, &spec);
+    let is_in_drover = services.iter().any(|service| !service.drover.service.is_null());
+    for service in services {
+        let mut spec = service.swarm.spec().clone();
+        record::undo(&mut spec)?;
+        storage::check(&check.clusters, group, service, &spec, &mut check.findings);
+        // Once the services are removed, the other checks would only keep the group from starting.
+        if !is_in_drover {
+            continue;
         }
+        check.changed_image(service);
+        check.changed_replicas(service, &spec);
+        check.findings.risks.extend(risk::anonymous_volumes(&service.drover.service, nodes));
+        let Some(record) = &service.record else { continue };
+        check.placement(&spec, record);
+        check.findings.risks.extend(risk::missing_image(&spec, record, nodes, swarm_nodes));
+        check.completed_tasks(service, &spec);
     }
     Ok(check.findings)
 }
@@ -97,7 +99,7 @@ impl Check<'_> {
                     self.findings.refusals.push(format!(
                         "service {name} uses volume {source}, and is not in the group: remove it from Drover first"
                     ));
-                } else if members().flat_map(storage).any(|own| own["Source"] == source) {
+                } else if members().flat_map(writable_mounts).any(|own| own["Source"] == source) {
                     self.findings
                         .warnings
                         .push(format!("service {name} stays in Drover, and also mounts {source}"));
@@ -159,43 +161,13 @@ impl Check<'_> {
         }
     }
 
-    /// The spec in Swarm would mount the data from before the replacement.
-    fn replaced_storage(&mut self, service: &Observation<'_>) {
-        let (name, original, current) = (&service.planned.name, &service.planned.spec, service.drover.spec());
-        for old in storage(original) {
-            let is_kept = mounts(current).iter().any(|mount| mount["Source"] == old["Source"]);
-            let new = storage(current)
-                .filter(|new| mounts(original).iter().all(|mount| mount["Source"] != new["Source"]))
-                .find(|new| !is_kept || new["Target"] == old["Target"]);
-            let Some(new) = new else { continue };
-            let (old, new) = (text(&old["Source"]), text(&new["Source"]));
-            self.findings.refusals.push(format!(
-                "{name} mounts {new} in Drover, but {old} in Swarm, which may be outdated: once {old} has the data \
-                 that you need, run `drover service rm {name}`"
-            ));
-        }
-    }
-
-    /// The same name may stand for another NFS export, or another directory of the volume.
-    fn changed_mount_options(&mut self, service: &Observation<'_>) {
-        let location = |mount: &Value| {
-            let (volume, options) =
-                (&mount["VolumeOptions"], &mount["VolumeOptions"]["DriverConfig"]["Options"]);
-            let server = text(&options["o"]).split(',').find(|option| option.starts_with("addr="));
-            [server.unwrap_or_default(), text(&options["device"]), text(&volume["Subpath"])]
-                .map(str::to_owned)
-        };
-        let name = &service.planned.name;
-        for old in storage(&service.planned.spec) {
-            let mut namesakes =
-                storage(service.drover.spec()).filter(|new| new["Source"] == old["Source"]).peekable();
-            if namesakes.peek().is_some() && namesakes.all(|new| location(new) != location(old)) {
-                self.findings.refusals.push(format!(
-                    "{name} mounts {} with another server, device or subpath in Drover than in Swarm: once the \
-                     original location has the data that you need, run `drover service rm {name}`",
-                    text(&old["Source"])
-                ));
-            }
+    fn changed_replicas(&mut self, service: &Observation<'_>, spec: &Value) {
+        if let [Some(old), Some(new)] = [spec, service.drover.spec()].map(record::replicas)
+            && old != new
+        {
+            self.findings
+                .warnings
+                .push(format!("{} returns from {new} to {old} replicas", service.planned.name));
         }
     }
 
@@ -236,34 +208,14 @@ impl Check<'_> {
             self.findings.warnings.push(format!("the tasks of {name} have ended, and run again in Swarm"));
         }
     }
-
-    /// Nothing binds a replica to the node that has the files of a bind mount.
-    fn host_paths(&mut self, service: &Observation<'_>, spec: &Value) {
-        let used = service.drover.nodes();
-        let mut eligible = self.clusters.swarm_nodes.iter().filter(|node| obstacle(spec, node).is_none());
-        let may_move = eligible.any(|node| {
-            self.node(text(&node["ID"])).and_then(|node| node.id.as_ref()).is_none_or(|id| !used.contains(id))
-        });
-        for mount in storage(spec).filter(|_| may_move && record::replicas(spec) > Some(0)) {
-            let options = text(&mount["VolumeOptions"]["DriverConfig"]["Options"]["o"]);
-            if mount["Type"] == "bind" || options.split(',').any(|option| matches!(option, "bind" | "rbind"))
-            {
-                self.findings.warnings.push(format!(
-                    "Swarm may start {} on another node, without the files in {}: add a constraint in Swarm",
-                    service.planned.name,
-                    text(&mount["Source"])
-                ));
-            }
-        }
-    }
 }
 
-fn mounts(spec: &Value) -> &[Value] {
+pub fn mounts(spec: &Value) -> &[Value] {
     items(&spec["TaskTemplate"]["ContainerSpec"]["Mounts"])
 }
 
 /// Returns the mounts to which a service can write data that outlives its tasks.
-fn storage(spec: &Value) -> impl Iterator<Item = &Value> {
+fn writable_mounts(spec: &Value) -> impl Iterator<Item = &Value> {
     mounts(spec).iter().filter(|mount| {
         let source = text(&mount["Source"]);
         mount["ReadOnly"] != true && !source.is_empty() && !source.ends_with(".sock")

@@ -12,6 +12,8 @@ use crate::source::text;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Risk {
     AnonymousVolume,
+    HostPath,
+    ChangedStorage,
     MissingImage,
 }
 
@@ -19,6 +21,10 @@ impl Risk {
     pub fn remedy(self) -> &'static str {
         match self {
             Self::AnonymousVolume => "save the files that you need, and add --accept-risk anonymous-volume",
+            Self::HostPath => {
+                "constrain it to that node in Swarm, or add --accept-risk host-path if the data is shared"
+            }
+            Self::ChangedStorage => "copy the data that you need, and add --accept-risk changed-storage",
             Self::MissingImage => {
                 "pull or load it there, or add --accept-risk missing-image if Swarm can pull it"
             }

@@ -1,8 +1,8 @@
 //! Whether the copy of a volume that Swarm has used is still the current one in Drover; pure.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
-use swarm_import::Volume;
+use swarm_import::{Node, Replica, Volume};
 
 use crate::source::{items, text};
 
@@ -17,10 +17,7 @@ pub fn check(volume: &Volume, node: &str, host: &str, copies: &[Value]) -> Resul
         "a move of volume {name} from or to {host} has not ended: repeat `drover volume move`"
     );
     for replica in &volume.replicas {
-        let replica = match replica.slot {
-            0 => replica.service.clone(),
-            slot => format!("{}.{slot}", replica.service),
-        };
+        let replica = replica_name(replica);
         let is_used = |copy: &&Value| items(&copy["Replicas"]).iter().any(|user| *user == replica);
         let Some(current) = others.iter().copied().find(is_used) else { continue };
         let current = text(&current["Node"]);
@@ -39,10 +36,50 @@ pub fn check(volume: &Volume, node: &str, host: &str, copies: &[Value]) -> Resul
     Ok(())
 }
 
+fn replica_name(replica: &Replica) -> String {
+    match replica.slot {
+        0 => replica.service.clone(),
+        slot => format!("{}.{slot}", replica.service),
+    }
+}
+
+/// Gives the replicas of some services the copies to which Drover has bound them.
+pub fn apply(volumes: &[Volume], services: &[&str], nodes: &[Node], copies: &[Value]) -> Result<Vec<Volume>> {
+    let mut applied: Vec<Volume> =
+        volumes.iter().filter(|volume| volume.replicas.is_empty()).cloned().collect();
+    for Volume { name, node, replicas } in volumes {
+        for replica in replicas {
+            let (user, mut node) = (replica_name(replica), node);
+            let is_bound = |copy: &&Value| {
+                copy["Name"] == *name && items(&copy["Replicas"]).iter().any(|it| *it == user)
+            };
+            if services.contains(&replica.service.as_str())
+                && let Some(copy) = copies.iter().find(is_bound)
+            {
+                let bound = nodes.iter().find(|node| node.id.as_deref() == copy["NodeID"].as_str());
+                let problem = || {
+                    format!("{user} has volume {name} outside of the swarm: remove its service from Swarm")
+                };
+                node = &bound.with_context(problem)?.swarm_id;
+            }
+            match applied.iter_mut().find(|volume| volume.name == *name && volume.node == *node) {
+                Some(volume) => volume.replicas.push(replica.clone()),
+                None => applied.push(Volume {
+                    name: name.clone(),
+                    node: node.clone(),
+                    replicas: vec![replica.clone()],
+                }),
+            }
+        }
+    }
+    Ok(applied)
+}
+
 #[cfg(test)]
 mod tests {
+    use import_json::Location;
     use serde_json::json;
-    use swarm_import::Replica;
+    use swarm_import::find_stray_copy;
 
     use super::*;
 
@@ -54,6 +91,32 @@ mod tests {
             json!({"Name": "data", "NodeID": node, "Node": node, "Status": status, "Replicas": [replica]})
         });
         check(&volume, "a", "a", &Vec::from_iter(copies)).err().map(|it| it.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn copy_of_a_later_deployment_is_replaced_by_the_bound_one_or_refused() {
+        let nodes = [("a", Location::Drover), ("b", Location::Docker)].map(|(id, location)| {
+            let (name, options, reason) = ("data".into(), [].into(), String::new());
+            let volumes = vec![import_json::Volume { name, location, options, needs_copy: false, reason }];
+            let mut node = Node::default();
+            (node.swarm_id, node.id) = (id.into(), Some(format!("new-{id}")));
+            node.dockerd = Some(import_json::Dockerd { volumes, ..Default::default() });
+            node
+        });
+        let on = |node: &str, service: &str| {
+            let replicas = vec![Replica { service: service.into(), slot: 1 }];
+            Volume { name: "data".into(), node: node.into(), replicas }
+        };
+        let copies = [json!({"Name": "data", "NodeID": "new-a", "Replicas": ["db.1"]})];
+        let (stray, both) = ([on("b", "db")], [on("a", "backup"), on("b", "db")]);
+
+        assert_eq!(apply(&stray, &["db"], &nodes, &copies).unwrap(), [on("a", "db")]);
+        assert_eq!(apply(&stray, &[], &nodes, &copies).unwrap(), stray);
+        assert!(apply(&stray, &["db"], &nodes[1..], &copies).is_err());
+        assert!(find_stray_copy(&[on("a", "db")], &[], &nodes).is_none());
+        assert!(find_stray_copy(&stray, &[], &nodes).is_some());
+        assert!(find_stray_copy(&both, &[&both[0]], &nodes).is_some());
+        assert!(find_stray_copy(&both, &[&both[0], &both[1]], &nodes).is_none());
     }
 
     #[test]

@@ -24,8 +24,9 @@ impl Transfer<'_> {
         if self.goal == Goal::Overlap {
             self.hand_over(context, services).await?;
         }
+        let current = self.current_volumes(context, services).await?;
         for Observation { planned, swarm, .. } in services {
-            let mut volumes = self.group.volumes.clone();
+            let mut volumes = current.clone();
             volumes.retain_mut(|volume| {
                 // The plan does not say which service uses a volume without bindings.
                 if volume.replicas.is_empty() {

@@ -1,14 +1,14 @@
 //! Which volumes move, and the step that moves them.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use client::{Context, Route};
 use futures_util::future::join_all;
 use import_json::{Dockerd, Location};
-use swarm_import::Volume;
+use swarm_import::{Volume, find_stray_copy};
 
 use super::observation::Observation;
 use super::step::Goal;
-use super::{CONCURRENT_REQUESTS, Transfer, binding, report};
+use super::{CONCURRENT_REQUESTS, Transfer, binding, report, warn};
 use crate::node;
 use crate::source::{get, items};
 
@@ -19,16 +19,24 @@ impl Transfer<'_> {
         context: &mut Context,
         services: &[Observation<'_>],
     ) -> Result<Vec<Volume>> {
-        let mut volumes = self.group.volumes.clone();
+        let mut volumes = self.current_volumes(context, services).await?;
+        let recorded: Vec<&Volume> =
+            services.iter().flat_map(|service| &service.record).flat_map(|record| &record.volumes).collect();
+        if let Some(stray) = find_stray_copy(&volumes, &recorded, &self.plan.nodes) {
+            bail!("{stray}");
+        }
+        for Volume { name, node, .. } in &self.group.volumes {
+            if !volumes.iter().any(|it| it.name == *name && it.node == *node) {
+                let host = self.hostname(node);
+                warn(context, &format!("Drover keeps its volume {name}; the copy on {host} stays in Docker"));
+            }
+        }
         if self.goal != Goal::Revert {
             // Services are created after all moves. Their volumes may have been moved or bound within Drover since.
             let exists = |name: &str| services.iter().any(|service| service.drover.spec()["Name"] == name);
             volumes.retain(|volume| !volume.replicas.iter().any(|replica| exists(&replica.service)));
         }
-        let is_recorded = |name: &str| {
-            let records = services.iter().flat_map(|service| &service.record);
-            records.flat_map(|record| &record.volumes).any(|volume| volume.name == name)
-        };
+        let is_recorded = |name: &str| recorded.iter().any(|volume| volume.name == name);
         let is_in_drover = services.iter().any(|service| !service.drover.service.is_null());
         let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
         for volume in &volumes {
@@ -40,23 +48,6 @@ impl Transfer<'_> {
         }
         for node in &self.plan.nodes {
             let Some(dockerd) = &node.dockerd else { continue };
-            // After a deployment to Swarm has removed the record, its tasks may be on other nodes than the files.
-            for moved in dockerd
-                .volumes
-                .iter()
-                .filter(|found| matches!(found.location, Location::Drover | Location::Moving))
-            {
-                let mut copies = volumes.iter().filter(|volume| volume.name == moved.name).peekable();
-                ensure!(
-                    is_recorded(&moved.name)
-                        || copies.peek().is_none()
-                        || copies.any(|volume| volume.node == node.swarm_id),
-                    "volume {} was moved to Drover on {host}, but Swarm has used a copy on another node since: \
-                     add the constraint node.hostname=={host} to its services in Swarm",
-                    moved.name,
-                    host = node.hostname
-                );
-            }
             for volume in volumes.iter().filter(|volume| volume.node == node.swarm_id) {
                 check_movable(&volume.name, dockerd)
                     .with_context(|| format!("cannot move volume {} on {}", volume.name, node.hostname))?;
@@ -64,6 +55,22 @@ impl Transfer<'_> {
         }
         self.check_disk_space(context, services, &volumes).await?;
         Ok(volumes)
+    }
+
+    /// Returns the volumes of the group. A deployment to Swarm removes the record of a switched service, and starts its
+    /// tasks on any node. The next switch therefore records the bindings of Drover.
+    pub(super) async fn current_volumes(
+        &self,
+        context: &Context,
+        services: &[Observation<'_>],
+    ) -> Result<Vec<Volume>> {
+        let redeployed = services.iter().filter(|it| it.record.is_none() && !it.drover.service.is_null());
+        let redeployed: Vec<&str> = redeployed.map(|service| service.planned.name.as_str()).collect();
+        if self.goal != Goal::Switch || redeployed.is_empty() {
+            return Ok(self.group.volumes.clone());
+        }
+        let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
+        binding::apply(&self.group.volumes, &redeployed, &self.plan.nodes, items(&copies["Volumes"]))
     }
 
     /// Returns a volume as its node described it when the command began.

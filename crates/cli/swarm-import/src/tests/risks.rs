@@ -10,6 +10,7 @@ impl Sides {
             let volume = &mut self.dockerd(node).volumes[0];
             volume.location = Location::External;
             volume.options.insert("device".into(), device.into());
+            volume.options.insert("type".into(), if device.starts_with(':') { "nfs" } else { "none" }.into());
         }
     }
 
@@ -32,7 +33,15 @@ fn mounting_device(source: &str, options: Value) -> Value {
 
 #[test]
 fn data_of_one_host_is_a_risk_for_replicas_that_can_move() {
+    let mut read_only = binding("/srv");
+    json::list_mut(&mut read_only, json::MOUNTS)[0]["ReadOnly"] = true.into();
     for (spec, is_local) in [
+        (read_only, true),
+        (binding("/sys/../srv"), true),
+        (mounting_device("", json!({"o": "bind", "device": "/srv"})), true),
+        (mounting_device("v", json!({"type": "unknown", "device": "server:/db"})), true),
+        (mounting_device("v", json!({"type": "nfs", "o": "addr=127.0.0.1", "device": ":/db"})), true),
+        (mounting_device("v", json!({"type": "nfs", "device": "server:/{{.Node.Hostname}}"})), true),
         (binding("/srv"), true),
         (binding("/system"), true),
         (binding("/var/run/docker.sock"), false),
@@ -79,13 +88,44 @@ fn global_service_is_blocked_if_another_node_has_its_role() {
 }
 
 #[test]
-fn bind_mount_into_a_volume_blocks_the_group_of_that_volume() {
-    let mut sides = Sides::new();
-    sides.service("backup", binding("/var/lib/docker/volumes/v/_data"))["Spec"]["Mode"] =
-        json!({"Global": {}});
-    sides.service("db", mounting("v"));
+fn path_into_a_volume_blocks_the_group_of_that_volume() {
+    let path = "/var/lib/docker/volumes/data/_data";
+    for spec in [
+        binding(path),
+        binding("/var/log/../lib/docker/volumes/data"),
+        mounting_device("alias", json!({"o": "bind", "device": path})),
+        mounting_device("alias", json!({"type": "overlay", "o": format!("lowerdir=/a:{path}")})),
+        mounting("v"),
+    ] {
+        let mut sides = Sides::new();
+        sides.service("backup", spec)["Spec"]["Mode"] = json!({"Global": {}});
+        sides.service("db", mounting("data"));
+        sides.devices([path; 2]);
 
-    sides.assert_prints(&["blocked services backup, db", "mount the volume by its name"]);
+        sides.assert_prints(&["blocked services backup, db", "mount the volume by its name"]);
+    }
+}
+
+#[test]
+fn path_above_the_volumes_is_a_risk_unless_it_is_the_root() {
+    for (path, risks) in [("/var/lib/docker/volumes", 1), ("/var/lib", 1), ("/", 0)] {
+        let mut sides = Sides::new();
+        sides.service("backup", binding(path))["Spec"]["Mode"] = json!({"Global": {}});
+
+        assert_eq!(sides.risks().len(), risks, "{path}");
+    }
+}
+
+#[test]
+fn vacant_slot_is_refused_for_paths_and_devices() {
+    let export = json!({"type": "nfs", "device": ":/{{.Task.Slot}}"});
+    for spec in [binding("/srv/{{.Task.Slot}}"), mounting_device("v", export)] {
+        let mut sides = Sides::new();
+        sides.service("db", spec);
+        sides.tasks("db", "1:a:running 3:a:running");
+
+        sides.assert_prints(&["slot 2 is vacant", "1 refused"]);
+    }
 }
 
 #[test]
@@ -171,7 +211,10 @@ fn mount_options_that_docker_applies_decide() {
         (None, ["/dev/sdb", "/dev/sdb"], "1:b:running", Some(Risk::HostPath)),
     ] {
         let mut sides = Sides::new();
-        sides.service("db", in_spec.map_or(mounting("v"), |it| mounting_device("v", json!({"device": it}))));
+        sides.service(
+            "db",
+            in_spec.map_or(mounting("v"), |it| mounting_device("v", json!({"type": "nfs", "device": it}))),
+        );
         sides.tasks("db", tasks);
         sides.devices(devices);
 
@@ -219,4 +262,26 @@ fn other_image_of_drover_is_a_risk_unless_the_service_is_pinned() {
         assert_eq!(sides.plan().groups[0].services[0].spec["TaskTemplate"]["ContainerSpec"]["Image"], image);
         sides.assert_prints(&[expected]);
     }
+}
+
+#[test]
+fn directory_with_the_socket_and_volumes_of_docker_gets_warnings() {
+    let mut sides = Sides::new();
+    sides.service("backup", binding("/var"));
+    sides.service("db", mounting("v"));
+    sides.tasks("db", "1:a:running");
+    sides.volumes("v@a");
+
+    sides.assert_prints(&["/var contains the socket of dockerd", "for db.1 warning service backup"]);
+}
+
+#[test]
+fn copy_that_swarm_has_used_after_a_switch_is_refused() {
+    let mut sides = Sides::new();
+    sides.service("db", mounting("v"));
+    sides.tasks("db", "1:a:running");
+    sides.volumes("v@a v@b");
+    sides.dockerd("b").volumes[0].location = Location::Drover;
+
+    sides.assert_prints(&["moved to Drover on b, but Swarm has used a copy on a", "1 refused"]);
 }

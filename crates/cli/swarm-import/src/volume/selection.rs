@@ -25,7 +25,40 @@ pub(crate) fn select(services: &[Service], plan: &Plan, reported: &mut Vec<Findi
         }
     }
     reported.extend(copies.iter().flat_map(|copy| check_copy(copy, plan)));
+    let recorded: Vec<&Volume> = services.iter().flat_map(|service| &service.storage.recorded).collect();
+    if let Some(mut finding) = find_stray_copy(&copies, &recorded, &plan.nodes) {
+        // Services in Drover keep the copies to which they are bound.
+        if services.iter().any(|service| service.id.is_some()) {
+            finding.level = Level::Warning;
+        }
+        reported.push(finding);
+    }
     copies
+}
+
+/// Finds a copy that Swarm has used after the original moved to Drover, as after a deployment.
+pub fn find_stray_copy(volumes: &[Volume], recorded: &[&Volume], nodes: &[Node]) -> Option<Finding> {
+    for Volume { name, node, replicas } in volumes {
+        let is_moved = |node: &&Node| {
+            node.volume(name).is_some_and(|it| matches!(it.location, Location::Drover | Location::Moving))
+        };
+        let Some(own) = nodes.iter().find(|it| it.swarm_id == *node) else { continue };
+        if recorded.iter().any(|it| it.name == *name && it.node == *node) {
+            continue;
+        }
+        // Jobs have no record, and global services may have new nodes.
+        let is_stray = !is_moved(&own) && replicas.iter().any(|replica| replica.slot > 0);
+        let is_unused = |node: &Node| !volumes.iter().any(|it| it.name == *name && it.node == node.swarm_id);
+        if let Some(original) = nodes.iter().filter(is_moved).find(|node| is_stray || is_unused(node)) {
+            let message = format!(
+                "the original was moved to Drover on {}, but Swarm has used a copy on {} since: if its services are in \
+                 Drover, switch again; otherwise scale them to 0 in Swarm, and remove the copy that you do not need",
+                original.hostname, own.hostname
+            );
+            return Some(Finding { level: Level::Refused, object: format!("volume {name}"), message });
+        }
+    }
+    None
 }
 
 /// Adds the only copy that a replica without a task can have, or refuses the volume.

@@ -42,7 +42,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
     (node.swarm_id, node.hostname, node.id) = ("a".into(), "a".into(), Some("a".into()));
     (node.dockerd, group.volumes) = (Some(state.dockerd), state.volumes.clone());
     (planned.name, planned.spec) = ("db".into(), state.original);
-    let record = Record { running: 1, volumes: state.volumes, ..Record::default() };
+    let record = Record { running: 1, nodes: vec!["a".into()], volumes: state.volumes, ..Record::default() };
     let stopped = record::stop(&planned.spec, record).unwrap();
     let service = Observation {
         planned: &planned,
@@ -50,12 +50,15 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
         swarm: Side { service: json!({"Spec": stopped}), tasks: Vec::new() },
         drover: Side {
             service: state.services.first().cloned().unwrap_or_default(),
-            tasks: vec![json!({"NodeID": "a"})],
+            tasks: vec![json!({"NodeID": "a", "Slot": 1, "Status": {"State": "running"}})],
         },
         has_container: false,
     };
+    let mut other = Node::default();
+    (other.swarm_id, other.hostname) = ("b".into(), "b".into());
+    other.dockerd.clone_from(&node.dockerd);
     let clusters = Clusters {
-        nodes: &[node],
+        nodes: &[node, other],
         swarm_nodes: &state.swarm_nodes,
         drover_nodes: &[],
         drover_services: &state.services,
@@ -70,7 +73,27 @@ fn assert_refused(expected: &str, change: impl FnOnce(&mut Switched)) {
     assert!(matches!(&refusals[..], [only] if only.contains(expected)), "{refusals:?}");
 }
 
+fn add_mount(spec: &mut Value, source: &str, target: &str) {
+    let mounts = spec["TaskTemplate"]["ContainerSpec"]["Mounts"].as_array_mut().unwrap();
+    mounts.push(json!({"Type": "volume", "Source": source, "Target": target}));
+}
+
+fn risks(change: impl FnOnce(&mut Switched)) -> Vec<Risk> {
+    findings(change).risks.into_iter().map(|(risk, _)| risk).collect()
+}
+
 impl Switched {
+    /// Creates a volume in Docker that is named after its type.
+    fn create_device(&mut self, kind: &str) {
+        self.dockerd.volumes.push(import_json::Volume {
+            name: kind.into(),
+            location: Location::External,
+            options: [("type".into(), kind.into()), ("device".into(), ":/db".into())].into(),
+            needs_copy: false,
+            reason: String::new(),
+        });
+    }
+
     fn mount(&mut self, service: &str) {
         let (volume, container, service_id) = ("data".into(), "backup".into(), service.into());
         self.dockerd.drover_mounts.push(import_json::DroverMount { volume, container, service_id });
@@ -134,8 +157,18 @@ fn service_that_swarm_cannot_place_is_refused() {
 
 #[test]
 fn replaced_volume_is_refused() {
-    assert_refused("mounts restored in Drover", |state| state.services[0]["Spec"] = spec("db", "restored"));
-    assert_refused("another server, device or subpath", |state| {
+    assert_refused("at /data in Drover", |state| state.services[0]["Spec"] = spec("db", "restored"));
+    assert_refused("at /data in Drover", |state| {
+        add_mount(&mut state.original, "new", "/new");
+        state.services[0]["Spec"] = spec("db", "new");
+    });
+    assert_refused("at /data in Drover", |state| {
+        state.original = spec("db", "{{.Service.Labels.volume}}");
+        state.services[0]["Spec"] = state.original.clone();
+        state.original["Labels"] = json!({"volume": "data"});
+        state.services[0]["Spec"]["Labels"] = json!({"volume": "new"});
+    });
+    assert_refused("at /data in Drover", |state| {
         state.services[0]["Spec"]["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] =
             json!({"Subpath": "new"});
     });
@@ -149,10 +182,8 @@ fn what_stays_behind_gets_a_warning() {
         state.copies.push(json!({"Name": "more", "Node": "b", "Status": "bound", "Replicas": ["db.2"]}));
     });
 
-    assert_eq!((found.refusals.len(), found.warnings.len()), (0, 4), "{found:?}");
-    for (warning, part) in
-        found.warnings.iter().zip(["also mounts /srv", "overlay", "more on b", "another node"])
-    {
+    assert_eq!((found.refusals.len(), found.warnings.len()), (0, 3), "{found:?}");
+    for (warning, part) in found.warnings.iter().zip(["also mounts /srv", "overlay", "more on b"]) {
         assert!(warning.contains(part), "{warning}");
     }
 }
@@ -177,4 +208,56 @@ fn missing_image_is_a_risk_and_another_one_gets_a_warning() {
 
         assert_eq!((found.risks.len(), found.warnings.len()), (risks, warnings), "{image}: {found:?}");
     }
+}
+
+#[test]
+fn replica_that_may_leave_its_data_is_a_risk() {
+    for (source, is_local) in
+        [("/srv", true), ("h-{{.Node.Hostname}}", true), ("zfs", true), ("nfs", false), ("/proc", false)]
+    {
+        for (constraint, may_move) in [("node.id!=c", true), ("node.id==b", true), ("node.id==a", false)] {
+            for services in [0, 1] {
+                let found = risks(|state| {
+                    state.original = spec("db", source);
+                    state.services = vec![json!({"Spec": state.original}); services];
+                    state.volumes =
+                        vec![Volume { name: "h-a".into(), node: "a".into(), replicas: Vec::new() }];
+                    state.create_device("nfs");
+                    state.create_device("zfs");
+                    state.constrain(&[constraint]);
+                });
+
+                assert_eq!(
+                    found,
+                    (is_local && may_move).then_some(Risk::HostPath).as_slice(),
+                    "{source} {constraint}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn storage_that_swarm_does_not_get_is_a_risk() {
+    let added = risks(|state| add_mount(&mut state.services[0]["Spec"], "new", "/data/tables"));
+    let created_in_drover = risks(|state| {
+        state.original["Mode"] = json!({"Global": {}});
+        state.volumes.clear();
+    });
+    let other_export = risks(|state| {
+        state.original = spec("db", "nfs");
+        state.original["TaskTemplate"]["ContainerSpec"]["Mounts"][0]["VolumeOptions"] =
+            json!({"DriverConfig": {"Options": {"type": "nfs", "device": ":/new"}}});
+        state.services[0]["Spec"] = state.original.clone();
+        state.create_device("nfs");
+    });
+
+    assert_eq!([added, created_in_drover, other_export], [[Risk::ChangedStorage]; 3]);
+}
+
+#[test]
+fn other_number_of_replicas_gets_a_warning() {
+    let found = findings(|state| state.original["Mode"]["Replicated"]["Replicas"] = json!(0));
+
+    assert_eq!(found.warnings, ["db returns from 1 to 0 replicas"]);
 }
