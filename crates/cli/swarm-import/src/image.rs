@@ -21,7 +21,7 @@ pub(crate) fn convert(
     if service.is_pinned || service.is_skipped || service.id.is_some() {
         return;
     }
-    let tag = familiar_tag(&service.image);
+    let tag = image_reference::familiar(&service.image);
     let ids = find_in_swarm(plan, containers, &tag, service);
     let copy_of = |id: &str| cluster.dockerds.values().find_map(|dockerd| dockerd.copied_images.get(id));
     if let [id] = ids[..]
@@ -93,12 +93,4 @@ fn find_in_swarm<'a>(
 
 fn short_id(id: &str) -> &str {
     format::short_id(id.trim_start_matches("sha256:"))
-}
-
-/// Returns a name as dockerd lists it.
-fn familiar_tag(image: &str) -> String {
-    let name = image.strip_prefix("docker.io/").or(image.strip_prefix("index.docker.io/")).unwrap_or(image);
-    let name = name.strip_prefix("library/").filter(|rest| !rest.contains('/')).unwrap_or(name);
-    let has_tag = name.rsplit('/').next().is_some_and(|last| last.contains(':'));
-    if has_tag { name.into() } else { format!("{name}:latest") }
 }

@@ -22,6 +22,7 @@ mod risk;
 mod secret;
 mod service;
 mod settings;
+mod slot;
 mod template;
 mod volume;
 

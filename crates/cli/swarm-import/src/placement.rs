@@ -14,6 +14,14 @@ pub(crate) struct Candidate<'a> {
     json: &'a Value,
 }
 
+impl Candidate<'_> {
+    /// Returns the properties that placeholders have for this node in Drover.
+    pub fn description(&self) -> Node {
+        let architecture = text(self.json, "/Description/Platform/Architecture").into();
+        Node { hostname: self.hostname.into(), architecture, ..Node::default() }
+    }
+}
+
 /// Returns all nodes whatever their availability, which may change at any time.
 pub(crate) fn candidates<'a>(cluster: &'a Cluster, plan: &'a Plan) -> Vec<Candidate<'a>> {
     let candidate = |json: &'a Value| {

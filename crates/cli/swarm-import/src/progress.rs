@@ -1,10 +1,11 @@
 //! Services that a switch or revert has left between the clusters.
 
-use serde_json::Value;
+use image_reference::Digest;
+use serde_json::{Value, json};
 
-use crate::json::{import_state, number};
-use crate::service::is_job;
-use crate::{Level, Service};
+use crate::json::{import_state, number, remove};
+use crate::service::{is_job, is_wanted};
+use crate::{Level, Risk, Service};
 
 /// Compares a service of Swarm with the one that was imported from it, if any.
 pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], service: &mut Service) {
@@ -13,8 +14,7 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], 
         return;
     }
     let record = import_state(&source["Spec"]);
-    let is_wanted = |task: &&Value| task["DesiredState"] == "running" || task["DesiredState"] == "ready";
-    service.is_stopped = !record.is_null() && !tasks.iter().any(is_wanted);
+    service.is_stopped = !record.is_null() && !tasks.iter().any(|task| is_wanted(task));
     let problem = match imported {
         None if record.is_null() => return,
         None => "a switch or revert has not ended, so it may run in neither cluster",
@@ -32,4 +32,27 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], 
     };
     service.is_partial = true;
     service.findings.add(Level::Warning, problem);
+}
+
+/// Records from which spec a service is created, and reports if Swarm has got another one since.
+pub(crate) fn track_spec(source: &Value, imported: Option<&Value>, service: &mut Service) {
+    let mut spec = source["Spec"].clone();
+    remove(&mut spec["Labels"], label::IMPORT_STATE.name);
+    remove_empty(&mut spec);
+    let state = json!({"Source": Digest::of(spec.to_string().as_bytes()).hex()});
+    service.spec["Labels"][label::IMPORT_STATE.name] = state.to_string().into();
+    if !service.is_stopped && imported.is_some_and(|it| import_state(&it["Spec"]) != state) {
+        let message = "its spec in Swarm is not the one that was imported, and Drover keeps its own: after an unfinished \
+                       --overlap, revert the group first; otherwise make the changes that you need in Drover";
+        service.findings.add(Level::Risk(Risk::ChangedSpec), message);
+    }
+}
+
+/// Removes the empty fields, such as those that remain when the stop of a service is undone.
+fn remove_empty(value: &mut Value) {
+    let Value::Object(fields) = value else { return };
+    fields.retain(|_, field| {
+        remove_empty(field);
+        ![Value::Null, json!([]), json!({})].contains(field)
+    });
 }

@@ -33,7 +33,9 @@ impl Plan {
                 lines.push(format!("  volume   {} on {node}{separator}{replicas}", volume.name));
             }
             lines.extend(group.findings().map(finding_line));
-            if let risks @ [_, ..] = &group.risks()[..] {
+            if let risks @ [_, ..] = &group.risks()[..]
+                && group.refusals().is_empty()
+            {
                 lines.push(format!("  Resolve the risks in Swarm, or switch with {}", Risk::flag(risks)));
             }
         }

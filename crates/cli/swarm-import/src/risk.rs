@@ -17,16 +17,22 @@ pub enum Risk {
     UnfinishedUpdate,
     /// A task that has exited starts again.
     Rerun,
+    /// A placeholder expands to another value.
+    ChangedPlaceholder,
+    /// Drover has the service with an earlier spec than Swarm.
+    ChangedSpec,
 }
 
 impl Risk {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 8] = [
         Self::AnonymousVolume,
         Self::HostPath,
         Self::MountOptions,
         Self::AmbiguousImage,
         Self::UnfinishedUpdate,
         Self::Rerun,
+        Self::ChangedPlaceholder,
+        Self::ChangedSpec,
     ];
 
     /// Returns its name in plans and in `--accept-risk`.
@@ -38,6 +44,8 @@ impl Risk {
             Self::AmbiguousImage => "ambiguous-image",
             Self::UnfinishedUpdate => "unfinished-update",
             Self::Rerun => "rerun",
+            Self::ChangedPlaceholder => "changed-placeholder",
+            Self::ChangedSpec => "changed-spec",
         }
     }
 
@@ -51,8 +59,8 @@ impl Risk {
 pub(crate) fn downgrade_past(service: &mut Service) {
     for finding in &mut service.findings.list {
         let Level::Risk(risk) = finding.level else { continue };
-        // An anonymous volume is lost at the stop in Swarm, which `--overlap` puts after the start in Drover.
-        let has_started = service.id.is_some() && risk != Risk::AnonymousVolume;
+        // Anonymous volumes and the newer spec are lost at the stop in Swarm, which `--overlap` puts after the start in Drover.
+        let has_started = service.id.is_some() && !matches!(risk, Risk::AnonymousVolume | Risk::ChangedSpec);
         if has_started || service.is_stopped || service.is_skipped {
             finding.level = Level::Warning;
         }

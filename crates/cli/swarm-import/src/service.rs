@@ -13,7 +13,8 @@ use crate::json::{
 };
 use crate::volume::{self, Storage};
 use crate::{
-    Cluster, Level, Node, Options, Plan, advice, image, network, placement, progress, risk, secret, template,
+    Cluster, Level, Node, Options, Plan, advice, image, network, placement, progress, risk, secret, slot,
+    template,
 };
 
 pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
@@ -55,6 +56,24 @@ pub struct Service {
     pub(crate) objects: Vec<usize>,
     pub(crate) storage: Storage,
     pub(crate) findings: Findings,
+}
+
+impl Service {
+    /// Returns `true` if a spec in Drover was imported from this service.
+    pub fn is_origin_of(&self, spec: &Value) -> bool {
+        import_id(spec) == Some(&self.swarm_id)
+    }
+
+    /// Returns the refusal for a service of Drover that has only its name.
+    pub fn name_conflict(&self) -> String {
+        format!(
+            "Drover has another service of this name: remove it. If it replaces the one of Swarm, run \
+             'drover service update --label-add {}={} {}'",
+            label::IMPORT_ID.name,
+            self.swarm_id,
+            self.name
+        )
+    }
 }
 
 /// Converts all services, and returns them in the order of their names.
@@ -125,14 +144,13 @@ impl Converter<'_> {
         advice::check(&source.json, tasks, self.cluster, &mut service);
         service.spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
         match self.existing.get(source.name()) {
-            Some(it) if import_id(&it["Spec"]) == Some(&source.id) => {
-                service.id = Some(text(it, "/ID").into())
-            }
-            Some(_) => service.findings.add(Level::Refused, "Drover has another service of this name"),
+            Some(it) if service.is_origin_of(&it["Spec"]) => service.id = Some(text(it, "/ID").into()),
+            Some(_) => service.refuse(&service.name_conflict()),
             None => {}
         }
         let imported = self.existing.get(source.name()).copied().filter(|_| service.id.is_some());
         progress::check(&source.json, imported, tasks, &mut service);
+        progress::track_spec(&source.json, imported, &mut service);
         self.convert_networks(&mut service);
         self.convert_secrets(&mut service);
         self.convert_constraints(&mut service);
@@ -150,16 +168,13 @@ impl Converter<'_> {
             service.findings.add(Level::Warning, message);
         }
         if let Some(spec) = spec {
-            template::check_secrets(
-                &spec,
-                &volume::last_nodes(&spec, tasks, self.plan),
-                self.plan,
-                &mut service,
-            );
+            let slots = slot::find(&spec, tasks, service.is_stopped, self.plan);
+            template::check(&spec, &slots, &self.candidates, self.plan, &mut service);
             service.storage = volume::locate(
                 &source.json,
                 &spec,
                 tasks,
+                &slots,
                 &self.candidates,
                 self.plan,
                 &mut service.findings,
@@ -267,9 +282,15 @@ pub(crate) fn is_running(task: &Value) -> bool {
     text(task, "/Status/State") == "running" && task["DesiredState"] == "running"
 }
 
+pub(crate) fn is_wanted(task: &Value) -> bool {
+    matches!(text(task, "/DesiredState"), "running" | "ready")
+}
+
 pub(crate) fn has_started(task: &Value) -> bool {
-    matches!(text(task, "/Status/State"), "running" | "complete" | "shutdown" | "failed" | "orphaned")
-        && !text(task, "/Status/ContainerStatus/ContainerID").is_empty()
+    matches!(
+        text(task, "/Status/State"),
+        "starting" | "running" | "complete" | "shutdown" | "failed" | "orphaned"
+    ) && !text(task, "/Status/ContainerStatus/ContainerID").is_empty()
 }
 
 pub(crate) fn has_ended(task: &Value) -> bool {

@@ -1,9 +1,18 @@
 //! Expansion of placeholders for the tasks that Drover will create.
 
-use model::{Meta, NodeId, Platform, Secret, SecretKind, SecretMount, ServiceId, ServiceSpec, TaskId};
+use model::{
+    ContainerSpec, Meta, Mode, NodeId, Platform, Secret, SecretKind, SecretMount, ServiceId, ServiceSpec,
+    TaskId,
+};
 use placeholder::{Placeholders, TaskContext};
 
-use crate::{Kind, Level, Node, Object, Plan, Service};
+use crate::finding::Findings;
+use crate::placement::Candidate;
+use crate::slot::Slots;
+use crate::{Kind, Level, Node, Object, Plan, Risk, Service};
+
+/// Differs from the id 0 also in its first characters, to which a template may shorten it.
+pub(crate) const OTHER_ID: u128 = u128::MAX;
 
 /// The ids with which a text is expanded. Only whether the text depends on them matters.
 #[derive(Clone, Copy, Default)]
@@ -27,35 +36,79 @@ pub(crate) fn placeholders(spec: &ServiceSpec, slot: u64, node: Option<&Node>, i
     })
 }
 
-/// Refuses a service whose secrets or configs cannot be expanded for one of its replicas, given by slot and node.
-pub(crate) fn check_secrets(
+/// Expands the spec, secrets and configs of each replica as in both clusters, and reports what fails or differs.
+pub(crate) fn check(
     spec: &ServiceSpec,
-    replicas: &[(u64, Option<&Node>)],
+    slots: &Slots<'_>,
+    candidates: &[Candidate<'_>],
     plan: &Plan,
     service: &mut Service,
 ) {
     let objects: Vec<&Object> = service.objects.iter().map(|index| &plan.objects[*index]).collect();
-    if service.is_skipped || objects.iter().all(|object| object.body["Templating"].is_null()) {
+    let has_templates = objects.iter().any(|object| !object.body["Templating"].is_null());
+    if service.is_skipped || !has_templates && !service.spec["TaskTemplate"].to_string().contains("{{") {
         return;
     }
-    let mounts = &spec.task.container.secrets;
-    let secrets: Vec<Secret> = mounts.iter().map(|mount| mounted_secret(mount, &objects)).collect();
-    let mounted: Vec<_> = mounts.iter().zip(&secrets).collect();
-    for (slot, node) in replicas.iter().copied().chain(replicas.is_empty().then_some((1, None))) {
-        let placeholders = placeholders(spec, slot, node.or(plan.nodes.first()), Ids::default());
-        // The dry run refuses the placeholders of the spec.
-        let Ok(container) = placeholders.expand_container(&spec.task.container) else { continue };
-        for secret in
-            secrets.iter().filter(|it| placeholders.expand_secret(it, &container, &mounted).is_err())
-        {
-            // The error could quote a secret or an environment variable.
-            let message = format!(
-                "Drover cannot expand the template of {} {}: check its targets, and replace unsupported functions \
-                 such as urlquery",
-                secret.kind, secret.spec.name
-            );
-            service.findings.add(Level::Refused, &message);
+    let mounts = spec.task.container.secrets.iter().filter(|_| has_templates);
+    let secrets: Vec<Secret> = mounts.map(|mount| mounted_secret(mount, &objects)).collect();
+    let first = slots.last_nodes.is_empty().then_some((u64::from(spec.mode.has_slots()), None));
+    for ((slot, last), position) in slots.last_nodes.iter().copied().chain(first).zip(1..) {
+        let new_slot = match spec.mode {
+            Mode::Replicated { .. } if slots.is_ambiguous => 1,
+            Mode::Replicated { .. } => position,
+            _ => slot,
+        };
+        // Without a task, it may have run on any node.
+        for node in last.into_iter().chain(plan.nodes.iter().filter(|_| last.is_none())) {
+            let counterpart =
+                candidates.iter().find(|it| it.node.is_some_and(|it| it.swarm_id == node.swarm_id));
+            let new_node = counterpart.map(Candidate::description);
+            let new_ids = Ids { service_and_node: OTHER_ID, task: 0 };
+            let old = placeholders(spec, slot, Some(node), Ids::default());
+            let new = placeholders(spec, new_slot, new_node.as_ref().or(Some(node)), new_ids);
+            compare(&spec.task.container, &secrets, &old, &new, &mut service.findings);
         }
+    }
+}
+
+/// Its findings have neither values nor errors, which could quote a secret or an environment variable.
+fn compare(
+    spec: &ContainerSpec,
+    secrets: &[Secret],
+    old: &Placeholders,
+    new: &Placeholders,
+    findings: &mut Findings,
+) {
+    // The dry run refuses the placeholders of the spec.
+    let (Ok(before), Ok(after)) = (old.expand_container(spec), new.expand_container(spec)) else { return };
+    let mut changed = Vec::new();
+    for (field, differs) in [
+        ("Hostname", before.hostname != after.hostname),
+        ("Env", before.env != after.env),
+        ("Mounts", before.mounts != after.mounts),
+    ] {
+        changed.extend(differs.then(|| format!("TaskTemplate.ContainerSpec.{field}")));
+    }
+    let mounted: Vec<_> = spec.secrets.iter().zip(secrets).collect();
+    for secret in secrets {
+        let name = format!("{} {}", secret.kind, secret.spec.name);
+        let content = new.expand_secret(secret, &after, &mounted);
+        if content.is_err() {
+            let message = format!(
+                "Drover cannot expand the template of {name}: check its targets, and replace unsupported functions \
+                 such as urlquery"
+            );
+            findings.add(Level::Refused, &message);
+        } else if content != old.expand_secret(secret, &before, &mounted) {
+            changed.push(name);
+        }
+    }
+    for place in changed {
+        let message = format!(
+            "{place}: a placeholder gets another value, since Drover numbers slots from 1, and has its own ids and \
+             descriptions of nodes: scale up until no slot is vacant, or use a fixed value"
+        );
+        findings.add(Level::Risk(Risk::ChangedPlaceholder), &message);
     }
 }
 

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::*;
 
+mod identity;
 mod risks;
 
 #[derive(Default)]
@@ -64,6 +65,10 @@ impl Sides {
                 "CreatedAt": age.to_string(), "DesiredState": "running",
                 "Status": {"State": parts[2], "ContainerStatus": {"ContainerID": "c"}}});
             self.state.tasks.push(object("task", task));
+        }
+        let spec = &mut self.state.services.iter_mut().find(|it| it.id == service).unwrap().json["Spec"];
+        if spec["Mode"].is_null() {
+            spec["Mode"] = json!({"Replicated": {"Replicas": tasks.matches("running").count().max(1)}});
         }
     }
 

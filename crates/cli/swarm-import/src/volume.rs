@@ -18,8 +18,9 @@ use serde_json::Value;
 use crate::finding::Findings;
 use crate::json::{import_state, list, number, text};
 use crate::placement::{self, Candidate};
-use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, has_started, is_running, push_new};
-use crate::template::{Ids, placeholders};
+use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, is_running, push_new};
+use crate::slot::Slots;
+use crate::template::{Ids, OTHER_ID, placeholders};
 use crate::{Backing, Daemon, Level, Node, Plan, Risk};
 
 /// The copy of a volume on one node.
@@ -84,6 +85,7 @@ pub(crate) fn locate(
     source: &Value,
     spec: &ServiceSpec,
     tasks: &[&Value],
+    slots: &Slots<'_>,
     candidates: &[Candidate<'_>],
     plan: &Plan,
     findings: &mut Findings,
@@ -91,7 +93,7 @@ pub(crate) fn locate(
     let mut locator = Locator {
         spec,
         plan,
-        last_nodes: last_nodes(spec, tasks, plan),
+        last_nodes: slots.last_nodes.clone(),
         running_nodes: tasks
             .iter()
             .filter(|task| is_running(task))
@@ -107,6 +109,11 @@ pub(crate) fn locate(
         locator.check_backing(mount);
     }
     let mut storage = locator.storage;
+    if slots.is_ambiguous && storage.is_used {
+        let message = "it has tasks in more slots than it has replicas, so its current data is unknown: \
+                       let all replicas run in Swarm, or scale it to 0";
+        locator.findings.add(Level::Refused, message);
+    }
     storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
     // Swarm deletes the tasks of a stopped service, so that `switch` records their volumes.
     // A task that someone has started since then may have an empty namesake.
@@ -123,26 +130,6 @@ pub(crate) fn locate(
     }
     storage.copies.extend_from_slice(&storage.recorded);
     storage
-}
-
-/// Returns the slots in Swarm in ascending order, each with the node on which it has last run.
-pub(crate) fn last_nodes<'a>(
-    spec: &ServiceSpec,
-    tasks: &[&'a Value],
-    plan: &'a Plan,
-) -> Vec<(u64, Option<&'a Node>)> {
-    let rank = |task: &'a Value| (is_running(task), has_started(task), text(task, "/CreatedAt"));
-    let mut last: BTreeMap<(u64, &str), &Value> = BTreeMap::new();
-    for &task in tasks.iter().filter(|task| task["DesiredState"] != "remove") {
-        let key =
-            if spec.mode.has_slots() { (number(task, "/Slot"), "") } else { (0, text(task, "/NodeID")) };
-        let best = last.entry(key).or_insert(task);
-        if rank(task) > rank(best) {
-            *best = task;
-        }
-    }
-    let node = |task: &Value| plan.node(text(task, "/NodeID")).filter(|_| has_started(task));
-    last.into_iter().map(|((slot, _), task)| (slot, node(task))).collect()
 }
 
 /// Collects the [`Storage`] of a service, mount by mount.
@@ -332,7 +319,7 @@ impl Locator<'_> {
     /// Returns `true` if the source of a mount is the same in Drover, and reports it otherwise.
     fn keeps_name(&mut self, mount: &Mount) -> bool {
         let name = |ids| self.expand(mount, u64::from(self.spec.mode.has_slots()), None, ids);
-        if name(Ids::default()) != name(Ids { service_and_node: 0, task: 1 }) {
+        if name(Ids::default()) != name(Ids { service_and_node: 0, task: OTHER_ID }) {
             self.report(
                 if self.running_nodes.is_empty() {
                     Level::Warning
@@ -342,7 +329,7 @@ impl Locator<'_> {
                 mount,
                 "depends on the id of the task, so new tasks start without its data",
             );
-        } else if name(Ids::default()) != name(Ids { service_and_node: 1, task: 0 }) {
+        } else if name(Ids::default()) != name(Ids { service_and_node: OTHER_ID, task: 0 }) {
             let problem = "depends on the id of the service or node, which changes: use .Service.Name or .Node.Hostname";
             self.report(Level::Refused, mount, problem);
         } else {

@@ -14,7 +14,7 @@ impl Sides {
         }
     }
 
-    fn risks(&self) -> Vec<Risk> {
+    pub(super) fn risks(&self) -> Vec<Risk> {
         self.plan().groups.iter().flat_map(Group::risks).collect()
     }
 }
@@ -193,7 +193,7 @@ fn risks_block_a_service_only_while_they_can_be_averted() {
             started: true,
             ..Container::default()
         });
-        let imported = json!({"Spec": {"Name": "db", "Labels": {label::IMPORT_ID.name: "db"}}});
+        let imported = json!({"Spec": sides.plan().groups[0].services[0].spec});
         sides.cluster.services.extend(is_in_drover.then_some(imported));
 
         assert_eq!(sides.risks(), expected, "{is_recorded} {tasks} {is_in_drover}");

@@ -9,7 +9,7 @@ use model::{ContainerSpec, Mount, MountKind, ServiceSpec};
 use serde_json::Value;
 
 use crate::Node;
-use crate::template::{Ids, placeholders};
+use crate::template::{Ids, OTHER_ID, placeholders};
 
 /// Paths that have no data of a service.
 const SYSTEM_PATHS: [&str; 7] =
@@ -96,7 +96,7 @@ pub(crate) fn resolve(
     node: Option<&Node>,
 ) -> Option<(PathBuf, MountedStorage)> {
     // All ids differ between the clusters.
-    let id = u128::from(daemon == Daemon::Drover);
+    let id = if daemon == Daemon::Drover { OTHER_ID } else { 0 };
     let container = ContainerSpec { mounts: vec![mount.clone()], ..ContainerSpec::default() };
     let expanded =
         placeholders(spec, slot, node, Ids { service_and_node: id, task: id }).expand_container(&container);
