@@ -46,9 +46,12 @@ async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan
             let is_stopped =
                 find(&in_swarm).is_none_or(|spec| record::is_stopped(spec) || record::is_job(spec));
             match find(&in_drover) {
-                Some(_) if is_stopped => {}
-                None if service.is_skipped => {
+                Some(spec) if is_stopped && service.is_origin_of(spec) => {}
+                _ if service.is_skipped => {
                     report(context, &format!("{name}: the job has ended, and is not imported"))
+                }
+                Some(spec) if !service.is_origin_of(spec) => {
+                    unswitched.push(format!("{name} is not switched, and {}", service.name_conflict()))
                 }
                 None if find(&in_swarm).is_some_and(record::is_stopped) => unswitched.push(format!(
                     "{name} runs in neither cluster: if it is not needed, run `docker service rm {name}`; \

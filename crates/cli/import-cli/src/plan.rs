@@ -45,7 +45,14 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 /// Compares the state of the swarm with the cluster, without a dry run.
 pub(crate) async fn load(context: &Context, state: &State, options: Options) -> Result<Plan> {
     let engine = &context.engine;
-    let mut cluster = Cluster { settings: engine.get(Route::new("/swarm")).await?, ..Cluster::default() };
+    let settings = match engine.get(Route::new("/swarm")).await {
+        // The message of the API advises `docker swarm init`, which would reach dockerd.
+        Err(Error::ErrorResponse { message, .. }) if message.contains("docker swarm init") => {
+            bail!("this host is in no cluster of Drover: run `drover swarm init` or `drover swarm join`")
+        }
+        response => response?,
+    };
+    let mut cluster = Cluster { settings, ..Cluster::default() };
     for (path, list) in [
         ("/nodes", &mut cluster.nodes),
         ("/networks", &mut cluster.networks),

@@ -165,5 +165,16 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
     changed(spec, record.clone(), Some(slot), constraints).map(Start::Update)
 }
 
+/// Returns `true` if [`start`] will reach a replica that constraints cannot direct to its node.
+pub fn needs_paused_nodes(spec: &Value, record: &Record, nodes: &[&str]) -> Result<bool> {
+    let (mut spec, tasks) = (spec.clone(), TaskCounts { assigned: u64::MAX, ready: u64::MAX });
+    loop {
+        match start(&spec, record, tasks, nodes)? {
+            Start::Update(next) if read(&next)?.is_some() => spec = next,
+            last => return Ok(matches!(last, Start::Ambiguous(..))),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -41,14 +41,6 @@ async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -
     let plan = plan::load(context, &source.read().await?, Options::default()).await?;
     let transfer = Transfer::new(source.require_docker()?, &plan, Goal::Revert, &arguments.transfer)?;
     let services = transfer.observe(&context.engine).await?;
-    let was_switched = services.iter().any(|service| service.record.is_some());
-    for service in &services {
-        ensure!(
-            was_switched || service.drover.service.is_null() || service.planned.id.is_some(),
-            "service {0} in Drover was not imported from this swarm: if it has to go, run `drover service rm {0}`",
-            service.planned.name
-        );
-    }
     let volumes = transfer.movable_volumes(context, &services).await?;
     let swarm_nodes = get(source.require_docker()?, Route::new("/nodes")).await?;
     let drover_nodes = get(&context.engine, Route::new("/nodes")).await?;
@@ -76,7 +68,7 @@ async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -
         findings.refusals.join("\n  ")
     );
     findings.warnings.iter().for_each(|warning| warn(context, warning));
-    transfer.run(context, &volumes).await?;
+    transfer.run(context, &services, &volumes).await?;
     transfer.await_swarm_start(context, &services).await?;
     transfer.report_result(context).await
 }

@@ -64,7 +64,8 @@ impl Source {
     pub fn require_docker(&self) -> Result<&EngineClient> {
         self.docker.as_ref().with_context(|| {
             format!(
-                "no dockerd manages a swarm in {}: run the command as root on a manager where `docker node ls` works",
+                "no dockerd manages a swarm in {}: run the command as root on a manager where `docker node ls` works. \
+                 After `docker swarm leave`, the import has ended",
                 self.directory.display()
             )
         })

@@ -57,12 +57,22 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
             check_overlap(group)?;
         }
         let services = transfer.observe(&context.engine).await?;
+        let is_planned = |service: &Observation| {
+            let version = &service.swarm.service["Version"]["Index"];
+            state.services.iter().any(|it| it.id == service.planned.swarm_id && *version == it.version)
+        };
+        if !services.iter().all(is_planned) {
+            continue;
+        }
         services.iter().try_for_each(check_no_running_job)?;
         let is_complete = |service: &Observation| {
             !service.status().needs(Step::StopInSwarm)
                 && (service.planned.is_skipped || !service.drover.service.is_null())
         };
-        if !services.iter().all(is_complete) {
+        if services.iter().all(is_complete) {
+            // A job needs no stop, but may have another spec by now.
+            check_risks(group, &arguments.accept_risk)?;
+        } else {
             prepare::check_not_refused(group)?;
             check_risks(group, &arguments.accept_risk)?;
             let members = state
@@ -77,7 +87,7 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
             }
         }
         let volumes = transfer.movable_volumes(context, &services).await?;
-        transfer.run(context, &volumes).await?;
+        transfer.run(context, &services, &volumes).await?;
         return transfer.report_result(context).await;
     }
 }

@@ -105,9 +105,14 @@ impl<'a> Transfer<'a> {
         Ok(Self { group, requested: name.clone(), docker, plan, goal, timeout: arguments.timeout })
     }
 
-    /// Takes all steps, with the result of [`Self::movable_volumes`].
-    pub async fn run(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
-        let Err(error) = self.take_steps(context, volumes).await else { return Ok(()) };
+    /// Takes all steps, given the services that were checked, and the result of [`Self::movable_volumes`].
+    pub async fn run(
+        &self,
+        context: &mut Context,
+        checked: &[Observation<'_>],
+        volumes: &[Volume],
+    ) -> Result<()> {
+        let Err(error) = self.take_steps(context, checked, volumes).await else { return Ok(()) };
         bail!("{error:#}\n{}", self.advice(&context.engine).await)
     }
 
@@ -130,7 +135,12 @@ impl<'a> Transfer<'a> {
         format!("The group may be unavailable. {switch} runs it in Drover, {revert} in Swarm")
     }
 
-    async fn take_steps(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
+    async fn take_steps(
+        &self,
+        context: &mut Context,
+        checked: &[Observation<'_>],
+        volumes: &[Volume],
+    ) -> Result<()> {
         let (mut has_moved_volumes, mut last_step, mut wait) = (false, None, Wait::new());
         loop {
             let mut services = self.observe_with_retries(context).await?;
@@ -138,6 +148,12 @@ impl<'a> Transfer<'a> {
             let Some(step) = step::next(self.goal, &statuses, has_moved_volumes) else { break };
             if last_step.replace(step) != Some(step) {
                 wait = Wait::new();
+            }
+            if self.goal != Goal::Revert {
+                services
+                    .iter()
+                    .zip(checked)
+                    .try_for_each(|(service, checked)| service.check_unchanged(checked))?;
             }
             services.retain(|service| service.status().needs(step));
             // Databases stop last and start first, so that their outage does not grow with the group.

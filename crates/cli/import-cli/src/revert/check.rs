@@ -59,6 +59,7 @@ pub fn run(clusters: Clusters<'_>, group: &Group, services: &[Observation<'_>]) 
         check.findings.risks.extend(risk::anonymous_volumes(&service.drover.service, nodes));
         let Some(record) = &service.record else { continue };
         check.placement(&spec, record);
+        check.paused_nodes(service.swarm.spec(), record)?;
         check.findings.risks.extend(risk::missing_image(&spec, record, nodes, swarm_nodes));
         check.completed_tasks(service, &spec);
     }
@@ -200,12 +201,30 @@ impl Check<'_> {
         }
     }
 
+    fn paused_nodes(&mut self, stopped: &Value, record: &Record) -> Result<()> {
+        let active = self.clusters.swarm_nodes.iter().filter(|node| node["Spec"]["Availability"] == "active");
+        let active: Vec<&str> = active.map(|node| text(&node["ID"])).collect();
+        if record::needs_paused_nodes(stopped, record, &active)? {
+            let name = text(&stopped["Name"]);
+            self.findings
+                .warnings
+                .push(format!("to start {name}, this command will ask you to pause nodes in Swarm"));
+        }
+        Ok(())
+    }
+
     fn completed_tasks(&mut self, service: &Observation<'_>, spec: &Value) {
         let runs_once =
             matches!(text(&spec["TaskTemplate"]["RestartPolicy"]["Condition"]), "none" | "on-failure");
-        if runs_once && service.drover.running() == 0 && record::replicas(spec) != Some(0) {
+        let has_ended = match service.drover.service {
+            Value::Null => service.expected() == 0,
+            _ => service.drover.running() == 0 || service.drover.completed() > 0,
+        };
+        if runs_once && has_ended && record::replicas(spec) != Some(0) {
             let name = &service.planned.name;
-            self.findings.warnings.push(format!("the tasks of {name} have ended, and run again in Swarm"));
+            self.findings
+                .risks
+                .push((Risk::Rerun, format!("tasks of {name} have ended, and run again in Swarm")));
         }
     }
 }

@@ -15,6 +15,7 @@ pub enum Risk {
     HostPath,
     ChangedStorage,
     MissingImage,
+    Rerun,
 }
 
 impl Risk {
@@ -25,6 +26,7 @@ impl Risk {
                 "constrain it to that node in Swarm, or add --accept-risk host-path if the data is shared"
             }
             Self::ChangedStorage => "copy the data that you need, and add --accept-risk changed-storage",
+            Self::Rerun => "remove it from both clusters, or add --accept-risk rerun",
             Self::MissingImage => {
                 "pull or load it there, or add --accept-risk missing-image if Swarm can pull it"
             }

@@ -10,7 +10,7 @@ use super::placement::obstacle;
 use super::risk::Risk;
 use crate::record;
 use crate::source::text;
-use crate::transfer::observation::{Observation, Side};
+use crate::transfer::observation::{Observation, Side, is_desired};
 
 struct Comparison<'a> {
     nodes: &'a [Node],
@@ -47,6 +47,7 @@ pub fn check(
     for slot in 1..=replicas.unwrap_or(0).max(1) {
         comparison.compare_specs(&current, slot);
     }
+    comparison.check_slots(replicas.unwrap_or(0));
     match replicas {
         Some(replicas) => (1..=replicas).for_each(|slot| comparison.check_replica(slot, &eligible)),
         // A revert starts no task of a job.
@@ -77,6 +78,23 @@ impl<'a> Comparison<'a> {
                     self.findings.refusals.push(refusal);
                 }
             }
+        }
+    }
+
+    /// Swarm starts the slots from 1, whose data is outdated if Drover has scaled them down and kept higher ones.
+    fn check_slots(&mut self, replicas: u64) {
+        let Observation { planned, drover, .. } = self.service;
+        let live =
+            || drover.tasks.iter().filter(|task| is_desired(task)).filter_map(|task| task["Slot"].as_u64());
+        if let Some(higher) = live().find(|slot| *slot > replicas && !drover.service.is_null())
+            && let Some(vacant) = (1..=replicas).find(|slot| live().all(|it| it != *slot))
+            && !self.original.resolve(Daemon::Drover, vacant, None).is_empty()
+        {
+            let problem = format!(
+                "Swarm starts {0}.{vacant} with its data, but Drover runs {0}.{higher}",
+                planned.name
+            );
+            self.report(Risk::ChangedStorage, problem);
         }
     }
 

@@ -1,5 +1,7 @@
 //! The services of a group, as both clusters show them.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, Result, ensure};
 use client::{EngineClient, Route};
 use engine_json::Filters;
@@ -7,7 +9,7 @@ use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use swarm_import::Service;
 
-use super::step::{InDrover, InSwarm, Status};
+use super::step::{Goal, InDrover, InSwarm, Status, Step};
 use super::{CONCURRENT_REQUESTS, Transfer};
 use crate::node;
 use crate::record::{self, Record, TaskCounts};
@@ -42,7 +44,7 @@ pub fn is_unfinished(task: &Value) -> bool {
     !has_ended && (is_desired(task) || task["NodeID"].is_string())
 }
 
-fn is_desired(task: &Value) -> bool {
+pub fn is_desired(task: &Value) -> bool {
     !matches!(text(&task["DesiredState"]), "shutdown" | "remove")
 }
 
@@ -53,16 +55,34 @@ impl Side {
 
     /// Counts tasks. One that has completed for good counts as ready.
     pub fn counts(&self) -> TaskCounts {
-        let restart = text(&self.spec()["TaskTemplate"]["RestartPolicy"]["Condition"]);
-        let mut counts = TaskCounts::default();
-        for task in self.tasks.iter().filter(|task| task["DesiredState"] != "remove") {
+        let completed = self.completed();
+        let mut counts = TaskCounts { assigned: completed, ready: completed };
+        for task in self.tasks.iter().filter(|task| is_desired(task) && task["Status"]["State"] != "complete")
+        {
             let status = &task["Status"];
-            let is_complete = status["State"] == "complete" && matches!(restart, "none" | "on-failure");
-            let is_serving = status["State"] == "running" && status["AwaitedPorts"].is_null();
-            counts.assigned += u64::from(is_complete || is_desired(task) && task["NodeID"].is_string());
-            counts.ready += u64::from(is_complete || is_desired(task) && is_serving);
+            counts.assigned += u64::from(task["NodeID"].is_string());
+            counts.ready += u64::from(status["State"] == "running" && status["AwaitedPorts"].is_null());
         }
         counts
+    }
+
+    /// Counts the replicas that have completed for good, without replaced tasks and slots that were scaled down.
+    pub fn completed(&self) -> u64 {
+        if !matches!(text(&self.spec()["TaskTemplate"]["RestartPolicy"]["Condition"]), "none" | "on-failure")
+        {
+            return 0;
+        }
+        let mut last: BTreeMap<String, &Value> = BTreeMap::new();
+        for task in self.tasks.iter().filter(|task| task["DesiredState"] != "remove") {
+            let key = if task["Slot"].as_u64() > Some(0) { "Slot" } else { "NodeID" };
+            let newest = last.entry(task[key].to_string()).or_insert(task);
+            if text(&task["CreatedAt"]) > text(&newest["CreatedAt"]) {
+                *newest = task;
+            }
+        }
+        let live = last.values().filter(|task| is_desired(task) && is_unfinished(task)).count() as u64;
+        let completed = last.values().filter(|task| task["Status"]["State"] == "complete").count() as u64;
+        completed.min(record::replicas(self.spec()).unwrap_or(u64::MAX).saturating_sub(live))
     }
 
     /// Returns `true` if a replica is not ready, or no task of a global service.
@@ -97,6 +117,18 @@ impl Observation<'_> {
     pub fn expected(&self) -> u64 {
         let running = self.record.as_ref().map_or_else(|| self.swarm.running(), |record| record.running);
         running.min(record::replicas(self.drover.spec()).unwrap_or(u64::MAX))
+    }
+
+    /// Fails if Swarm runs another spec than at an earlier observation.
+    pub fn check_unchanged(&self, earlier: &Observation<'_>) -> Result<()> {
+        let status = self.status();
+        let is_enabled = status.needs(Step::StopInSwarm) || status.swarm == InSwarm::Job;
+        ensure!(
+            !is_enabled || self.swarm.spec() == earlier.swarm.spec(),
+            "{} was updated in Swarm during the switch",
+            self.planned.name
+        );
+        Ok(())
     }
 
     pub fn status(&self) -> Status {
@@ -175,7 +207,7 @@ impl<'a> Transfer<'a> {
             get(self.docker, list("/services", "id", |service| service.swarm_id.clone())).await?;
         let swarm_tasks =
             get(self.docker, list("/tasks", "service", |service| service.swarm_id.clone())).await?;
-        // By name, since a deployment removes the label with the id, and tasks outlive their service.
+        // By name, to find conflicts, and since tasks outlive their service.
         let services = get(drover, list("/services", "name", |service| service.name.clone())).await?;
         let tasks = get(drover, list("/tasks", "name", |service| format!("{}.", service.name))).await?;
         let has_service =
@@ -198,7 +230,7 @@ impl<'a> Transfer<'a> {
         for planned in planned {
             let swarm = side(&planned.name, &swarm_services, &swarm_tasks);
             ensure!(!swarm.service.is_null(), "service {} was removed from Swarm", planned.name);
-            let mut drover = side(&planned.name, &services, &tasks);
+            let mut drover = imported(planned, side(&planned.name, &services, &tasks), self.goal)?;
             if drover.service.is_null() {
                 drover.tasks.clone_from(&stopping);
             }
@@ -207,6 +239,21 @@ impl<'a> Transfer<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the service of Drover with the name of a planned one, provided that it was imported from it.
+fn imported(planned: &Service, found: Side, goal: Goal) -> Result<Side> {
+    if found.service.is_null() || planned.is_origin_of(found.spec()) {
+        return Ok(found);
+    }
+    // A switch does not need the name of a job that it skips.
+    ensure!(
+        planned.is_skipped && goal != Goal::Revert,
+        "service {}: {}",
+        planned.name,
+        planned.name_conflict()
+    );
+    Ok(Side::default())
 }
 
 fn side(name: &str, services: &Value, tasks: &Value) -> Side {
@@ -221,4 +268,64 @@ fn distinct(mut ids: Vec<String>) -> Vec<String> {
     ids.sort();
     ids.dedup();
     ids
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn with_spec(spec: Value) -> Side {
+        Side { service: json!({"Spec": spec}), tasks: Vec::new() }
+    }
+
+    #[test]
+    fn service_with_only_the_same_name_is_not_the_imported_one() {
+        for (id, is_skipped, goal, is_found) in [
+            (Some("own"), false, Goal::Revert, Some(true)),
+            (Some("other"), false, Goal::Switch, None),
+            (None, false, Goal::Switch, None),
+            (None, true, Goal::Revert, None),
+            (None, true, Goal::Switch, Some(false)),
+        ] {
+            let mut planned = Service::default();
+            (planned.swarm_id, planned.is_skipped) = ("own".into(), is_skipped);
+            let found = with_spec(json!({"Labels": {label::IMPORT_ID.name: id}}));
+
+            assert_eq!(imported(&planned, found, goal).ok().map(|it| it.service.is_object()), is_found);
+        }
+    }
+
+    #[test]
+    fn update_during_a_switch_is_an_error_but_its_own_stop_is_not() {
+        let (planned, spec) = (Service::default(), json!({"Labels": {"v": "1"}}));
+        let observe = |spec| Observation {
+            planned: &planned,
+            swarm: with_spec(spec),
+            drover: Side::default(),
+            record: None,
+            has_container: false,
+        };
+        let passes = |new| observe(new).check_unchanged(&observe(spec.clone())).is_ok();
+
+        assert!(passes(spec.clone()) && passes(record::stop(&spec, Record::default()).unwrap()));
+        assert!(!passes(json!({"Labels": {"v": "2"}})));
+    }
+
+    #[test]
+    fn completed_task_of_the_history_is_not_ready() {
+        for (slot, state, ready) in
+            [(1, "pending", 0), (2, "pending", 0), (1, "failed", 0), (1, "complete", 1)]
+        {
+            let mut side = with_spec(json!({"Mode": {"Replicated": {"Replicas": 1}},
+                "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}}));
+            side.tasks = vec![
+                json!({"Slot": 1, "CreatedAt": "1", "Status": {"State": "complete"}}),
+                json!({"Slot": slot, "CreatedAt": "2", "Status": {"State": state}}),
+            ];
+
+            assert_eq!(side.counts().ready, ready, "{slot} {state}");
+        }
+    }
 }

@@ -99,7 +99,7 @@ impl Transfer<'_> {
                 Start::Ambiguous(slot, node) => {
                     awaited = Some(format!(
                         "{} to be the only active node of {name}, since it has the volume of {name}.{slot}: \
-                         run `docker node update --availability pause` for the others",
+                         run `docker node update --availability pause` for the others, and make them active after the revert",
                         self.hostname(&node),
                         name = planned.name
                     ));

@@ -7,6 +7,7 @@ use crate::transfer::observation::Side;
 /// Service `db` after a switch, with volume `data` on the first of the nodes `a` and `b`.
 struct Switched {
     original: Value,
+    slot: u64,
     swarm_nodes: [Value; 2],
     services: Vec<Value>,
     copies: Vec<Value>,
@@ -24,6 +25,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
     let replicas = vec![Replica { service: "db".into(), slot: 1 }];
     let mut state = Switched {
         original: spec("db", "data"),
+        slot: 1,
         swarm_nodes: ["a", "b"].map(|id| {
             json!({"ID": id, "Description": {"Hostname": id}, "Status": {"State": "ready"},
                 "Spec": {"Availability": "active", "Labels": {"disk": "ssd"}}})
@@ -50,7 +52,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
         swarm: Side { service: json!({"Spec": stopped}), tasks: Vec::new() },
         drover: Side {
             service: state.services.first().cloned().unwrap_or_default(),
-            tasks: vec![json!({"NodeID": "a", "Slot": 1, "Status": {"State": "running"}})],
+            tasks: vec![json!({"NodeID": "a", "Slot": state.slot, "Status": {"State": "running"}})],
         },
         has_container: false,
     };
@@ -189,11 +191,11 @@ fn what_stays_behind_gets_a_warning() {
 }
 
 #[test]
-fn service_that_runs_once_gets_a_warning() {
+fn service_that_runs_once_is_a_risk() {
     let found =
         findings(|state| state.original["TaskTemplate"]["RestartPolicy"]["Condition"] = json!("on-failure"));
 
-    assert_eq!(found.warnings, ["the tasks of db have ended, and run again in Swarm"]);
+    assert_eq!(found.risks, [(Risk::Rerun, "tasks of db have ended, and run again in Swarm".into())]);
 }
 
 #[test]
@@ -260,4 +262,22 @@ fn other_number_of_replicas_gets_a_warning() {
     let found = findings(|state| state.original["Mode"]["Replicated"]["Replicas"] = json!(0));
 
     assert_eq!(found.warnings, ["db returns from 1 to 0 replicas"]);
+}
+
+#[test]
+fn return_to_a_slot_that_drover_has_scaled_down_is_a_risk() {
+    assert_eq!(risks(|state| state.slot = 2), [Risk::ChangedStorage]);
+}
+
+#[test]
+fn need_to_pause_nodes_is_announced() {
+    let found = findings(|state| {
+        state.original["Mode"]["Replicated"]["Replicas"] = json!(3);
+        for slot in [2, 3] {
+            let replicas = vec![Replica { service: "db".into(), slot }];
+            state.volumes.push(Volume { name: slot.to_string(), node: "b".into(), replicas });
+        }
+    });
+
+    assert!(found.warnings.iter().any(|it| it.contains("pause nodes")), "{found:?}");
 }
