@@ -5,7 +5,7 @@ use serde_json::Value;
 use swarm_state::State;
 
 use crate::finding::Findings;
-use crate::json::{at, entries, import_id, import_state, number, remove, text};
+use crate::json::{CONSTRAINTS, at, entries, import_id, import_state, list, number, remove, text};
 use crate::{Cluster, Finding, Level};
 
 const HOSTNAME: &str = "/Description/Hostname";
@@ -87,12 +87,15 @@ fn counterpart<'a>(source: &swarm_state::Object, state: &State, cluster: &'a Clu
 fn merge(source: &swarm_state::Object, present: &Value, cluster: &Cluster) -> Value {
     let (wanted, imported) = (&source.json["Spec"], import_state(present));
     let mut spec = present.clone();
-    for (name, _) in entries(&imported, "/Labels").filter(|(name, _)| wanted["Labels"][name].is_null()) {
+    // Changing a label in Swarm must not move the tasks of Drover.
+    let needs_update = |name: &str| {
+        wanted["Labels"][name] != imported["Labels"][name]
+            && (imported.is_null() || !is_in_constraint(name, cluster))
+    };
+    for (name, _) in entries(&imported, "/Labels").filter(|(name, _)| needs_update(name)) {
         remove(&mut spec["Labels"], name);
     }
-    for (name, value) in
-        entries(wanted, "/Labels").filter(|(name, value)| imported["Labels"][name] != **value)
-    {
+    for (name, value) in entries(wanted, "/Labels").filter(|(name, _)| needs_update(name)) {
         spec["Labels"][name] = value.clone();
     }
     if wanted["Name"].is_string() && wanted["Name"] != imported["Name"] {
@@ -111,6 +114,15 @@ fn merge(source: &swarm_state::Object, present: &Value, cluster: &Cluster) -> Va
     spec
 }
 
+/// Returns `true` if a constraint of a service in Drover names a node label.
+fn is_in_constraint(label: &str, cluster: &Cluster) -> bool {
+    let key = format!("node.labels.{label}");
+    let constraints = cluster.services.iter().flat_map(|service| list(&service["Spec"], CONSTRAINTS));
+    constraints
+        .filter_map(|it| text(it, "").split(['=', '!']).next())
+        .any(|it| it.trim().eq_ignore_ascii_case(&key))
+}
+
 /// Reports the differences that remain with the new spec, and that matter to placement.
 fn compare(source: &Value, target: &Value, spec: &Value, findings: &mut Findings) {
     let mut check = |name: &str, old: &Value, new: &Value| {
@@ -124,6 +136,11 @@ fn compare(source: &Value, target: &Value, spec: &Value, findings: &mut Findings
     }
     for (name, value) in entries(source, "/Spec/Labels") {
         check(&format!("Labels.{name}"), value, &spec["Labels"][name]);
+    }
+    for (name, value) in entries(spec, "/Labels") {
+        if source["Spec"]["Labels"][name].is_null() && !name.starts_with("drover.") {
+            check(&format!("Labels.{name}"), &Value::Null, value);
+        }
     }
     for (name, value) in entries(source, "/Description/Engine/Labels") {
         check(&format!("Engine.Labels.{name}"), value, &at(target, "/Description/Engine/Labels")[name]);

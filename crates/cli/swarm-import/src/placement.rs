@@ -15,6 +15,16 @@ pub(crate) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
+    /// Returns its spec after the import.
+    fn spec(&self) -> &Value {
+        self.node.and_then(|node| node.update.as_ref()).map_or(&self.json["Spec"], |(_, spec)| spec)
+    }
+
+    /// Returns `true` if it is neither paused nor drained.
+    pub fn is_active(&self) -> bool {
+        self.spec()["Availability"] == "active"
+    }
+
     /// Returns the properties that placeholders have for this node in Drover.
     pub fn description(&self) -> Node {
         let architecture = text(self.json, "/Description/Platform/Architecture").into();
@@ -36,9 +46,8 @@ pub(crate) fn candidates<'a>(cluster: &'a Cluster, plan: &'a Plan) -> Vec<Candid
 pub(crate) fn allowed<'a>(spec: &ServiceSpec, candidates: &'a [Candidate<'a>]) -> Vec<&'a Candidate<'a>> {
     let constraints =
         spec.task.placement.as_ref().and_then(|it| it.parse_constraints().ok()).unwrap_or_default();
-    let is_allowed = |Candidate { node, json, .. }: &&Candidate<'_>| {
-        let node_spec = node.and_then(|node| node.update.as_ref()).map_or(&json["Spec"], |(_, spec)| spec);
-        constraints.iter().all(|constraint| may_match(constraint, json, node_spec))
+    let is_allowed = |candidate: &&Candidate<'_>| {
+        constraints.iter().all(|constraint| may_match(constraint, candidate.json, candidate.spec()))
     };
     candidates.iter().filter(is_allowed).collect()
 }

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::*;
 
 mod identity;
+mod nodes;
 mod risks;
 
 #[derive(Default)]

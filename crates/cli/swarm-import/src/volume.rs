@@ -108,6 +108,7 @@ pub(crate) fn locate(
         locator.check_slots(mount);
         locator.check_backing(mount);
     }
+    locator.check_required_nodes();
     let mut storage = locator.storage;
     if slots.is_ambiguous && storage.is_used {
         let message = "it has tasks in more slots than it has replicas, so its current data is unknown: \
@@ -173,6 +174,30 @@ impl Locator<'_> {
 
     fn backing(&self, mount: &Mount, slot: u64, node: Option<&Node>) -> Option<Backing> {
         backing::resolve(self.spec, mount, Daemon::Drover, slot, node).map(|(_, storage)| storage.backing)
+    }
+
+    /// Refuses a running task that needs its node, as a global one or for a volume, if Drover would not start it there.
+    fn check_required_nodes(&mut self) {
+        for node in self
+            .plan
+            .nodes
+            .iter()
+            .filter(|node| node.id.is_some() && self.running_nodes.contains(&&*node.swarm_id))
+        {
+            let is_bound =
+                self.storage.copies.iter().any(|it| it.node == node.swarm_id && !it.replicas.is_empty());
+            let candidate = self.candidates.iter().find(|it| it.node.is_some_and(|it| it.id == node.id));
+            let problem = match candidate {
+                Some(it) if !it.is_active() && (is_bound || !self.spec.mode.has_slots()) => {
+                    "is paused or drained"
+                }
+                None if is_bound => "does not meet its constraints",
+                Some(_) | None => continue,
+            };
+            let message =
+                format!("a task needs {}, which {problem} in Drover: update that node", node.hostname);
+            self.findings.add(Level::Refused, &message);
+        }
     }
 
     /// Swarm leaves gaps between slots when it scales down, and Drover counts from 1.
