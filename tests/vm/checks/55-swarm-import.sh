@@ -77,7 +77,7 @@ test_switch_with_overlap_fails_no_request() {
         wait_for test -s "responses-$address"
     done
 
-    on m1 drover swarm import switch --overlap web
+    on m1 drover swarm import switch --accept-risk changed-placeholder --overlap web
 
     wait_for has_no_redirect m1
     wait_for has_no_redirect w1
@@ -102,7 +102,7 @@ test_revert_returns_the_port_to_the_routing_mesh() {
 test_switch_without_overlap_takes_the_port_of_the_routing_mesh() {
     trap 'drover lab down' EXIT
 
-    on m1 drover swarm import switch web
+    on m1 drover swarm import switch --accept-risk changed-placeholder web
 
     wait_for answers_as "$(on m1 drover service inspect --format '{{.ID}}' web)"
 }
