@@ -13,6 +13,8 @@ use crate::{Node, Plan};
 pub(crate) struct Slots<'a> {
     /// The slots in Swarm in ascending order, each with the node on which it has last run.
     pub last_nodes: Vec<(u64, Option<&'a Node>)>,
+    /// The slots whose last task neither runs nor has completed. It may never have run on its node.
+    pub failing: Vec<u64>,
     /// Whether other slots could be the current ones as well.
     pub is_ambiguous: bool,
 }
@@ -42,6 +44,8 @@ pub(crate) fn find<'a>(
             last.retain(|_, (_, is_live)| *is_live);
         }
         slots.is_ambiguous = last.len() > replicas;
+        let has_run = |task: &Value| is_running(task) || task["Status"]["State"] == "complete";
+        slots.failing.extend(last.iter().filter(|(_, (task, _))| !has_run(task)).map(|((slot, _), _)| *slot));
     }
     let node = |task: &Value| plan.node(text(task, "/NodeID")).filter(|_| has_started(task));
     slots.last_nodes.extend(last.into_iter().map(|((slot, _), (task, _))| (slot, node(task))));

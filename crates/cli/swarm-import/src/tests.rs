@@ -132,7 +132,7 @@ fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
             "node a: volumes that no replica uses there stay in Docker: v",
         ),
         ("v", "1:a:running 1:b:failed", "v@a v@b", "db volume v on a, for db.1 Groups"),
-        ("v", "1:a:shutdown 1:b:rejected", "v@a v@b", "db volume v on a, for db.1 warning service"),
+        ("v", "1:a:shutdown 1:b:rejected", "v@a", "db volume v on a, for db.1 warning service"),
         ("v", "2:b:running 5:a:running", "v@a v@b", "v on b, for db.1 volume v on a, for db.2 Groups"),
         ("v", "", "v@b", "db volume v on b, for db.1 warning volume v: its only copy"),
         ("v", "", "v@a v@b", "refused volume v: no task shows which copy counts"),

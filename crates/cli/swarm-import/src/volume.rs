@@ -90,7 +90,9 @@ pub(crate) fn locate(
     plan: &Plan,
     findings: &mut Findings,
 ) -> Storage {
+    let record = import_state(&source["Spec"]);
     let mut locator = Locator {
+        failing_slots: if record.is_null() { &slots.failing } else { &[] },
         spec,
         plan,
         last_nodes: slots.last_nodes.clone(),
@@ -118,7 +120,6 @@ pub(crate) fn locate(
     storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
     // Swarm deletes the tasks of a stopped service, so that `switch` records their volumes.
     // A task that someone has started since then may have an empty namesake.
-    let record = import_state(&source["Spec"]);
     storage.copies.retain(|copy| list(&record, "/Volumes").iter().all(|it| it["Name"] != copy.name));
     for recorded in list(&record, "/Volumes") {
         let (name, node) = (text(recorded, "/Name").into(), text(recorded, "/Node").into());
@@ -135,6 +136,8 @@ pub(crate) fn locate(
 
 /// Collects the [`Storage`] of a service, mount by mount.
 struct Locator<'a> {
+    /// Empty if a switch has recorded the copies.
+    failing_slots: &'a [u64],
     spec: &'a ServiceSpec,
     plan: &'a Plan,
     last_nodes: Vec<(u64, Option<&'a Node>)>,
@@ -370,6 +373,9 @@ impl Locator<'_> {
         let is_replicated = matches!(self.spec.mode, Mode::Replicated { .. });
         for ((old, node), new) in self.last_nodes.clone().into_iter().zip(1..) {
             self.add_copy(mount, if is_replicated { new } else { old }, node);
+            if node.is_some() && self.failing_slots.contains(&old) {
+                self.check_other_copies(mount, old);
+            }
         }
         // The volumes of replicas that are scaled down, and of nodes that are drained, are needed later.
         let exists = |this: &Self, slot, node: &Node| {
@@ -390,6 +396,25 @@ impl Locator<'_> {
                 break;
             }
             self.add_copy(mount, slot, None);
+        }
+    }
+
+    /// Refuses a failing replica that may have left its data behind: each attempt to start creates a copy on its node.
+    fn check_other_copies(&mut self, mount: &Mount, slot: u64) {
+        let is_left = |node: &&Node| {
+            let name = |slot| self.expand(mount, slot, Some(node), Ids::default());
+            let is_user = |&(other, last): &(u64, Option<&Node>)| {
+                last.is_some_and(|it| it.swarm_id == node.swarm_id) && name(other) == name(slot)
+            };
+            node.has_files(&name(slot)) && !self.last_nodes.iter().any(is_user)
+        };
+        if let Some(node) = self.plan.nodes.iter().find(is_left) {
+            let problem = format!(
+                "has another copy on {}, and replica {slot} does not run: run it on the right node first, or remove the \
+                 outdated copies",
+                node.hostname
+            );
+            self.report(Level::Refused, mount, &problem);
         }
     }
 

@@ -6,8 +6,9 @@ use super::*;
 fn history_of_a_scaled_down_slot_is_no_replica() {
     for (source, replicas, tasks, expected) in [
         ("v", 1, "1:a:failed 2:b:running", "db volume v on b, for db.1 Groups: 1 ready"),
-        ("v", 1, "1:a:failed 1:b:starting", "db volume v on b, for db.1"),
-        ("v", 1, "1:a:failed 2:b:failed 2:b:ready", "db volume v on b, for db.1"),
+        ("v", 1, "1:a:failed 1:b:starting", "has another copy on a, and replica 1 does not run"),
+        ("v", 1, "1:a:shutdown 1:b:failed", "1 refused"),
+        ("v", 1, "1:a:failed 2:b:failed 2:b:ready", "has another copy on a, and replica 2 does not run"),
         ("v", 2, "1:a:failed 2:b:running", "v on a, for db.1 volume v on b, for db.2"),
         ("v", 1, "1:a:failed 2:b:complete", "refused service db: it has tasks in more slots"),
         ("v", 1, "1:a:running 2:b:running", "refused service db: it has tasks in more slots"),
