@@ -27,10 +27,7 @@ pub(super) fn generated_files(input: &SpecInput<'_>, hostname: &str) -> Vec<Inli
         }
         NetworkNamespace::Private { addresses, gateway, dns: dns_servers, namespace: _ } => {
             let extra_lines = extra_hosts(extra, host_gateway, *gateway);
-            let names = match input.config.domainname.as_str() {
-                "" => hostname.to_owned(),
-                domain => format!("{hostname}.{domain} {hostname}"),
-            };
+            let names = own_names(hostname, &input.config.domainname);
             let own_lines: String = addresses.iter().map(|address| format!("{address}\t{names}\n")).collect();
             let text = format!("{LOCAL_HOSTS}{extra_lines}{own_lines}");
             (text, resolv_conf::on_private_network(dns, input.host, *dns_servers))
@@ -47,6 +44,13 @@ pub(super) fn generated_files(input: &SpecInput<'_>, hostname: &str) -> Vec<Inli
         file("/etc/hostname", format!("{hostname}\n")),
         file("/etc/resolv.conf", resolv_conf),
     ]
+}
+
+/// Returns the names of a container in `/etc/hosts`, from the fully qualified one to its first label.
+fn own_names(hostname: &str, domain: &str) -> String {
+    let qualified = (!domain.is_empty()).then(|| format!("{hostname}.{domain}"));
+    let short = hostname.split_once('.').map(|(label, _)| label);
+    Vec::from_iter([qualified.as_deref(), Some(hostname), short].into_iter().flatten()).join(" ")
 }
 
 /// Returns the lines of `/etc/hosts` for additional entries. `host-gateway` stands for the configured addresses, or
@@ -99,6 +103,13 @@ impl FromStr for ExtraHost {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn first_label_of_a_hostname_resolves_too() {
+        assert_eq!(own_names("mail", ""), "mail");
+        assert_eq!(own_names("mail", "test"), "mail.test mail");
+        assert_eq!(own_names("mail.example.test", ""), "mail.example.test mail");
+    }
 
     #[test]
     fn extra_hosts_are_parsed() {
