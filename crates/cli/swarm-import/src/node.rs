@@ -138,7 +138,9 @@ fn compare(source: &Value, target: &Value, spec: &Value, findings: &mut Findings
         check(&format!("Labels.{name}"), value, &spec["Labels"][name]);
     }
     for (name, value) in entries(spec, "/Labels") {
-        if source["Spec"]["Labels"][name].is_null() && !name.starts_with("drover.") {
+        if source["Spec"]["Labels"][name].is_null()
+            && ![label::IMPORT_ID.name, label::IMPORT_STATE.name].contains(&name.as_str())
+        {
             check(&format!("Labels.{name}"), &Value::Null, value);
         }
     }
