@@ -28,7 +28,11 @@ fn links_on_the_default_bridge(client: Client<'_>) {
     client.run("create --link db busybox true").fails_with(&["could not get container for db"]);
     client.run(&format!("run -d --name db --hostname box --expose 5432 -e USER=admin {SLEEP}")).success();
 
-    client.run(&format!("run -d --name app --link db:sql {SLEEP}")).success();
+    // The daemon updates the generated files although the container cannot.
+    client.run(&format!("run -d --name app --read-only --link db:sql {SLEEP}")).success();
+    for file in ["hosts", "hostname", "resolv.conf"] {
+        client.run(&format!("exec app touch /etc/{file}")).fails_with(&["Read-only file system"]);
+    }
 
     let first = address(client, "db");
     client.run("exec app cat /etc/hosts").prints(&[&format!("{first}\tsql box db")]);

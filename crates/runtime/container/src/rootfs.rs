@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::panic::resume_unwind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cgroup::Cgroups;
 use shim::paths::LaunchConfig;
@@ -26,7 +26,7 @@ impl Containers {
         let entry = self.entry(id)?;
         loop {
             let read_guard = entry.root_lock.clone().read_owned().await;
-            if let Some(root) = open_root(&entry).await {
+            if let Some(root) = open_root(&entry, Some).await {
                 let task = spawn_blocking(move || (visit(&root), read_guard));
                 return Ok(task.await.unwrap_or_else(|error| resume_unwind(error.into_panic())).0);
             }
@@ -50,9 +50,22 @@ impl Containers {
                 .map_err(|error| entry.rootfs_error(format::error_chain(&error)));
         }
     }
-}
 
-impl Containers {
+    /// Calls `visit` with a root directory and the path in it at which an inline file is writable, also if it is
+    /// read-only for the container. Returns `None` if the container is stopped or has no such file.
+    pub async fn with_inline_file<T: Send + 'static>(
+        &self,
+        id: &str,
+        target: &Path,
+        visit: impl FnOnce(&File, &Path) -> T + Send + 'static,
+    ) -> Option<T> {
+        let entry = self.entry(id).ok()?;
+        let position = entry.spec().files.iter().position(|file| file.target == target)?;
+        let (root, path) = (open_root(&entry, shim_of).await?, entry.paths.inline_file(position));
+        let task = spawn_blocking(move || Some(visit(&root, &resolve_existing(&path)?)));
+        task.await.unwrap_or_else(|error| resume_unwind(error.into_panic()))
+    }
+
     /// Returns the directory of the container's writable layer. If the container has exited, nothing uses it any more.
     pub async fn writable_layer(&self, id: &str) -> Result<PathBuf, Error> {
         let entry = self.entry(id)?;
@@ -68,8 +81,20 @@ fn has_live_shim(entry: &ContainerEntry) -> bool {
     entry.calls().is_some() && !matches!(*entry.state.phase.borrow(), Phase::Exited(_))
 }
 
-/// Opens the root directory of a created or running container; returns `None` if it is stopped.
-async fn open_root(entry: &ContainerEntry) -> Option<File> {
+/// Resolves the symbolic links in the part of a path that exists on the host, such as one to the data root.
+fn resolve_existing(path: &Path) -> Option<PathBuf> {
+    path.ancestors().find_map(|dir| Some(dir.canonicalize().ok()?.join(path.strip_prefix(dir).ok()?)))
+}
+
+/// Returns the shim of a container's first process, which is its parent.
+fn shim_of(pid: i32) -> Option<i32> {
+    let status = std::fs::read(format!("/proc/{pid}/status")).ok()?;
+    String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok())
+}
+
+/// Opens the root directory of the process that `select` returns for the first process of a created or running
+/// container; returns `None` if it is stopped.
+async fn open_root(entry: &ContainerEntry, select: fn(i32) -> Option<i32>) -> Option<File> {
     while has_live_shim(entry) {
         let started = match &*entry.state.phase.borrow() {
             Phase::Running(started) | Phase::Paused(started) => Some(started.pid),
@@ -79,7 +104,7 @@ async fn open_root(entry: &ContainerEntry) -> Option<File> {
         let open = move || {
             let cgroups = Cgroups::find(&cgroup).ok()?;
             let pid = started.or_else(|| cgroups.processes().first().copied())?;
-            let root = File::open(format!("/proc/{pid}/root")).ok()?;
+            let root = File::open(format!("/proc/{}/root", select(pid)?)).ok()?;
             // The PID could have been reused before the directory was opened, but not by a process in the same
             // cgroup.
             cgroups.processes().contains(&pid).then_some(root)

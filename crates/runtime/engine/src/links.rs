@@ -117,16 +117,16 @@ impl Engine {
         const FILE: &str = "/etc/hosts";
         const FILE_BYTES_MAX: u64 = 1 << 20;
         let engine = self.clone();
-        let update = move |root: &archive::Root| {
+        let update = move |root: &archive::Root, path: &Path| {
             // Locked before the addresses are read, so that an older state never overwrites a newer one.
             let _guard = engine.network_service().lock_name_updates();
-            let present = root.read_text(Path::new(FILE), FILE_BYTES_MAX)?;
+            let present = root.read_text(path, FILE_BYTES_MAX)?;
             let linked = links.iter().filter_map(|link| engine.linked_container(link));
             let hosts = linked.fold(present.clone(), |hosts, linked| linked.update_hosts(&hosts));
             // The file is empty for a moment, so it is not written only to change the order of its lines.
             let is_unchanged =
                 hosts.len() == present.len() && hosts.lines().all(|line| present.contains(line));
-            if is_unchanged { Ok(()) } else { root.overwrite(Path::new(FILE), hosts.as_bytes()) }
+            if is_unchanged { Ok(()) } else { root.overwrite(path, hosts.as_bytes()) }
         };
         self.update_generated_file(container, FILE, update).await;
     }

@@ -216,7 +216,7 @@ impl Engine {
         const FILE: &str = "/etc/resolv.conf";
         let host = self.host_files().await;
         let text = spec::resolv_conf_with_embedded_dns(&record.host_config, &host);
-        let write = move |root: &archive::Root| root.overwrite(Path::new(FILE), text.as_bytes());
+        let write = move |root: &archive::Root, path: &Path| root.overwrite(path, text.as_bytes());
         self.update_generated_file(&record.id, FILE, write).await;
     }
 
@@ -225,21 +225,14 @@ impl Engine {
         &self,
         container: &ContainerId,
         path: &str,
-        update: impl FnOnce(&archive::Root) -> Result<(), archive::Error> + Send + 'static,
+        update: impl FnOnce(&archive::Root, &Path) -> Result<(), archive::Error> + Send + 'static,
     ) {
-        let files = self.containers().spec(container).map(|spec| spec.files).unwrap_or_default();
-        if !files.iter().any(|file| file.target == Path::new(path)) {
-            return;
-        }
-        let update = move |root: &File| update(&archive::Root::from_directory(root)?);
-        let result = match self.containers().with_rootfs(container, update).await {
-            Ok(result) => result.map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        };
-        if let Err(error) = result {
+        let update = move |root: &File, source: &Path| update(&archive::Root::from_directory(root)?, source);
+        if let Some(Err(error)) = self.containers().with_inline_file(container, Path::new(path), update).await
+        {
             tracing::warn!(
                 container = container.as_str(),
-                error,
+                %error,
                 "failed to update {path}: new names resolve only after the next start"
             );
         }

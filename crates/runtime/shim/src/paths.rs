@@ -97,6 +97,10 @@ impl ContainerPaths {
     pub(crate) fn files(&self) -> PathBuf {
         self.scratch().join("files")
     }
+    /// An inline file of the spec, by its position. It exists only in the mount namespace of the shim.
+    pub fn inline_file(&self, position: usize) -> PathBuf {
+        self.files().join(position.to_string())
+    }
     /// The newest file of the log.
     pub fn log(&self) -> PathBuf {
         self.dir.join("json.log")

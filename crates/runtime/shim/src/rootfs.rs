@@ -223,10 +223,9 @@ pub(crate) fn make_file(root: &File, path: &Path) -> Result<File, SetupError> {
 
 /// Writes the inline files of a spec, and returns their paths on the host.
 pub(crate) fn write_files(container_paths: &ContainerPaths, spec: &Spec) -> Result<Vec<PathBuf>, SetupError> {
-    let dir = container_paths.files();
     let mut paths = Vec::with_capacity(spec.files.len());
     for (number, file) in spec.files.iter().enumerate() {
-        let path = dir.join(number.to_string());
+        let path = container_paths.inline_file(number);
         fs::write(&path, &file.contents)
             .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(file.mode)))
             .map_err(|error| {

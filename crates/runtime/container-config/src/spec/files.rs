@@ -17,9 +17,12 @@ const LOCAL_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip
 /// Returns the generated files for a container's network namespace.
 pub(super) fn generated_files(input: &SpecInput<'_>, hostname: &str) -> Vec<InlineFile> {
     let HostSettings { extra_hosts: extra, dns, .. } = input.settings;
+    let read_only = input.settings.read_only;
     let host_gateway = &input.host.dns_defaults.host_gateway;
     let (hosts, resolv_conf) = match &input.network_namespace {
-        NetworkNamespace::Joined { files, .. } => return files.clone(),
+        NetworkNamespace::Joined { files, .. } => {
+            return files.iter().map(|file| InlineFile { read_only, ..file.clone() }).collect();
+        }
         NetworkNamespace::Absent => return Vec::new(),
         NetworkNamespace::Host => {
             let extra_lines = extra_hosts(extra, host_gateway, Ipv4Addr::LOCALHOST);
@@ -37,7 +40,7 @@ pub(super) fn generated_files(input: &SpecInput<'_>, hostname: &str) -> Vec<Inli
         target: PathBuf::from(target),
         contents,
         mode: 0o644,
-        read_only: false,
+        read_only,
     };
     vec![
         file("/etc/hosts", hosts),
