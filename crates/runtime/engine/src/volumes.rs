@@ -333,7 +333,9 @@ impl VolumeService {
 fn matches_prune_filters(filters: &Filters, is_anonymous: bool, labels: &BTreeMap<String, String>) -> bool {
     let all = filters.values("all").iter().any(|value| matches!(value.as_str(), "1" | "true"));
     let is_kept = filters.has("label!") && filters.has_labels("label!", labels);
-    (all || is_anonymous) && filters.has_labels("label", labels) && !is_kept
+    // No service mounts an imported volume during a switch or revert, although it is the only copy.
+    let is_imported = labels.contains_key(label::IMPORT_ID.name);
+    (all || is_anonymous) && filters.has_labels("label", labels) && !is_kept && !is_imported
 }
 
 fn to_json(volume: Volume) -> Json {
@@ -363,6 +365,13 @@ fn unreadable_to_json(volume: Unreadable) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn prune_keeps_imported_volumes() {
+        let labels = [(label::IMPORT_ID.name.to_owned(), "data".to_owned())].into();
+
+        assert!(!matches_prune_filters(&Filters::parse(r#"{"all":["1"]}"#).unwrap(), false, &labels));
+    }
 
     #[test]
     fn prune_removes_volumes_that_match_its_filters() {
