@@ -180,6 +180,7 @@ impl Converter<'_> {
                 &mut service.findings,
             );
         }
+        volume::selection::check_other_users(self.cluster, &mut service);
         self.find_nodes(tasks, &mut service);
         image::convert(self.plan, self.cluster, containers, &mut service);
         volume::anonymous::check(self.plan, containers, &mut service);

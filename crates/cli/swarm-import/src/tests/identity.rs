@@ -92,3 +92,18 @@ fn update_in_swarm_after_the_creation_in_drover_is_a_risk() {
         assert_eq!(sides.risks(), expected.as_slice());
     }
 }
+
+#[test]
+fn volume_whose_name_an_unrelated_service_mounts_is_refused() {
+    for (source, expected) in [("v", "the service trial of Drover would get its volume v"), ("w", "1 ready")]
+    {
+        let mut sides = Sides::new();
+        sides.service("db", mounting("v"));
+        sides.tasks("db", "1:a:running");
+        sides.volumes("v@a");
+        sides.cluster.services.push(json!({"Spec": mounting(source)}));
+        sides.cluster.services[0]["Spec"]["Name"] = "trial".into();
+
+        sides.assert_prints(&[expected]);
+    }
+}

@@ -6,7 +6,8 @@ use import_json::Location;
 
 use super::anonymous::is_anonymous;
 use crate::finding::Findings;
-use crate::{Finding, Level, Node, Plan, Service, Volume};
+use crate::json::{MOUNTS, import_id, list, text};
+use crate::{Cluster, Finding, Level, Node, Plan, Service, Volume};
 
 /// Returns the copies that a group moves, each once.
 pub(crate) fn select(services: &[Service], plan: &Plan, reported: &mut Vec<Finding>) -> Vec<Volume> {
@@ -34,6 +35,24 @@ pub(crate) fn select(services: &[Service], plan: &Plan, reported: &mut Vec<Findi
         reported.push(finding);
     }
     copies
+}
+
+/// Refuses a service whose volume an unrelated service of Drover would get, since it mounts that name.
+pub(crate) fn check_other_users(cluster: &Cluster, service: &mut Service) {
+    if service.id.is_some() || service.is_stopped || service.is_skipped {
+        return;
+    }
+    let volumes = || service.storage.copies.iter().chain(&service.storage.unlocated);
+    for other in cluster.services.iter().map(|it| &it["Spec"]).filter(|spec| import_id(spec).is_none()) {
+        let mut sources = list(other, MOUNTS).iter().map(|mount| text(mount, "/Source"));
+        if let Some(name) = sources.find(|source| volumes().any(|volume| volume.name == *source)) {
+            let message = format!(
+                "the service {} of Drover would get its volume {name}: remove that mount first",
+                text(other, "/Name")
+            );
+            service.findings.add(Level::Refused, &message);
+        }
+    }
 }
 
 /// Finds a copy that Swarm has used after the original moved to Drover, as after a deployment.
