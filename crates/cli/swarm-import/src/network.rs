@@ -53,6 +53,7 @@ fn convert(network: &swarm_state::Object, cluster: &Cluster) -> Object {
         body[field] = network.json[field].clone();
     }
     remove(&mut body["Options"], NetworkSpec::VNI_OPTION);
+    convert_mtu(&mut body, &mut findings);
     body["Labels"][label::IMPORT_ID.name] = network.id.as_str().into();
     let key = if body["Ingress"] == true { "Ingress" } else { "Name" };
     let existing = cluster.networks.iter().find(|existing| existing[key] == body[key]);
@@ -66,6 +67,19 @@ fn convert(network: &swarm_state::Object, cluster: &Cluster) -> Object {
     let id = existing.map_or("", |existing| text(existing, "/Id")).into();
     let (swarm_id, name) = (network.id.clone(), network.name().into());
     Object { kind: Kind::Network, swarm_id, name, action, body, id, version: 0, findings }
+}
+
+/// Docker takes the option for the MTU of the path between nodes, and Drover for that of the containers.
+fn convert_mtu(body: &mut Value, findings: &mut Findings) {
+    const VXLAN_OVERHEAD_BYTES: u32 = 50;
+    let option = NetworkSpec::MTU_OPTION;
+    let Ok(path_mtu) = text(&body["Options"][option], "").parse::<u32>() else { return };
+    let mtu = path_mtu.saturating_sub(VXLAN_OVERHEAD_BYTES);
+    body["Options"][option] = mtu.to_string().into();
+    let message = format!(
+        "Options.{option}: {path_mtu} becomes {mtu}, the MTU that its tasks have in Swarm: change it in compose files too"
+    );
+    findings.add(Level::Changed, &message);
 }
 
 fn validate(body: &Value, findings: &mut Findings) -> Option<()> {

@@ -500,3 +500,13 @@ fn template_that_drover_cannot_expand_is_refused() {
         }
     }
 }
+
+#[test]
+fn tasks_keep_the_mtu_of_their_network() {
+    let mut sides = Sides::new();
+    sides.state.networks.push(object("back", network("back", "10.0.1.0/24")));
+    sides.state.networks[0].json["Options"] = json!({model::NetworkSpec::MTU_OPTION: "1300"});
+
+    assert_eq!(sides.plan().objects[0].body["Options"][model::NetworkSpec::MTU_OPTION], "1250");
+    sides.assert_prints(&["1300 becomes 1250"]);
+}
