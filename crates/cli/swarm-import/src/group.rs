@@ -27,7 +27,7 @@ pub struct Group {
     /// Whether a service has a named volume or a writable bind mount, and so must not run in both clusters.
     pub has_storage: bool,
     /// The findings about other objects than its services.
-    pub(crate) findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
 }
 
 impl Group {

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use import_json::Location;
 use serde_json::Value;
-use swarm_import::{Group, Node, Volume};
+use swarm_import::{Group, Level, Node, Volume};
 
 use super::placement::obstacle;
 use super::risk::{self, Risk};
@@ -128,9 +128,14 @@ impl Check<'_> {
                 items(&copy["Replicas"]).iter().filter_map(|replica| text(replica).split('.').next());
             if !is_moved && (namesakes().next().is_some() || users.any(|service| self.is_member(service))) {
                 let host = text(&copy["Node"]);
-                self.findings
-                    .warnings
-                    .push(format!("volume {name} on {host} stays in Drover, with its data"));
+                let problem = format!("volume {name} on {host} stays in Drover, with its data");
+                // If the plan has not found the original, it may be this copy.
+                let object = format!("volume {name}");
+                if self.group.findings.iter().any(|it| it.level == Level::Refused && it.object == object) {
+                    self.findings.risks.push((Risk::ChangedStorage, problem));
+                } else {
+                    self.findings.warnings.push(problem);
+                }
             }
         }
     }

@@ -1,5 +1,5 @@
 use serde_json::json;
-use swarm_import::{Replica, Service};
+use swarm_import::{Finding, Replica, Service};
 
 use super::*;
 use crate::transfer::observation::Side;
@@ -8,6 +8,7 @@ use crate::transfer::observation::Side;
 struct Switched {
     original: Value,
     slot: u64,
+    plan_findings: Vec<Finding>,
     swarm_nodes: [Value; 2],
     services: Vec<Value>,
     copies: Vec<Value>,
@@ -26,6 +27,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
     let mut state = Switched {
         original: spec("db", "data"),
         slot: 1,
+        plan_findings: Vec::new(),
         swarm_nodes: ["a", "b"].map(|id| {
             json!({"ID": id, "Description": {"Hostname": id}, "Status": {"State": "ready"},
                 "Spec": {"Availability": "active", "Labels": {"disk": "ssd"}}})
@@ -43,6 +45,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
     let (mut node, mut group, mut planned) = (Node::default(), Group::default(), Service::default());
     (node.swarm_id, node.hostname, node.id) = ("a".into(), "a".into(), Some("a".into()));
     (node.dockerd, group.volumes) = (Some(state.dockerd), state.volumes.clone());
+    group.findings = state.plan_findings;
     (planned.name, planned.spec) = ("db".into(), state.original);
     let record = Record { running: 1, nodes: vec!["a".into()], volumes: state.volumes, ..Record::default() };
     let stopped = record::stop(&planned.spec, record).unwrap();
@@ -280,4 +283,19 @@ fn need_to_pause_nodes_is_announced() {
     });
 
     assert!(found.warnings.iter().any(|it| it.contains("pause nodes")), "{found:?}");
+}
+
+#[test]
+fn volume_that_the_plan_cannot_locate_is_a_risk_also_without_replicas() {
+    let found = risks(|state| {
+        state.original["Mode"]["Replicated"]["Replicas"] = json!(0);
+        state.volumes.clear();
+        state.plan_findings.push(Finding {
+            level: Level::Refused,
+            object: "volume data".into(),
+            message: String::new(),
+        });
+    });
+
+    assert_eq!(found, [Risk::ChangedStorage]);
 }
