@@ -152,12 +152,17 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
     let count_on = |node: &str| volumes.range(..slot).filter(|(_, lower)| lower.node == node).count();
     let (allowed, excluded): (Vec<&str>, Vec<&str>) =
         nodes.iter().partition(|node| **node == volume.node || count_on(node) > 0);
-    let has_copy =
-        |node: &str| record.volumes.iter().any(|copy| copy.name == volume.name && copy.node == node);
+    let is_mounted = |it: &&Volume| {
+        it.replicas.iter().any(|replica| spec["Name"] == replica.service && replica.slot == slot)
+    };
+    let has_copies = |node: &str| {
+        let mut mounted = record.volumes.iter().filter(is_mounted);
+        mounted.all(|own| record.volumes.iter().any(|copy| copy.name == own.name && copy.node == node))
+    };
     let is_spread = items(&spec["TaskTemplate"]["Placement"]["Preferences"]).is_empty();
     let is_ambiguous = allowed
         .iter()
-        .any(|node| !has_copy(node) && (!is_spread || count_on(node) <= count_on(&volume.node)));
+        .any(|node| !has_copies(node) && (!is_spread || count_on(node) <= count_on(&volume.node)));
     if is_ambiguous {
         return Ok(Start::Ambiguous(slot, volume.node.clone()));
     }

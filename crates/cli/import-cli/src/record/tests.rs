@@ -85,3 +85,17 @@ fn global_service_is_restored_on_the_remaining_nodes() {
     assert!(is_restored(None, 2, 2) && is_restored(Some(3), 3, 3));
     assert!(!is_restored(None, 0, 0) && !is_restored(None, 2, 1) && !is_restored(Some(3), 2, 2));
 }
+
+#[test]
+fn volume_that_all_nodes_have_does_not_hide_that_of_a_slot() {
+    let mut record = Record { running: 3, ..Record::default() };
+    for (slot, node) in [(1, "a"), (2, "b"), (3, "b")] {
+        for name in [format!("data-{slot}"), "logs".to_owned()] {
+            let replicas = vec![Replica { service: "db".into(), slot }];
+            record.volumes.push(Volume { name, node: node.into(), replicas });
+        }
+    }
+    let stopped = stop(&json!({"Name": "db", "Mode": {"Replicated": {"Replicas": 3}}}), record).unwrap();
+
+    assert!(needs_paused_nodes(&stopped, &read(&stopped).unwrap().unwrap(), &["a", "b"]).unwrap());
+}
