@@ -16,12 +16,17 @@ pub(crate) const OTHER_ID: u128 = u128::MAX;
 
 /// The ids with which a text is expanded. Only whether the text depends on them matters.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Ids {
+pub(crate) struct PlaceholderIds {
     pub service_and_node: u128,
     pub task: u128,
 }
 
-pub(crate) fn placeholders(spec: &ServiceSpec, slot: u64, node: Option<&Node>, ids: Ids) -> Placeholders {
+pub(crate) fn placeholders(
+    spec: &ServiceSpec,
+    slot: u64,
+    node: Option<&Node>,
+    ids: PlaceholderIds,
+) -> Placeholders {
     let architecture = node.map(|node| node.architecture.clone()).unwrap_or_default();
     Placeholders::new(TaskContext {
         service: ServiceId::from_bits(ids.service_and_node),
@@ -63,8 +68,8 @@ pub(crate) fn check(
             let counterpart =
                 candidates.iter().find(|it| it.node.is_some_and(|it| it.swarm_id == node.swarm_id));
             let new_node = counterpart.map(Candidate::description);
-            let new_ids = Ids { service_and_node: OTHER_ID, task: 0 };
-            let old = placeholders(spec, slot, Some(node), Ids::default());
+            let new_ids = PlaceholderIds { service_and_node: OTHER_ID, task: 0 };
+            let old = placeholders(spec, slot, Some(node), PlaceholderIds::default());
             let new = placeholders(spec, new_slot, new_node.as_ref().or(Some(node)), new_ids);
             compare(&spec.task.container, &secrets, &old, &new, &mut service.findings);
         }

@@ -20,7 +20,7 @@ use crate::json::{import_state, list, number, text};
 use crate::placement::{self, Candidate};
 use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, is_running, push_new};
 use crate::slot::Slots;
-use crate::template::{Ids, OTHER_ID, placeholders};
+use crate::template::{OTHER_ID, PlaceholderIds, placeholders};
 use crate::{Backing, Daemon, Level, Node, Plan, Risk};
 
 /// The copy of a volume on one node.
@@ -309,7 +309,7 @@ impl Locator<'_> {
     fn add_external(&mut self, mount: &Mount, options: &BTreeMap<String, String>) {
         let has_run = self.last_nodes.iter().any(|(_, node)| node.is_some());
         for (slot, node) in self.last_nodes.clone().into_iter().chain([(1, None)]) {
-            let name = self.expand(mount, slot, node, Ids::default());
+            let name = self.expand(mount, slot, node, PlaceholderIds::default());
             // Without a task, the volume of any node may be the one that was in use.
             for node in node.into_iter().chain(self.plan.nodes.iter().filter(|_| !has_run)) {
                 self.compare_options(mount, options, slot, node);
@@ -329,7 +329,7 @@ impl Locator<'_> {
 
     /// Reports the options that Docker does not apply on a node. It omits their values, which may have a password.
     fn compare_options(&mut self, mount: &Mount, options: &BTreeMap<String, String>, slot: u64, node: &Node) {
-        let name = self.expand(mount, slot, Some(node), Ids::default());
+        let name = self.expand(mount, slot, Some(node), PlaceholderIds::default());
         let Some(applied) = node.mount_options(&name).filter(|applied| *applied != options) else { return };
         let mut keys = Vec::new();
         for key in options.keys().chain(applied.keys()).filter(|key| options.get(*key) != applied.get(*key)) {
@@ -347,7 +347,7 @@ impl Locator<'_> {
     /// Returns `true` if the source of a mount is the same in Drover, and reports it otherwise.
     fn keeps_name(&mut self, mount: &Mount) -> bool {
         let name = |ids| self.expand(mount, u64::from(self.spec.mode.has_slots()), None, ids);
-        if name(Ids::default()) != name(Ids { service_and_node: 0, task: OTHER_ID }) {
+        if name(PlaceholderIds::default()) != name(PlaceholderIds { service_and_node: 0, task: OTHER_ID }) {
             self.report(
                 if self.running_nodes.is_empty() {
                     Level::Warning
@@ -357,7 +357,9 @@ impl Locator<'_> {
                 mount,
                 "depends on the id of the task, so new tasks start without its data",
             );
-        } else if name(Ids::default()) != name(Ids { service_and_node: OTHER_ID, task: 0 }) {
+        } else if name(PlaceholderIds::default())
+            != name(PlaceholderIds { service_and_node: OTHER_ID, task: 0 })
+        {
             let problem = "depends on the id of the service or node, which changes: use .Service.Name or .Node.Hostname";
             self.report(Level::Refused, mount, problem);
         } else {
@@ -368,8 +370,8 @@ impl Locator<'_> {
 
     fn add_local(&mut self, mount: &Mount) {
         let nodes = &self.plan.nodes;
-        let is_per_slot =
-            self.expand(mount, 1, None, Ids::default()) != self.expand(mount, 2, None, Ids::default());
+        let is_per_slot = self.expand(mount, 1, None, PlaceholderIds::default())
+            != self.expand(mount, 2, None, PlaceholderIds::default());
         let is_replicated = matches!(self.spec.mode, Mode::Replicated { .. });
         for ((old, node), new) in self.last_nodes.clone().into_iter().zip(1..) {
             self.add_copy(mount, if is_replicated { new } else { old }, node);
@@ -379,7 +381,7 @@ impl Locator<'_> {
         }
         // The volumes of replicas that are scaled down, and of nodes that are drained, are needed later.
         let exists = |this: &Self, slot, node: &Node| {
-            node.has_files(&this.expand(mount, slot, Some(node), Ids::default()))
+            node.has_files(&this.expand(mount, slot, Some(node), PlaceholderIds::default()))
         };
         if !self.spec.mode.has_slots() {
             for node in nodes {
@@ -402,7 +404,7 @@ impl Locator<'_> {
     /// Refuses a failing replica that may have left its data behind: each attempt to start creates a copy on its node.
     fn check_other_copies(&mut self, mount: &Mount, slot: u64) {
         let is_left = |node: &&Node| {
-            let name = |slot| self.expand(mount, slot, Some(node), Ids::default());
+            let name = |slot| self.expand(mount, slot, Some(node), PlaceholderIds::default());
             let is_user = |&(other, last): &(u64, Option<&Node>)| {
                 last.is_some_and(|it| it.swarm_id == node.swarm_id) && name(other) == name(slot)
             };
@@ -419,18 +421,19 @@ impl Locator<'_> {
     }
 
     fn add_copy(&mut self, mount: &Mount, slot: u64, node: Option<&Node>) {
-        let name = self.expand(mount, slot, node, Ids::default());
+        let name = self.expand(mount, slot, node, PlaceholderIds::default());
         if node.is_none() {
             // A name with that of the host needs no task to locate it.
             for node in &self.plan.nodes {
-                let own = self.expand(mount, slot, Some(node), Ids::default());
+                let own = self.expand(mount, slot, Some(node), PlaceholderIds::default());
                 if own != name && node.has_files(&own) {
                     self.add_copy(mount, slot, Some(node));
                 }
             }
         }
         push_new(&mut self.storage.names, &name);
-        let is_bound = self.spec.binds_volumes() && name == self.expand(mount, slot, None, Ids::default());
+        let is_bound =
+            self.spec.binds_volumes() && name == self.expand(mount, slot, None, PlaceholderIds::default());
         if !is_bound {
             self.check_placement(mount, "is a volume of each node");
         }
@@ -449,7 +452,7 @@ impl Locator<'_> {
         }
     }
 
-    fn expand(&self, mount: &Mount, slot: u64, node: Option<&Node>, ids: Ids) -> String {
+    fn expand(&self, mount: &Mount, slot: u64, node: Option<&Node>, ids: PlaceholderIds) -> String {
         if !mount.source.contains("{{") {
             return mount.source.clone();
         }

@@ -12,7 +12,7 @@ use crate::record;
 use crate::source::text;
 use crate::transfer::observation::{Observation, Side, is_desired};
 
-struct Comparison<'a> {
+struct MountCheck<'a> {
     nodes: &'a [Node],
     group: &'a Group,
     service: &'a Observation<'a>,
@@ -42,21 +42,21 @@ pub fn check(
         clusters.swarm_nodes.iter().any(|it| it["ID"] == node.swarm_id && obstacle(spec, it).is_none())
     };
     let eligible: Vec<&Node> = clusters.nodes.iter().filter(is_eligible).collect();
-    let mut comparison = Comparison { nodes: clusters.nodes, group, service, original, findings };
+    let mut check = MountCheck { nodes: clusters.nodes, group, service, original, findings };
     let replicas = record::replicas(spec);
     for slot in 1..=replicas.unwrap_or(0).max(1) {
-        comparison.compare_specs(&current, slot);
+        check.compare_specs(&current, slot);
     }
-    comparison.check_slots(replicas.unwrap_or(0));
+    check.check_slots(replicas.unwrap_or(0));
     match replicas {
-        Some(replicas) => (1..=replicas).for_each(|slot| comparison.check_replica(slot, &eligible)),
+        Some(replicas) => (1..=replicas).for_each(|slot| check.check_replica(slot, &eligible)),
         // A revert starts no task of a job.
         None if record::is_job(spec) => {}
-        None => comparison.check_global(&eligible),
+        None => check.check_global(&eligible),
     }
 }
 
-impl<'a> Comparison<'a> {
+impl<'a> MountCheck<'a> {
     fn compare_specs(&mut self, current: &Mounts, slot: u64) {
         let name = &self.service.planned.name;
         let node = last_task(&self.service.drover, slot).and_then(|task| self.drover_node(task));

@@ -9,7 +9,7 @@ use model::{ContainerSpec, Mount, MountKind, ServiceSpec};
 use serde_json::Value;
 
 use crate::Node;
-use crate::template::{Ids, OTHER_ID, placeholders};
+use crate::template::{OTHER_ID, PlaceholderIds, placeholders};
 
 /// Paths that have no data of a service.
 const SYSTEM_PATHS: [&str; 7] =
@@ -98,8 +98,8 @@ pub(crate) fn resolve(
     // All ids differ between the clusters.
     let id = if daemon == Daemon::Drover { OTHER_ID } else { 0 };
     let container = ContainerSpec { mounts: vec![mount.clone()], ..ContainerSpec::default() };
-    let expanded =
-        placeholders(spec, slot, node, Ids { service_and_node: id, task: id }).expand_container(&container);
+    let expanded = placeholders(spec, slot, node, PlaceholderIds { service_and_node: id, task: id })
+        .expand_container(&container);
     let Mount { kind, source, target, .. } = expanded.unwrap_or(container).mounts.pop()?;
     let (backing, subpath) = match kind {
         MountKind::Bind(_) if !is_system_path(&normalize(&source)) => {
