@@ -1,19 +1,26 @@
 //! `swarm import finish`
 
+use std::collections::BTreeMap;
+
 use anyhow::{Result, ensure};
 use client::{Context, Route};
 use import_json::{Dockerd, Location};
+use serde_json::Value;
 use swarm_import::{Options, Plan};
 
 pub use crate::source::SourceArguments as Arguments;
-use crate::source::{Source, get, items};
+use crate::source::{Source, get, items, text};
+use crate::transfer::monitor::{MONITOR_PERIOD, is_failing};
+use crate::transfer::observation::Side;
 use crate::transfer::report;
 use crate::{plan, record};
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let source = Source::open(&arguments).await?;
     let plan = plan::load(context, &source.read().await?, Options::default()).await?;
-    let mut unfinished = unswitched_services(context, &source, &plan).await?;
+    let in_swarm = get(source.require_docker()?, Route::new("/services")).await?;
+    let mut unfinished = unswitched_services(context, &in_swarm, &plan).await?;
+    unfinished.extend(failing_services(context, &in_swarm).await?);
     for node in &plan.nodes {
         let host = &node.hostname;
         match &node.dockerd {
@@ -34,8 +41,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan) -> Result<Vec<String>> {
-    let in_swarm = get(source.require_docker()?, Route::new("/services")).await?;
+async fn unswitched_services(context: &mut Context, in_swarm: &Value, plan: &Plan) -> Result<Vec<String>> {
     let in_drover = get(&context.engine, Route::new("/services")).await?;
     let mut unswitched = Vec::new();
     for group in &plan.groups {
@@ -44,7 +50,7 @@ async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan
             let find =
                 |list| items(list).iter().map(|found| &found["Spec"]).find(|spec| spec["Name"] == *name);
             let is_stopped =
-                find(&in_swarm).is_none_or(|spec| record::is_stopped(spec) || record::is_job(spec));
+                find(in_swarm).is_none_or(|spec| record::is_stopped(spec) || record::is_job(spec));
             match find(&in_drover) {
                 Some(spec) if is_stopped && service.is_origin_of(spec) => {}
                 _ if service.is_skipped => {
@@ -53,7 +59,7 @@ async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan
                 Some(spec) if !service.is_origin_of(spec) => {
                     unswitched.push(format!("{name} is not switched, and {}", service.name_conflict()))
                 }
-                None if find(&in_swarm).is_some_and(record::is_stopped) => unswitched.push(format!(
+                None if find(in_swarm).is_some_and(record::is_stopped) => unswitched.push(format!(
                     "{name} runs in neither cluster: if it is not needed, run `docker service rm {name}`; \
                      otherwise `drover swarm import switch {}`",
                     group.name
@@ -66,6 +72,54 @@ async fn unswitched_services(context: &mut Context, source: &Source, plan: &Plan
         }
     }
     Ok(unswitched)
+}
+
+/// Finds the services that ran in Swarm, and may still need a revert.
+async fn failing_services(context: &mut Context, in_swarm: &Value) -> Result<Vec<String>> {
+    let before = observe_drover(context).await?;
+    // A task in a crash loop runs for a part of the time.
+    if before.values().flat_map(|side| &side.tasks).any(|task| task["Status"]["State"] == "failed") {
+        report(context, "Checking that the tasks keep running");
+        tokio::time::sleep(MONITOR_PERIOD).await;
+    }
+    let after = observe_drover(context).await?;
+    let mut failing = Vec::new();
+    for spec in items(in_swarm).iter().map(|service| &service["Spec"]) {
+        let name = text(&spec["Name"]);
+        if let (Some(record), Some(before), Some(after)) =
+            (record::read(spec)?, before.get(name), after.get(name))
+            && let Some(problem) = task_problem(before, after, record.running)
+        {
+            failing.push(format!(
+                "{name}: {problem}: see `drover service ps {name}`, or run `drover swarm import revert {name}`"
+            ));
+        }
+    }
+    Ok(failing)
+}
+
+/// Returns the services of Drover with their tasks, by name.
+async fn observe_drover(context: &Context) -> Result<BTreeMap<String, Side>> {
+    let mut tasks: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for task in context.engine.get::<Vec<Value>>(Route::new("/tasks")).await? {
+        tasks.entry(text(&task["ServiceID"]).into()).or_default().push(task);
+    }
+    let mut sides = BTreeMap::new();
+    for service in context.engine.get::<Vec<Value>>(Route::new("/services")).await? {
+        let tasks = tasks.remove(text(&service["ID"])).unwrap_or_default();
+        sides.insert(text(&service["Spec"]["Name"]).to_owned(), Side { service, tasks });
+    }
+    Ok(sides)
+}
+
+/// Compares two observations with the tasks at the switch. The service may have fewer replicas or nodes by now.
+fn task_problem(before: &Side, after: &Side, running_in_swarm: u64) -> Option<String> {
+    let counts = after.counts();
+    let expected = running_in_swarm.min(record::replicas(after.spec()).unwrap_or(counts.assigned.max(1)));
+    if counts.ready < expected {
+        return Some(format!("only {} of {expected} tasks run in Drover", counts.ready));
+    }
+    is_failing(before, after, expected).then(|| "its tasks fail in Drover".into())
 }
 
 fn list_remains(context: &mut Context, host: &str, dockerd: &Dockerd, unfinished: &mut Vec<String>) {
@@ -91,4 +145,36 @@ fn list_remains(context: &mut Context, host: &str, dockerd: &Dockerd, unfinished
         context,
         &format!("{host}: do not delete {root} if {root}/drover exists, which has the data of Drover"),
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn service_that_ran_in_swarm_has_to_keep_running() {
+        for (replicas, in_swarm, before, after, passes) in [
+            (Some(1), 1, "failed", "failed ready", false),
+            (Some(1), 1, "failed running", "failed failed running", false),
+            (Some(2), 2, "running pending", "running pending", false),
+            (None, 1, "rejected", "rejected", false),
+            (Some(1), 1, "failed running", "failed running", true),
+            (Some(1), 1, "complete", "complete", true),
+            (Some(1), 0, "failed", "failed failed", true),
+            (Some(0), 1, "failed", "failed", true),
+            (None, 2, "running", "running", true),
+        ] {
+            let mode = replicas.map_or(json!({"Global": {}}), |it| json!({"Replicated": {"Replicas": it}}));
+            let spec = json!({"Mode": mode, "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}});
+            let task = |(id, state)| json!({"ID": id, "NodeID": "a", "Status": {"State": state}});
+            let [old, new] = [before, after].map(|states| Side {
+                service: json!({"Spec": spec}),
+                tasks: states.split(' ').enumerate().map(task).collect(),
+            });
+
+            assert_eq!(task_problem(&old, &new, in_swarm).is_none(), passes, "{before}, {after}");
+        }
+    }
 }

@@ -94,6 +94,8 @@ async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[
         failures.extend(result.with_context(|| format!("create volume {}", volume.name)).err());
     }
     for (image, nodes) in images(groups) {
+        let name = image.split_once('@').map_or(image, |(name, _)| name);
+        context.console.write_error_line(&escape::line(&format!("Preparing image {name}")));
         let is_pinned =
             groups.iter().flat_map(|group| &group.services).any(|it| it.is_pinned && it.image == image);
         match import_image(context, plan, image, &nodes).await {
@@ -166,7 +168,6 @@ async fn import_image<'a>(
         for node in plan.nodes.iter().filter(|node| preferred.contains(&node.swarm_id) == is_preferred) {
             let is_needed = node.dockerd.is_some() && (is_preferred || source.is_none());
             let Some(id) = node.id.as_ref().filter(|_| is_needed) else { continue };
-            announce_image(context, image, &node.hostname);
             match node::follow(context, image_route(id, image)).await {
                 Ok(()) => source = Some(id.as_str()),
                 Err(error) if error.downcast_ref().is_some_and(Error::is_not_found) => {}
@@ -190,20 +191,12 @@ async fn distribute_image(context: &mut Context, plan: &Plan, image: &str, sourc
     for node in plan.nodes.iter().filter(|node| node.dockerd.is_some()) {
         let Some(id) = &node.id else { continue };
         let route = image_route(id, image).with("id", imported["id"].as_str().unwrap_or_default());
-        if id != source {
-            announce_image(context, image, &node.hostname);
-        }
         if let Err(error) = node::follow(context, route).await {
             let warning = format!("warning: tasks on {} will pull {image}: {error:#}", node.hostname);
             context.console.write_error_line(&escape::line(&warning));
         }
     }
     Ok(())
-}
-
-fn announce_image(context: &mut Context, image: &str, host: &str) {
-    let name = image.split_once('@').map_or(image, |(name, _)| name);
-    context.console.write_error_line(&escape::line(&format!("Preparing image {name} on {host}")));
 }
 
 fn image_route(node: &str, image: &str) -> Route {

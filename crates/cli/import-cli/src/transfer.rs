@@ -2,7 +2,7 @@
 
 mod binding;
 mod disk_space;
-mod monitor;
+pub mod monitor;
 pub mod observation;
 mod service;
 pub mod step;

@@ -37,7 +37,7 @@ pub use node::Node;
 pub use object::{Action, Kind, Object};
 pub use risk::Risk;
 pub use service::Service;
-pub use volume::backing::{Backing, Daemon, MountedStorage, Mounts};
+pub use volume::backing::{Backing, Daemon, MountedStorage, Mounts, is_system_path};
 pub use volume::selection::find_stray_copy;
 pub use volume::{Replica, Volume};
 

@@ -9,7 +9,7 @@ use swarm_state::State;
 
 use crate::finding::Findings;
 use crate::json::{
-    CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, list, list_mut, number, remove, text,
+    CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, import_state, list, list_mut, number, remove, text,
 };
 use crate::volume::{self, Storage};
 use crate::{
@@ -100,6 +100,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options
         containers,
         objects,
         existing,
+        other_users: volume::selection::other_users(cluster),
         network_names: state.networks.iter().map(|network| (network.id.as_str(), network.name())).collect(),
         ingress: plan.objects.iter().position(|object| object.body["Ingress"] == true),
         candidates: placement::candidates(cluster, plan),
@@ -119,6 +120,7 @@ struct Converter<'a> {
     objects: BTreeMap<&'a str, usize>,
     /// The services of Drover, by name.
     existing: BTreeMap<&'a str, &'a Value>,
+    other_users: volume::selection::UsersBySource<'a>,
     /// By the id in Swarm.
     network_names: BTreeMap<&'a str, &'a str>,
     /// The index of the ingress network in the plan.
@@ -161,6 +163,8 @@ impl Converter<'_> {
             report_skipped(&source.json, tasks, &mut service);
         } else if service.id.is_none()
             && *at(&service.spec, "/Mode/Replicated/Replicas") != 0
+            // After a stop, the record decides for how many tasks a switch waits.
+            && number(&import_state(&source.json["Spec"]), "/Running") == 0
             && !tasks.iter().any(|task| is_running(task))
             && has_failed(&source.json, tasks)
         {
@@ -180,7 +184,7 @@ impl Converter<'_> {
                 &mut service.findings,
             );
         }
-        volume::selection::check_other_users(self.cluster, &mut service);
+        volume::selection::check_other_users(&self.other_users, &mut service);
         self.find_nodes(tasks, &mut service);
         image::convert(self.plan, self.cluster, containers, &mut service);
         volume::anonymous::check(self.plan, containers, &mut service);

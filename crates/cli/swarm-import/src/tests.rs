@@ -459,6 +459,18 @@ fn exited_tasks_are_reported_unless_a_later_task_has_succeeded() {
 }
 
 #[test]
+fn failure_before_a_stop_is_reported_only_if_no_task_ran() {
+    for running in [0, 1] {
+        let mut sides = Sides::new();
+        let record = json!({"Running": running}).to_string();
+        sides.service("x", json!({"Labels": {label::IMPORT_STATE.name: record}}));
+        sides.tasks("x", "1:a:failed");
+
+        assert_eq!(sides.plan().to_text().contains("fail in Swarm"), running == 0);
+    }
+}
+
+#[test]
 fn group_in_both_clusters_or_in_neither_is_partial() {
     for (is_recorded, tasks, running_in_drover, expected) in [
         (true, "", None, "partial services x warning service x: a switch or revert has not ended"),

@@ -35,6 +35,11 @@ pub(crate) enum Conflict {
         "its files are not on this node: if they were moved to another one, bring them back with `drover volume move`"
     )]
     Missing,
+    #[error(
+        "it has mount options in Drover, but none in dockerd: save its files, create it in Drover again without options, \
+         and restore them"
+    )]
+    MountOptions,
 }
 
 impl Copies {

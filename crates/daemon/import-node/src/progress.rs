@@ -6,6 +6,8 @@ use engine_json::Progress;
 use tokio::sync::mpsc;
 
 const INTERVAL: Duration = Duration::from_secs(2);
+/// Smaller amounts show only that a transfer has begun, as after dockerd has prepared an archive.
+const REPORTED_BYTES_MIN: i64 = 1_000_000;
 
 /// Sends at most one message per interval, so that a short transfer has none.
 pub(crate) struct Reporter {
@@ -22,7 +24,7 @@ impl Reporter {
 
     pub fn add_bytes(&mut self, bytes: usize) {
         self.copied_bytes += bytes as i64;
-        if self.reported_at.elapsed() >= INTERVAL {
+        if self.copied_bytes >= REPORTED_BYTES_MIN && self.reported_at.elapsed() >= INTERVAL {
             self.report(&format!("Copying {}: {} so far", self.id, format::size::decimal(self.copied_bytes)));
         }
     }
@@ -34,5 +36,22 @@ impl Reporter {
             // A client that does not read must not delay the transfer.
             let _ = self.sender.try_send(message);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_bytes_after_a_slow_start_are_not_reported() {
+        let (sender, mut receiver) = mpsc::channel(2);
+        let mut reporter = Reporter::new("db", sender);
+        reporter.reported_at -= INTERVAL;
+
+        reporter.add_bytes(6);
+        reporter.add_bytes(1_999_994);
+
+        assert_eq!(receiver.try_recv().unwrap().status, "Copying db: 2MB so far");
     }
 }

@@ -218,7 +218,8 @@ fn locate(volume: &VolumeMove<'_>, original: &Value) -> Result<Location, Error> 
     } else if !options.contains_key("device") {
         format!("Drover does not support its options {}: {REMEDY}", original["Options"])
     } else if volume.drover_volume()?.is_some_and(|own| own.options != options) {
-        "Drover has a volume of this name with other options: remove it with `drover volume rm`".to_owned()
+        "Drover has a volume of this name with other options, and so may have newer data: copy what you need to the \
+         device of Docker's volume, then run `drover volume rm`".to_owned()
     } else {
         return Ok(Location::External);
     };

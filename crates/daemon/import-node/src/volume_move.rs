@@ -17,7 +17,7 @@ use volume::{CopyProgress, RemovalCondition, Volume, Volumes};
 
 use crate::Error;
 use crate::disk_usage::DiskUsage;
-use crate::location::{Content, Copies};
+use crate::location::{Conflict, Content, Copies};
 
 pub(crate) const DATA: &str = "_data";
 const MOVING: &str = "_data.moving";
@@ -57,7 +57,11 @@ impl VolumeMove<'_> {
     }
 
     pub fn locate(&self) -> Result<Location, Error> {
-        self.copies()?.locate().map_err(|conflict| Error::blocked(self.name, conflict))
+        let location = self.copies()?.locate().map_err(|conflict| Error::blocked(self.name, conflict))?;
+        if self.drover_volume()?.is_some_and(|volume| !volume.options.is_empty()) {
+            return Err(Error::blocked(self.name, Conflict::MountOptions));
+        }
+        Ok(location)
     }
 
     /// Returns what a copy adds to Drover's file system.

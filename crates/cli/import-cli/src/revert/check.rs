@@ -3,7 +3,7 @@
 use anyhow::Result;
 use import_json::Location;
 use serde_json::Value;
-use swarm_import::{Group, Level, Node, Volume};
+use swarm_import::{Group, Level, Node, Volume, is_system_path};
 
 use super::placement::obstacle;
 use super::risk::{self, Risk};
@@ -184,6 +184,11 @@ impl Check<'_> {
             self.findings
                 .warnings
                 .push(format!("{} returns from the image {new} to {old}", service.planned.name));
+        } else if !new.is_empty() && risk::has_other_image_id(service, self.clusters.nodes) {
+            let (name, tag) = (&service.planned.name, risk::tag(old));
+            self.findings
+                .warnings
+                .push(format!("{name} may return to another image: {tag} differs between Drover and Swarm"));
         }
     }
 
@@ -242,7 +247,7 @@ pub fn mounts(spec: &Value) -> &[Value] {
 fn writable_mounts(spec: &Value) -> impl Iterator<Item = &Value> {
     mounts(spec).iter().filter(|mount| {
         let source = text(&mount["Source"]);
-        mount["ReadOnly"] != true && !source.is_empty() && !source.ends_with(".sock")
+        mount["ReadOnly"] != true && !source.is_empty() && !is_system_path(source)
     })
 }
 

@@ -8,6 +8,7 @@ use swarm_import::Node;
 use super::placement::obstacle;
 use crate::record::Record;
 use crate::source::text;
+use crate::transfer::observation::Observation;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Risk {
@@ -77,6 +78,24 @@ pub fn image(spec: &Value) -> &str {
 /// Returns the name of an image as dockerd lists it, without a digest.
 pub fn tag(image: &str) -> String {
     image_reference::familiar(image.split_once('@').map_or(image, |(name, _)| name))
+}
+
+/// Returns `true` if the specs of a service resolve to different images on a node, by their digests or else their tags.
+pub fn has_other_image_id(service: &Observation<'_>, nodes: &[Node]) -> bool {
+    let dockerds = || nodes.iter().flat_map(|node| &node.dockerd);
+    dockerds().any(|dockerd| {
+        let ids =
+            [(&service.swarm, &dockerd.tags), (&service.drover, &dockerd.drover_tags)].map(|(side, tags)| {
+                let image = image(side.spec());
+                let id = match image.split_once('@') {
+                    Some((_, digest)) => digest,
+                    None => tags.get(&tag(image))?,
+                };
+                let copy = [dockerd].into_iter().chain(dockerds()).find_map(|it| it.copied_images.get(id));
+                Some(copy.map_or(id, String::as_str))
+            });
+        matches!(ids, [Some(old), Some(new)] if old != new)
+    })
 }
 
 fn has_image(dockerd: &Dockerd, image: &str) -> bool {

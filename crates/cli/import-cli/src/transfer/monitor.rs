@@ -10,7 +10,7 @@ use super::observation::Side;
 use super::{Transfer, Wait, report};
 
 /// The default monitoring period of an update.
-const MONITOR_PERIOD: Duration = Duration::from_secs(5);
+pub const MONITOR_PERIOD: Duration = Duration::from_secs(5);
 
 impl Transfer<'_> {
     /// Waits for a period in which no task fails. The first ones may, while their database starts.
@@ -41,7 +41,7 @@ impl Transfer<'_> {
 }
 
 /// Returns `true` if a task has failed between two observations, or an earlier one was not yet replaced at the first.
-fn is_failing(before: &Side, after: &Side, expected: u64) -> bool {
+pub fn is_failing(before: &Side, after: &Side, expected: u64) -> bool {
     let has_failed = |task: &&Value| task["Status"]["State"] == "failed";
     let is_new = |task: &Value| before.tasks.iter().filter(has_failed).all(|old| old["ID"] != task["ID"]);
     let was_incomplete = before.counts().ready < expected;

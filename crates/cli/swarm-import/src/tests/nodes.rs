@@ -45,3 +45,15 @@ fn label_that_a_constraint_in_drover_names_no_longer_follows_swarm() {
     );
     sides.assert_prints(&["node a: Labels.data is null in Swarm", "node b: Labels.data is \"1\" in Swarm"]);
 }
+
+#[test]
+fn node_that_cannot_be_asked_is_not_said_to_have_an_outdated_copy() {
+    let mut sides = Sides::new();
+    sides.service("db", mounting("v"));
+    sides.volumes("v@a");
+
+    sides.cluster.dockerds.remove("new-b");
+    sides.assert_prints(&["start both daemons on b first"]);
+    sides.cluster.nodes.pop();
+    sides.assert_prints(&["run 'drover swarm join' on b first"]);
+}

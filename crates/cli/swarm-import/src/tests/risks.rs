@@ -44,6 +44,8 @@ fn data_of_one_host_is_a_risk_for_replicas_that_can_move() {
         (mounting_device("v", json!({"type": "nfs", "device": "server:/{{.Node.Hostname}}"})), true),
         (binding("/srv"), true),
         (binding("/system"), true),
+        (binding("/srv/data.sock"), true),
+        (binding("/run/../srv/data.sock"), true),
         (binding("/var/run/docker.sock"), false),
         (binding("/etc/localtime"), false),
         (mounting("external"), true),

@@ -102,9 +102,7 @@ pub(crate) fn resolve(
         .expand_container(&container);
     let Mount { kind, source, target, .. } = expanded.unwrap_or(container).mounts.pop()?;
     let (backing, subpath) = match kind {
-        MountKind::Bind(_) if !is_system_path(&normalize(&source)) => {
-            (Backing::Path(normalize(&source)), String::new())
-        }
+        MountKind::Bind(_) if !is_system_path(&source) => (Backing::Path(normalize(&source)), String::new()),
         MountKind::Volume(volume) => {
             let options = volume.driver.map(|(_, options)| options).unwrap_or_default();
             (resolve_volume(source, options, daemon, node)?, volume.subpath)
@@ -133,8 +131,13 @@ fn resolve_volume(
     (!is_memory).then_some(Backing::Device(options))
 }
 
-fn is_system_path(path: &Path) -> bool {
-    path.extension().is_some_and(|it| it == "sock") || SYSTEM_PATHS.iter().any(|it| path.starts_with(it))
+/// Returns `true` if a path of the host has no data of a service.
+pub fn is_system_path(path: &str) -> bool {
+    let path = normalize(path);
+    // The type of the file is unknown. Elsewhere, this may be the name of a directory with persistent data.
+    let is_socket = path.extension().is_some_and(|it| it == "sock")
+        && (path.starts_with("/run") || path.starts_with("/var/run"));
+    is_socket || SYSTEM_PATHS.iter().any(|it| path.starts_with(it))
 }
 
 /// Resolves `..` without regard to symbolic links.

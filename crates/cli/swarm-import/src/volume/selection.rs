@@ -1,6 +1,6 @@
 //! The copies of volumes that a group moves, and those that stay in Docker.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use import_json::Location;
 
@@ -37,19 +37,30 @@ pub(crate) fn select(services: &[Service], plan: &Plan, reported: &mut Vec<Findi
     copies
 }
 
+/// The names of services, by the sources of their mounts.
+pub(crate) type UsersBySource<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
+
+/// Indexes the services of Drover that were not imported.
+pub(crate) fn other_users(cluster: &Cluster) -> UsersBySource<'_> {
+    let mut users = UsersBySource::new();
+    for spec in cluster.services.iter().map(|it| &it["Spec"]).filter(|spec| import_id(spec).is_none()) {
+        for mount in list(spec, MOUNTS) {
+            users.entry(text(mount, "/Source")).or_default().insert(text(spec, "/Name"));
+        }
+    }
+    users
+}
+
 /// Refuses a service whose volume an unrelated service of Drover would get, since it mounts that name.
-pub(crate) fn check_other_users(cluster: &Cluster, service: &mut Service) {
+pub(crate) fn check_other_users(users: &UsersBySource<'_>, service: &mut Service) {
     if service.id.is_some() || service.is_stopped || service.is_skipped {
         return;
     }
-    let volumes = || service.storage.copies.iter().chain(&service.storage.unlocated);
-    for other in cluster.services.iter().map(|it| &it["Spec"]).filter(|spec| import_id(spec).is_none()) {
-        let mut sources = list(other, MOUNTS).iter().map(|mount| text(mount, "/Source"));
-        if let Some(name) = sources.find(|source| volumes().any(|volume| volume.name == *source)) {
-            let message = format!(
-                "the service {} of Drover would get its volume {name}: remove that mount first",
-                text(other, "/Name")
-            );
+    let volumes = service.storage.copies.iter().chain(&service.storage.unlocated);
+    for name in volumes.map(|volume| volume.name.as_str()).collect::<BTreeSet<_>>() {
+        for other in users.get(name).into_iter().flatten() {
+            let message =
+                format!("the service {other} of Drover would get its volume {name}: remove that mount first");
             service.findings.add(Level::Refused, &message);
         }
     }
@@ -97,9 +108,15 @@ fn choose_copy(service: &Service, volume: &Volume, plan: &Plan, copies: &mut Vec
         }
         _ => {
             let hosts: Vec<&str> = holders.iter().map(|node| &*node.hostname).collect();
+            let remedy = match holders.iter().find(|node| node.dockerd.is_none()) {
+                Some(node) if node.id.is_none() => {
+                    format!("run 'drover swarm join' on {} first", node.hostname)
+                }
+                Some(node) => format!("start both daemons on {} first", node.hostname),
+                None => "run that service on the right node first, or remove the outdated copies".into(),
+            };
             let message = format!(
-                "no task shows which copy counts for {}, of those that may be on {}: run that service on the right node \
-                 first, or remove the outdated copies",
+                "no task shows which copy counts for {}, of those that may be on {}: {remedy}",
                 service.name,
                 hosts.join(", ")
             );

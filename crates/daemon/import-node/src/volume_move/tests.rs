@@ -186,3 +186,16 @@ fn full_disk_and_users_leave_the_files_where_they_are() {
     assert_eq!(host.sh("ls docker/db; cat drover/db/_data/file"), "rows");
     volumes.acquire("db", "task").unwrap();
 }
+
+#[test]
+fn volume_that_was_recreated_with_mount_options_is_blocked() {
+    let host = Host::new(SAME_MOUNT, "");
+    let (volumes, mut request) = (host.open(), volume::CreateOptions::named("db"));
+    let options = [("type", "none"), ("o", "bind"), ("device", host.0.path().to_str().unwrap())];
+    request.options.extend(options.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    volumes.create(request).unwrap();
+
+    let error = host.volume(&volumes).locate().unwrap_err();
+
+    assert!(error.to_string().contains("mount options in Drover"), "{error}");
+}

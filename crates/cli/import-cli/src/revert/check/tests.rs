@@ -299,3 +299,24 @@ fn volume_that_the_plan_cannot_locate_is_a_risk_also_without_replicas() {
 
     assert_eq!(found, [Risk::ChangedStorage]);
 }
+
+#[test]
+fn other_image_under_the_same_tag_gets_a_warning() {
+    for (old, new, tagged_in_drover, warnings) in [
+        ("db", "db", "sha256:copy", 0),
+        ("db", "db", "sha256:2", 1),
+        ("db", "db@sha256:copy", "sha256:2", 0),
+        ("db", "db@sha256:2", "sha256:copy", 1),
+        ("db@sha256:1", "db@sha256:1", "sha256:2", 0),
+        ("db@sha256:1", "db@sha256:2", "sha256:copy", 1),
+    ] {
+        let found = findings(|state| {
+            state.original["TaskTemplate"]["ContainerSpec"]["Image"] = json!(old);
+            state.services[0]["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] = json!(new);
+            state.dockerd.copied_images.insert("id".into(), "sha256:copy".into());
+            state.dockerd.drover_tags.insert("db:latest".into(), tagged_in_drover.into());
+        });
+
+        assert_eq!(found.warnings.len(), warnings, "{old} {new}: {found:?}");
+    }
+}
