@@ -126,7 +126,7 @@ fn wait_until_equal(swarm: &Swarm, host: &str, key: Option<&str>) -> State {
             (
                 "swarm",
                 &state.clusters,
-                "Version Spec/Orchestration Spec/EncryptionConfig DefaultAddrPool DataPathPort",
+                "Version Spec/Orchestration Spec/CAConfig Spec/EncryptionConfig DefaultAddrPool DataPathPort",
             ),
         ] {
             let list =

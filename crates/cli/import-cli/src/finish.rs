@@ -6,12 +6,12 @@ use anyhow::{Result, ensure};
 use client::{Context, Route};
 use import_json::{Dockerd, Location};
 use serde_json::Value;
-use swarm_import::{Options, Plan};
+use swarm_import::{Options, Plan, is_job};
 
 pub use crate::source::SourceArguments as Arguments;
 use crate::source::{Source, get, items, text};
 use crate::transfer::monitor::{MONITOR_PERIOD, is_failing};
-use crate::transfer::observation::Side;
+use crate::transfer::observation::ServiceState;
 use crate::transfer::report;
 use crate::{plan, record};
 
@@ -24,7 +24,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     for node in &plan.nodes {
         let host = &node.hostname;
         match &node.dockerd {
-            Some(dockerd) => list_remains(context, host, dockerd, &mut unfinished),
+            Some(dockerd) => report_docker_objects(context, host, dockerd, &mut unfinished),
             None => report(
                 context,
                 &format!("{host}: not checked, since it is not in both clusters or does not answer"),
@@ -49,8 +49,7 @@ async fn unswitched_services(context: &mut Context, in_swarm: &Value, plan: &Pla
             let name = &service.name;
             let find =
                 |list| items(list).iter().map(|found| &found["Spec"]).find(|spec| spec["Name"] == *name);
-            let is_stopped =
-                find(in_swarm).is_none_or(|spec| record::is_stopped(spec) || record::is_job(spec));
+            let is_stopped = find(in_swarm).is_none_or(|spec| record::is_stopped(spec) || is_job(spec));
             match find(&in_drover) {
                 Some(spec) if is_stopped && service.is_origin_of(spec) => {}
                 _ if service.is_skipped => {
@@ -78,7 +77,7 @@ async fn unswitched_services(context: &mut Context, in_swarm: &Value, plan: &Pla
 async fn failing_services(context: &mut Context, in_swarm: &Value) -> Result<Vec<String>> {
     let before = observe_drover(context).await?;
     // A task in a crash loop runs for a part of the time.
-    if before.values().flat_map(|side| &side.tasks).any(|task| task["Status"]["State"] == "failed") {
+    if before.values().flat_map(|state| &state.tasks).any(|task| task["Status"]["State"] == "failed") {
         report(context, "Checking that the tasks keep running");
         tokio::time::sleep(MONITOR_PERIOD).await;
     }
@@ -99,21 +98,21 @@ async fn failing_services(context: &mut Context, in_swarm: &Value) -> Result<Vec
 }
 
 /// Returns the services of Drover with their tasks, by name.
-async fn observe_drover(context: &Context) -> Result<BTreeMap<String, Side>> {
+async fn observe_drover(context: &Context) -> Result<BTreeMap<String, ServiceState>> {
     let mut tasks: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for task in context.engine.get::<Vec<Value>>(Route::new("/tasks")).await? {
         tasks.entry(text(&task["ServiceID"]).into()).or_default().push(task);
     }
-    let mut sides = BTreeMap::new();
+    let mut states = BTreeMap::new();
     for service in context.engine.get::<Vec<Value>>(Route::new("/services")).await? {
         let tasks = tasks.remove(text(&service["ID"])).unwrap_or_default();
-        sides.insert(text(&service["Spec"]["Name"]).to_owned(), Side { service, tasks });
+        states.insert(text(&service["Spec"]["Name"]).to_owned(), ServiceState { service, tasks });
     }
-    Ok(sides)
+    Ok(states)
 }
 
 /// Compares two observations with the tasks at the switch. The service may have fewer replicas or nodes by now.
-fn task_problem(before: &Side, after: &Side, running_in_swarm: u64) -> Option<String> {
+fn task_problem(before: &ServiceState, after: &ServiceState, running_in_swarm: u64) -> Option<String> {
     let counts = after.counts();
     let expected = running_in_swarm.min(record::replicas(after.spec()).unwrap_or(counts.assigned.max(1)));
     if counts.ready < expected {
@@ -122,7 +121,7 @@ fn task_problem(before: &Side, after: &Side, running_in_swarm: u64) -> Option<St
     is_failing(before, after, expected).then(|| "its tasks fail in Drover".into())
 }
 
-fn list_remains(context: &mut Context, host: &str, dockerd: &Dockerd, unfinished: &mut Vec<String>) {
+fn report_docker_objects(context: &mut Context, host: &str, dockerd: &Dockerd, unfinished: &mut Vec<String>) {
     for container in dockerd.containers.iter().filter(|container| container.started) {
         match container.service_id.is_empty() {
             true => {
@@ -143,7 +142,7 @@ fn list_remains(context: &mut Context, host: &str, dockerd: &Dockerd, unfinished
     let root = &dockerd.data_root;
     report(
         context,
-        &format!("{host}: do not delete {root} if {root}/drover exists, which has the data of Drover"),
+        &format!("{host}: if you remove Docker, keep {root}/drover: Drover may store its data there"),
     );
 }
 
@@ -169,7 +168,7 @@ mod tests {
             let mode = replicas.map_or(json!({"Global": {}}), |it| json!({"Replicated": {"Replicas": it}}));
             let spec = json!({"Mode": mode, "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}});
             let task = |(id, state)| json!({"ID": id, "NodeID": "a", "Status": {"State": state}});
-            let [old, new] = [before, after].map(|states| Side {
+            let [old, new] = [before, after].map(|states| ServiceState {
                 service: json!({"Spec": spec}),
                 tasks: states.split(' ').enumerate().map(task).collect(),
             });

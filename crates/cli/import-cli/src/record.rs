@@ -56,10 +56,6 @@ pub fn replicas(spec: &Value) -> Option<u64> {
     spec["Mode"]["Replicated"]["Replicas"].as_u64()
 }
 
-pub fn is_job(spec: &Value) -> bool {
-    spec["Mode"]["ReplicatedJob"].is_object() || spec["Mode"]["GlobalJob"].is_object()
-}
-
 /// Returns `true` if a switch has stopped the service, and nobody has started it since.
 pub fn is_stopped(spec: &Value) -> bool {
     spec["Labels"][IMPORT_STATE.name].is_string()
@@ -87,7 +83,12 @@ pub fn undo(spec: &mut Value) -> Result<()> {
     Ok(())
 }
 
-fn changed(spec: &Value, mut record: Record, replicas: Option<u64>, mut added: Vec<String>) -> Result<Value> {
+fn with_record(
+    spec: &Value,
+    mut record: Record,
+    replicas: Option<u64>,
+    mut added: Vec<String>,
+) -> Result<Value> {
     let mut spec = spec.clone();
     undo(&mut spec)?;
     set_replicas(&mut spec, replicas);
@@ -109,8 +110,8 @@ pub fn stop(spec: &Value, mut record: Record) -> Result<Value> {
         (record.replicas, record.running) = (former.replicas, former.running);
     }
     match record.replicas {
-        Some(_) => changed(spec, record, Some(0), Vec::new()),
-        None => changed(spec, record, None, vec![STOP_CONSTRAINT.to_owned()]),
+        Some(_) => with_record(spec, record, Some(0), Vec::new()),
+        None => with_record(spec, record, None, vec![STOP_CONSTRAINT.to_owned()]),
     }
 }
 
@@ -159,15 +160,15 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
         let mut mounted = record.volumes.iter().filter(is_mounted);
         mounted.all(|own| record.volumes.iter().any(|copy| copy.name == own.name && copy.node == node))
     };
-    let is_spread = items(&spec["TaskTemplate"]["Placement"]["Preferences"]).is_empty();
+    let has_no_preferences = items(&spec["TaskTemplate"]["Placement"]["Preferences"]).is_empty();
     let is_ambiguous = allowed
         .iter()
-        .any(|node| !has_copies(node) && (!is_spread || count_on(node) <= count_on(&volume.node)));
+        .any(|node| !has_copies(node) && (!has_no_preferences || count_on(node) <= count_on(&volume.node)));
     if is_ambiguous {
         return Ok(Start::Ambiguous(slot, volume.node.clone()));
     }
     let constraints = excluded.iter().map(|node| format!("node.id!={node}")).collect();
-    changed(spec, record.clone(), Some(slot), constraints).map(Start::Update)
+    with_record(spec, record.clone(), Some(slot), constraints).map(Start::Update)
 }
 
 /// Returns `true` if [`start`] will reach a replica that constraints cannot direct to its node.

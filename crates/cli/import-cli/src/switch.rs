@@ -1,5 +1,7 @@
 //! `swarm import switch`
 
+use std::time::Duration;
+
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -10,8 +12,12 @@ use crate::lock::Lock;
 use crate::source::{Source, items, text};
 use crate::transfer::observation::Observation;
 use crate::transfer::step::{Goal, InSwarm, Step};
-use crate::transfer::{Transfer, TransferArguments};
+use crate::transfer::{Transfer, TransferArguments, report};
 use crate::{plan, prepare};
+
+/// The number of plans after which a switch gives up on a group that keeps changing.
+const PLANS_MAX: u32 = 30;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Arguments of `swarm import switch`.
 #[derive(Debug, Args)]
@@ -48,7 +54,7 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
     let goal = if arguments.overlap { Goal::Overlap } else { Goal::Switch };
     let mut prepared = None;
     // Copying images may take minutes, in which Swarm can move tasks or be deployed to.
-    loop {
+    for _ in 0..PLANS_MAX {
         let state = source.read().await?;
         let plan = plan::load(context, &state, options).await?;
         let transfer = Transfer::new(source.require_docker()?, &plan, goal, &arguments.transfer)?;
@@ -61,7 +67,9 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
             let version = &service.swarm.service["Version"]["Index"];
             state.services.iter().any(|it| it.id == service.planned.swarm_id && *version == it.version)
         };
-        if !services.iter().all(is_planned) {
+        if let Some(service) = services.iter().find(|service| !is_planned(service)) {
+            report(context, &format!("{} has changed in Swarm: planning again", service.planned.name));
+            tokio::time::sleep(RETRY_DELAY).await;
             continue;
         }
         services.iter().try_for_each(check_no_running_job)?;
@@ -90,6 +98,7 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
         transfer.run(context, &services, &volumes).await?;
         return transfer.report_result(context).await;
     }
+    bail!("the group keeps changing in Swarm, or the state on this manager is outdated; nothing was stopped")
 }
 
 /// Fails if the group has a risk that the user has not accepted.

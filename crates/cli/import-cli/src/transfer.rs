@@ -17,7 +17,7 @@ use format::escape;
 use swarm_import::{Group, Plan, Volume};
 
 use crate::source::SourceArguments;
-use observation::{Observation, Side};
+use observation::{Observation, ServiceState};
 use step::{Goal, Step};
 
 const POLL: Duration = Duration::from_millis(100);
@@ -82,9 +82,9 @@ pub fn warn(context: &mut Context, warning: &str) {
     context.console.write_error_line(&format!("warning: {}", escape::line(warning)));
 }
 
-fn awaited_start(side: &Side, cluster: &str) -> String {
-    let error = side.error().map(|error| format!(": {error}")).unwrap_or_default();
-    format!("{} to start in {cluster}{error}", crate::source::text(&side.spec()["Name"]))
+fn awaited_start(state: &ServiceState, cluster: &str) -> String {
+    let error = state.error().map(|error| format!(": {error}")).unwrap_or_default();
+    format!("{} to start in {cluster}{error}", crate::source::text(&state.spec()["Name"]))
 }
 
 impl<'a> Transfer<'a> {
@@ -156,14 +156,12 @@ impl<'a> Transfer<'a> {
                     .try_for_each(|(service, checked)| service.check_unchanged(checked))?;
             }
             services.retain(|service| service.status().needs(step));
-            // Databases stop last and start first, so that their outage does not grow with the group.
+            // Stateful services stop last and start first, so that their outage does not grow with the group.
             let is_stop = matches!(step, Step::StopInSwarm | Step::RemoveFromDrover);
-            let (databases, others): (Vec<_>, Vec<_>) =
+            let (stateful, others): (Vec<_>, Vec<_>) =
                 services.into_iter().partition(|service| self.has_bound_volume(service));
-            let services: Vec<_> = if is_stop { [others, databases] } else { [databases, others] }
-                .into_iter()
-                .flatten()
-                .collect();
+            let services: Vec<_> =
+                if is_stop { [others, stateful] } else { [stateful, others] }.into_iter().flatten().collect();
             if let Some(awaited) = self.take_step(context, step, &services, volumes).await? {
                 wait.pause(context, awaited, self.timeout).await?;
             }
@@ -214,16 +212,16 @@ impl<'a> Transfer<'a> {
     pub async fn report_result(&self, context: &mut Context) -> Result<()> {
         let is_revert = self.goal == Goal::Revert;
         let (cluster, client) = if is_revert { ("Swarm", "docker") } else { ("Drover", "drover") };
-        let mut state = "runs";
+        let mut verb = "runs";
         for service in self.observe_with_retries(context).await? {
-            let (name, side) =
+            let (name, state) =
                 (&service.planned.name, if is_revert { &service.swarm } else { &service.drover });
-            if side.lacks_tasks() {
+            if state.lacks_tasks() {
                 warn(context, &format!("not all tasks of {name} run yet: see `{client} service ps {name}`"));
-                state = "is";
+                verb = "is";
             }
         }
-        let mut line = format!("{} {state} in {cluster}", self.group.name);
+        let mut line = format!("{} {verb} in {cluster}", self.group.name);
         if self.requested != self.group.name {
             line = format!("Group {line}, including {}", self.requested);
         }
@@ -243,10 +241,6 @@ impl<'a> Transfer<'a> {
         }
     }
 
-    fn hostname<'b>(&'b self, swarm_id: &'b str) -> &'b str {
-        self.plan.node(swarm_id).map_or(swarm_id, |node| &node.hostname)
-    }
-
     fn drover_node(&self, swarm_id: &str) -> Result<&'a str> {
         self.plan
             .node(swarm_id)
@@ -255,7 +249,7 @@ impl<'a> Transfer<'a> {
             .with_context(|| {
                 format!(
                     "node {} is not in both clusters, or one of its daemons does not answer",
-                    self.hostname(swarm_id)
+                    self.plan.hostname(swarm_id)
                 )
             })
     }

@@ -36,7 +36,7 @@ pub use group::Group;
 pub use node::Node;
 pub use object::{Action, Kind, Object};
 pub use risk::Risk;
-pub use service::Service;
+pub use service::{Service, has_ended, is_job, is_running};
 pub use volume::backing::{Backing, Daemon, MountedStorage, Mounts, is_system_path};
 pub use volume::selection::find_stray_copy;
 pub use volume::{Replica, Volume};

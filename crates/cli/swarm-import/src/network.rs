@@ -111,20 +111,32 @@ fn compare(wanted: &Value, existing: &Value, cluster: &Cluster, findings: &mut F
         findings.add(Level::Warning, "Drover has another network of this name, which is used instead");
     }
     for setting in differences {
-        let protects = setting == "Internal" || setting == NetworkSpec::ENCRYPTED_OPTION;
+        let protects = setting == "Internal"
+            || setting == NetworkSpec::ENCRYPTED_OPTION && existing["Options"][setting].is_null();
         let level = if protects { Level::Refused } else { Level::Changed };
         findings.add(level, &format!("{setting} differs in the network that Drover has: remove that one"));
     }
     Action::Keep
 }
 
-fn differences<'a>(wanted: &'a Value, existing: &Value) -> Vec<&'a str> {
+fn differences<'a>(wanted: &'a Value, existing: &'a Value) -> Vec<&'a str> {
     let mut names = vec!["Internal", "Attachable", "EnableIPv6"];
     names.retain(|flag| (wanted[flag] == true) != (existing[flag] == true));
     names.extend((wanted["Driver"] != existing["Driver"]).then_some("Driver"));
     names.extend((subnet(wanted) != subnet(existing)).then_some("Subnet"));
-    let options = entries(wanted, "/Options").filter(|(name, value)| existing["Options"][name] != **value);
-    names.extend(options.map(|(name, _)| name.as_str()));
+    for (name, _) in entries(wanted, "/Options").chain(entries(existing, "/Options")) {
+        let (in_swarm, in_drover) = (&wanted["Options"][name], &existing["Options"][name]);
+        let differs = match name.as_str() {
+            // Each cluster assigns its own.
+            NetworkSpec::VNI_OPTION => false,
+            // Any value enables it.
+            NetworkSpec::ENCRYPTED_OPTION => in_swarm.is_null() != in_drover.is_null(),
+            _ => in_swarm != in_drover,
+        };
+        if differs && !names.contains(&name.as_str()) {
+            names.push(name);
+        }
+    }
     names
 }
 
@@ -141,4 +153,31 @@ fn is_used(network: &Value, cluster: &Cluster) -> bool {
         network["Ingress"] == true && uses_ingress(spec)
             || list(spec, NETWORKS).iter().any(|attachment| attachment["Target"] == network["Id"])
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn namesake_is_compared_by_effect_in_both_directions() {
+        let option = |name: &str, value: &str| json!({"Options": {name: value}});
+        for (mut wanted, mut existing, expected) in [
+            (option("encrypted", ""), option("encrypted", "true"), None),
+            (json!({}), option(NetworkSpec::VNI_OPTION, "4097"), None),
+            (json!({}), option(NetworkSpec::MTU_OPTION, "1300"), Some(Level::Changed)),
+            (json!({}), option("encrypted", ""), Some(Level::Changed)),
+            (json!({"Internal": true}), json!({}), Some(Level::Refused)),
+            (json!({}), json!({"Internal": true}), Some(Level::Refused)),
+        ] {
+            wanted["Labels"][label::IMPORT_ID.name] = "id".into();
+            existing["Scope"] = "swarm".into();
+            let mut findings = Findings::default();
+
+            compare(&wanted, &existing, &Cluster::default(), &mut findings);
+
+            let difference = findings.list.iter().find(|it| it.message.contains("differs"));
+            assert_eq!(difference.map(|it| it.level), expected, "{wanted} {existing}");
+        }
+    }
 }

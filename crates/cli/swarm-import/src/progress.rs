@@ -4,7 +4,7 @@ use image_reference::Digest;
 use serde_json::{Value, json};
 
 use crate::json::{import_state, number, remove};
-use crate::service::{is_job, is_wanted};
+use crate::service::{is_desired_running_or_ready, is_job};
 use crate::{Level, Risk, Service};
 
 /// Compares a service of Swarm with the one that was imported from it, if any.
@@ -14,7 +14,7 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], 
         return;
     }
     let record = import_state(&source["Spec"]);
-    service.is_stopped = !record.is_null() && !tasks.iter().any(|task| is_wanted(task));
+    service.is_stopped = !record.is_null() && !tasks.iter().any(|task| is_desired_running_or_ready(task));
     let problem = match imported {
         None if record.is_null() => return,
         None => "a switch or revert has not ended, so it may run in neither cluster",

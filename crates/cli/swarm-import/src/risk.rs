@@ -56,7 +56,7 @@ impl Risk {
 }
 
 /// Turns the risks that a refusal would not avert into warnings, so that an interrupted switch can continue.
-pub(crate) fn downgrade_past(service: &mut Service) {
+pub(crate) fn downgrade_unavoidable(service: &mut Service) {
     for finding in &mut service.findings.list {
         let Level::Risk(risk) = finding.level else { continue };
         // Anonymous volumes and the newer spec are lost at the stop in Swarm, which `--overlap` puts after the start in Drover.

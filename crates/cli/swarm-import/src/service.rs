@@ -19,8 +19,6 @@ use crate::{
 
 pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
 pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
-/// Stands for the id of a secret or config that is yet to be created.
-const PLACEHOLDER_ID: &str = "0000000000000000000000000";
 
 /// The container of a task in dockerd, and its node.
 pub(crate) type RunningContainer<'a> = (&'a Node, &'a import_json::Container);
@@ -188,7 +186,7 @@ impl Converter<'_> {
         self.find_nodes(tasks, &mut service);
         image::convert(self.plan, self.cluster, containers, &mut service);
         volume::anonymous::check(self.plan, containers, &mut service);
-        risk::downgrade_past(&mut service);
+        risk::downgrade_unavoidable(&mut service);
         service
     }
 
@@ -223,7 +221,9 @@ impl Converter<'_> {
                 }
                 service.objects.extend(index);
                 let id = index.map(|index| self.plan.objects[*index].id.as_str()).filter(|id| !id.is_empty());
-                reference[field] = id.unwrap_or(PLACEHOLDER_ID).into();
+                // An object that is yet to be created needs any valid id.
+                reference[field] =
+                    id.map_or_else(|| model::SecretId::from_bits(0).to_string(), String::from).into();
             }
         }
     }
@@ -283,11 +283,12 @@ pub(crate) fn push_new(list: &mut Vec<String>, item: &str) {
     }
 }
 
-pub(crate) fn is_running(task: &Value) -> bool {
+/// Returns `true` if a task runs, and is not being stopped.
+pub fn is_running(task: &Value) -> bool {
     text(task, "/Status/State") == "running" && task["DesiredState"] == "running"
 }
 
-pub(crate) fn is_wanted(task: &Value) -> bool {
+pub(crate) fn is_desired_running_or_ready(task: &Value) -> bool {
     matches!(text(task, "/DesiredState"), "running" | "ready")
 }
 
@@ -298,14 +299,16 @@ pub(crate) fn has_started(task: &Value) -> bool {
     ) && !text(task, "/Status/ContainerStatus/ContainerID").is_empty()
 }
 
-pub(crate) fn has_ended(task: &Value) -> bool {
+/// Returns `true` if a task is in a terminal state.
+pub fn has_ended(task: &Value) -> bool {
     matches!(
         text(task, "/Status/State"),
         "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned"
     )
 }
 
-pub(crate) fn is_job(spec: &Value) -> bool {
+/// Returns `true` for the spec of a replicated or global job.
+pub fn is_job(spec: &Value) -> bool {
     at(spec, "/Mode/ReplicatedJob").is_object() || at(spec, "/Mode/GlobalJob").is_object()
 }
 

@@ -6,7 +6,7 @@ use model::{Mode, ServiceSpec};
 use serde_json::Value;
 
 use crate::json::{number, text};
-use crate::service::{has_ended, has_started, is_running, is_wanted};
+use crate::service::{has_ended, has_started, is_desired_running_or_ready, is_running};
 use crate::{Node, Plan};
 
 #[derive(Default)]
@@ -31,7 +31,8 @@ pub(crate) fn find<'a>(
         let key =
             if spec.mode.has_slots() { (number(task, "/Slot"), "") } else { (0, text(task, "/NodeID")) };
         let (best, is_live) = last.entry(key).or_insert((task, false));
-        *is_live |= is_wanted(task) && (!has_ended(task) || task["DesiredState"] == "ready");
+        *is_live |=
+            is_desired_running_or_ready(task) && (!has_ended(task) || task["DesiredState"] == "ready");
         if rank(task) > rank(best) {
             *best = task;
         }

@@ -161,7 +161,7 @@ impl Locator<'_> {
                             &format!("has the driver {driver}, which is not supported"),
                         );
                     }
-                    Some((_, options)) if !options.is_empty() => self.add_external(mount, options),
+                    Some((_, options)) if !options.is_empty() => self.add_external(mount),
                     Some(_) | None if self.keeps_name(mount) => self.add_local(mount),
                     Some(_) | None => {}
                 }
@@ -195,6 +195,12 @@ impl Locator<'_> {
                     "is paused or drained"
                 }
                 None if is_bound => "does not meet its constraints",
+                None if !self.spec.mode.has_slots() => {
+                    let host = &node.hostname;
+                    let message = format!("{host} does not meet its constraints in Drover, and gets no task");
+                    self.findings.add(Level::Warning, &message);
+                    continue;
+                }
                 Some(_) | None => continue,
             };
             let message =
@@ -306,13 +312,13 @@ impl Locator<'_> {
     }
 
     /// Docker ignores the options of a mount if the volume exists, and Drover applies them.
-    fn add_external(&mut self, mount: &Mount, options: &BTreeMap<String, String>) {
+    fn add_external(&mut self, mount: &Mount) {
         let has_run = self.last_nodes.iter().any(|(_, node)| node.is_some());
         for (slot, node) in self.last_nodes.clone().into_iter().chain([(1, None)]) {
             let name = self.expand(mount, slot, node, PlaceholderIds::default());
             // Without a task, the volume of any node may be the one that was in use.
             for node in node.into_iter().chain(self.plan.nodes.iter().filter(|_| !has_run)) {
-                self.compare_options(mount, options, slot, node);
+                self.compare_options(mount, slot, node);
             }
             if let Some(node) =
                 node.filter(|node| node.has_files(&name) && node.mount_options(&name).is_none())
@@ -328,8 +334,10 @@ impl Locator<'_> {
     }
 
     /// Reports the options that Docker does not apply on a node. It omits their values, which may have a password.
-    fn compare_options(&mut self, mount: &Mount, options: &BTreeMap<String, String>, slot: u64, node: &Node) {
-        let name = self.expand(mount, slot, Some(node), PlaceholderIds::default());
+    fn compare_options(&mut self, mount: &Mount, slot: u64, node: &Node) {
+        let expanded = backing::expand_mount(self.spec, mount, slot, Some(node), PlaceholderIds::default());
+        let Some(Mount { source: name, kind: MountKind::Volume(volume), .. }) = expanded else { return };
+        let Some((_, options)) = &volume.driver else { return };
         let Some(applied) = node.mount_options(&name).filter(|applied| *applied != options) else { return };
         let mut keys = Vec::new();
         for key in options.keys().chain(applied.keys()).filter(|key| options.get(*key) != applied.get(*key)) {

@@ -82,13 +82,17 @@ async fn copy(
     let is_requested = |tag: &Reference| tag.is_same_repository(name) && tag.tag() == name.tag();
     // A repeated import must not undo a later build or pull.
     let is_outdated =
-        |image: Image| image.id != id && time(&image.created) <= time(text(&original["Created"]));
+        |image: Image| image.id != id && !is_built_later(&image.created, text(&original["Created"]));
     if let Some(tag) = references("RepoTags").into_iter().find(is_requested)
         && images.find(&tag.to_string()).is_none_or(is_outdated)
     {
         images.tag(&id.to_string(), &tag).await?;
     }
     Ok(id)
+}
+
+fn is_built_later(in_drover: &str, in_docker: &str) -> bool {
+    time(in_drover) > time(in_docker)
 }
 
 async fn fetch_from_nodes(images: &ImageStore, name: &Reference, id: Digest) -> Result<Digest, Error> {
@@ -111,4 +115,21 @@ fn time(text: &str) -> Time {
 
 fn not_found(name: &Reference) -> Error {
     Error::NotFound { kind: "image", name: name.familiar() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn build_times_are_compared_as_instants() {
+        for (in_drover, is_later) in [
+            ("2024-01-01T12:00:01Z", true),
+            ("2024-01-01T11:00:00-02:00", true),
+            ("2024-01-01T12:00:00Z", false),
+            ("", false),
+        ] {
+            assert_eq!(is_built_later(in_drover, "2024-01-01T12:00:00Z"), is_later, "{in_drover}");
+        }
+    }
 }

@@ -26,16 +26,36 @@ pub fn obstacle(spec: &Value, node: &Value) -> Option<String> {
 fn meets(node: &Value, constraint: &str) -> Option<bool> {
     let (key, value) = constraint.split_once("==").or_else(|| constraint.split_once("!="))?;
     let (key, description) = (key.trim(), &node["Description"]);
-    let actual = match key {
+    // Swarm ignores the case of a key, except in the name of a label.
+    let label = key.splitn(3, '.').last()?;
+    let actual = match key.to_ascii_lowercase().as_str() {
         "node.id" => &node["ID"],
         "node.hostname" => &description["Hostname"],
         "node.role" => &node["Spec"]["Role"],
         "node.platform.os" => &description["Platform"]["OS"],
         "node.platform.arch" => &description["Platform"]["Architecture"],
-        _ => match key.strip_prefix("node.labels.") {
-            Some(label) => &node["Spec"]["Labels"][label],
-            None => &description["Engine"]["Labels"][key.strip_prefix("engine.labels.")?],
-        },
+        key if key.starts_with("node.labels.") => &node["Spec"]["Labels"][label],
+        key if key.starts_with("engine.labels.") => &description["Engine"]["Labels"][label],
+        _ => return None,
     };
     Some(text(actual).eq_ignore_ascii_case(value.trim()) == constraint.contains("=="))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn case_matters_only_in_the_name_of_a_label() {
+        let node = serde_json::json!({"Spec": {"Role": "worker", "Labels": {"a.Zone": "x"}}});
+        for (constraint, expected) in [
+            ("Node.Role==manager", Some(false)),
+            ("Node.Labels.a.Zone == X", Some(true)),
+            ("node.labels.a.zone==x", Some(false)),
+            ("Engine.Labels.a!=x", Some(true)),
+            ("node.ip==10.0.0.1", None),
+        ] {
+            assert_eq!(meets(&node, constraint), expected, "{constraint}");
+        }
+    }
 }

@@ -84,16 +84,17 @@ pub fn tag(image: &str) -> String {
 pub fn has_other_image_id(service: &Observation<'_>, nodes: &[Node]) -> bool {
     let dockerds = || nodes.iter().flat_map(|node| &node.dockerd);
     dockerds().any(|dockerd| {
-        let ids =
-            [(&service.swarm, &dockerd.tags), (&service.drover, &dockerd.drover_tags)].map(|(side, tags)| {
-                let image = image(side.spec());
+        let ids = [(&service.swarm, &dockerd.tags), (&service.drover, &dockerd.drover_tags)].map(
+            |(state, tags)| {
+                let image = image(state.spec());
                 let id = match image.split_once('@') {
                     Some((_, digest)) => digest,
                     None => tags.get(&tag(image))?,
                 };
                 let copy = [dockerd].into_iter().chain(dockerds()).find_map(|it| it.copied_images.get(id));
                 Some(copy.map_or(id, String::as_str))
-            });
+            },
+        );
         matches!(ids, [Some(old), Some(new)] if old != new)
     })
 }

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use swarm_import::{Backing, Daemon, Group, MountedStorage, Mounts, Node};
+use swarm_import::{Backing, Daemon, Group, MountedStorage, Mounts, Node, is_job, is_running};
 
 use super::check::{Clusters, Findings, mounts};
 use super::placement::obstacle;
 use super::risk::Risk;
 use crate::record;
 use crate::source::text;
-use crate::transfer::observation::{Observation, Side, is_desired};
+use crate::transfer::observation::{Observation, ServiceState, is_desired};
 
 struct MountCheck<'a> {
     nodes: &'a [Node],
@@ -51,7 +51,7 @@ pub fn check(
     match replicas {
         Some(replicas) => (1..=replicas).for_each(|slot| check.check_replica(slot, &eligible)),
         // A revert starts no task of a job.
-        None if record::is_job(spec) => {}
+        None if is_job(spec) => {}
         None => check.check_global(&eligible),
     }
 }
@@ -187,21 +187,17 @@ fn at<'a>(mounts: &'a [(PathBuf, MountedStorage)], target: &Path) -> Option<&'a 
     mounts.iter().find(|(own, _)| own == target).map(|(_, storage)| storage)
 }
 
-/// Returns the tasks that may have written data. The side of a removed service has those of other services.
-fn started_tasks(side: &Side) -> impl Iterator<Item = &Value> {
-    side.tasks.iter().filter(|task| {
-        let state = text(&task["Status"]["State"]);
-        !side.service.is_null()
+/// Returns the tasks that may have written data. The state of a removed service has those of other services.
+fn started_tasks(state: &ServiceState) -> impl Iterator<Item = &Value> {
+    state.tasks.iter().filter(|task| {
+        let task_state = text(&task["Status"]["State"]);
+        !state.service.is_null()
             && task["NodeID"].is_string()
-            && matches!(state, "starting" | "running" | "complete" | "shutdown" | "failed" | "orphaned")
+            && matches!(task_state, "starting" | "running" | "complete" | "shutdown" | "failed" | "orphaned")
     })
 }
 
-fn last_task(side: &Side, slot: u64) -> Option<&Value> {
-    let tasks = started_tasks(side).filter(|task| task["Slot"] == slot && task["DesiredState"] != "remove");
+fn last_task(state: &ServiceState, slot: u64) -> Option<&Value> {
+    let tasks = started_tasks(state).filter(|task| task["Slot"] == slot && task["DesiredState"] != "remove");
     tasks.max_by_key(|task| (is_running(task), text(&task["CreatedAt"])))
-}
-
-fn is_running(task: &Value) -> bool {
-    task["Status"]["State"] == "running" && task["DesiredState"] == "running"
 }

@@ -5,7 +5,7 @@ use client::Context;
 use import_json::DiskSpace;
 use swarm_import::Volume;
 
-use super::observation::{Observation, Side, is_unfinished};
+use super::observation::{Observation, ServiceState, is_unfinished};
 use super::step::{Goal, Step};
 use super::{Transfer, report};
 use crate::node;
@@ -72,7 +72,7 @@ fn check(space: &DiskSpace) -> Result<()> {
 }
 
 /// Returns `true` if a slot has a task on another node than before.
-fn has_moved(before: &Side, after: &Side) -> bool {
+fn has_moved(before: &ServiceState, after: &ServiceState) -> bool {
     after.tasks.iter().filter(|new| is_unfinished(new)).any(|new| {
         !before
             .tasks
@@ -97,15 +97,15 @@ mod tests {
 
     #[test]
     fn return_to_a_former_node_is_a_move() {
-        let side = |tasks: &[(&str, &str)]| {
+        let state = |tasks: &[(&str, &str)]| {
             let tasks = tasks
                 .iter()
                 .map(|(node, state)| json!({"Slot": 1, "NodeID": node, "Status": {"State": state}}));
-            Side { tasks: tasks.collect(), ..Side::default() }
+            ServiceState { tasks: tasks.collect(), ..ServiceState::default() }
         };
-        let before = side(&[("a", "failed"), ("b", "running")]);
+        let before = state(&[("a", "failed"), ("b", "running")]);
 
-        assert!(has_moved(&before, &side(&[("b", "failed"), ("a", "running")])));
-        assert!(!has_moved(&before, &side(&[("b", "failed"), ("b", "running")])));
+        assert!(has_moved(&before, &state(&[("b", "failed"), ("a", "running")])));
+        assert!(!has_moved(&before, &state(&[("b", "failed"), ("b", "running")])));
     }
 }

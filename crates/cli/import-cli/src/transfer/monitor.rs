@@ -6,7 +6,7 @@ use anyhow::Result;
 use client::Context;
 use serde_json::Value;
 
-use super::observation::Side;
+use super::observation::ServiceState;
 use super::{Transfer, Wait, report};
 
 /// The default monitoring period of an update.
@@ -41,7 +41,7 @@ impl Transfer<'_> {
 }
 
 /// Returns `true` if a task has failed between two observations, or an earlier one was not yet replaced at the first.
-pub fn is_failing(before: &Side, after: &Side, expected: u64) -> bool {
+pub fn is_failing(before: &ServiceState, after: &ServiceState, expected: u64) -> bool {
     let has_failed = |task: &&Value| task["Status"]["State"] == "failed";
     let is_new = |task: &Value| before.tasks.iter().filter(has_failed).all(|old| old["ID"] != task["ID"]);
     let was_incomplete = before.counts().ready < expected;
@@ -54,10 +54,10 @@ mod tests {
 
     use super::*;
 
-    fn side(states: &str) -> Side {
+    fn state(states: &str) -> ServiceState {
         let tasks =
             states.split(' ').zip(0..).map(|(state, id)| json!({"ID": id, "Status": {"State": state}}));
-        Side { tasks: tasks.collect(), ..Side::default() }
+        ServiceState { tasks: tasks.collect(), ..ServiceState::default() }
     }
 
     #[test]
@@ -65,13 +65,13 @@ mod tests {
         for (before, after) in
             [("running", "failed"), ("running", "failed running"), ("failed", "failed running")]
         {
-            assert!(is_failing(&side(before), &side(after), 1), "{before}, {after}");
+            assert!(is_failing(&state(before), &state(after), 1), "{before}, {after}");
         }
     }
 
     #[test]
     fn recovered_service_and_one_that_did_not_run_in_swarm_pass() {
-        assert!(!is_failing(&side("failed running"), &side("failed running"), 1));
-        assert!(!is_failing(&side("running"), &side("failed"), 0));
+        assert!(!is_failing(&state("failed running"), &state("failed running"), 1));
+        assert!(!is_failing(&state("running"), &state("failed"), 0));
     }
 }

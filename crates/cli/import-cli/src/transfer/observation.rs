@@ -7,7 +7,7 @@ use client::{EngineClient, Route};
 use engine_json::Filters;
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
-use swarm_import::Service;
+use swarm_import::{Service, has_ended, is_job};
 
 use super::step::{Goal, InDrover, InSwarm, Status, Step};
 use super::{CONCURRENT_REQUESTS, Transfer};
@@ -20,7 +20,7 @@ const FILTERS_MAX: usize = 100;
 
 /// A service and its tasks in one cluster.
 #[derive(Default)]
-pub struct Side {
+pub struct ServiceState {
     /// `null` if it does not exist.
     pub service: Value,
     pub tasks: Vec<Value>,
@@ -29,26 +29,23 @@ pub struct Side {
 /// A service in both clusters.
 pub struct Observation<'a> {
     pub planned: &'a Service,
-    pub swarm: Side,
-    pub drover: Side,
+    pub swarm: ServiceState,
+    pub drover: ServiceState,
     pub record: Option<Record>,
     pub has_container: bool,
 }
 
 /// Returns `true` if a task has a container that has not exited, or may yet get one.
 pub fn is_unfinished(task: &Value) -> bool {
-    let has_ended = matches!(
-        text(&task["Status"]["State"]),
-        "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned"
-    );
-    !has_ended && (is_desired(task) || task["NodeID"].is_string())
+    !has_ended(task) && (is_desired(task) || task["NodeID"].is_string())
 }
 
+/// Returns `true` unless a task is to be shut down or removed.
 pub fn is_desired(task: &Value) -> bool {
     !matches!(text(&task["DesiredState"]), "shutdown" | "remove")
 }
 
-impl Side {
+impl ServiceState {
     pub fn spec(&self) -> &Value {
         &self.service["Spec"]
     }
@@ -97,6 +94,19 @@ impl Side {
         tasks.filter(|task| task["NodeID"].is_string() && is_unfinished(task)).count() as u64
     }
 
+    /// Returns the replicas, or the number of nodes of a global service, which may differ between the clusters.
+    fn desired_count(&self) -> Option<u64> {
+        if !self.spec()["Mode"]["Global"].is_object() {
+            return record::replicas(self.spec());
+        }
+        // A node counts even if its task has ended without a replacement.
+        let tasks = self.tasks.iter().filter(|task| {
+            is_desired(task) || matches!(text(&task["Status"]["State"]), "complete" | "failed" | "rejected")
+        });
+        let nodes = distinct(tasks.map(|task| text(&task["NodeID"]).to_owned()).collect());
+        Some(nodes.len().max(1) as u64)
+    }
+
     /// Returns the nodes with unfinished tasks.
     pub fn nodes(&self) -> Vec<String> {
         let tasks = self.tasks.iter().filter(|task| is_unfinished(task));
@@ -116,7 +126,7 @@ impl Observation<'_> {
     /// Returns the number of tasks that Drover has to run.
     pub fn expected(&self) -> u64 {
         let running = self.record.as_ref().map_or_else(|| self.swarm.running(), |record| record.running);
-        running.min(record::replicas(self.drover.spec()).unwrap_or(u64::MAX))
+        running.min(self.drover.desired_count().unwrap_or(u64::MAX))
     }
 
     /// Fails if Swarm runs another spec than at an earlier observation.
@@ -133,7 +143,7 @@ impl Observation<'_> {
 
     pub fn status(&self) -> Status {
         let swarm = match self.swarm.spec() {
-            spec if record::is_job(spec) => InSwarm::Job,
+            spec if is_job(spec) => InSwarm::Job,
             spec if record::is_stopped(spec) => InSwarm::Stopped,
             _ if self.record.is_some() => InSwarm::Starting,
             _ => InSwarm::Original,
@@ -228,9 +238,9 @@ impl<'a> Transfer<'a> {
             .cloned()
             .collect();
         for planned in planned {
-            let swarm = side(&planned.name, &swarm_services, &swarm_tasks);
+            let swarm = find_service(&planned.name, &swarm_services, &swarm_tasks);
             ensure!(!swarm.service.is_null(), "service {} was removed from Swarm", planned.name);
-            let mut drover = imported(planned, side(&planned.name, &services, &tasks), self.goal)?;
+            let mut drover = imported(planned, find_service(&planned.name, &services, &tasks), self.goal)?;
             if drover.service.is_null() {
                 drover.tasks.clone_from(&stopping);
             }
@@ -242,7 +252,7 @@ impl<'a> Transfer<'a> {
 }
 
 /// Returns the service of Drover with the name of a planned one, provided that it was imported from it.
-fn imported(planned: &Service, found: Side, goal: Goal) -> Result<Side> {
+fn imported(planned: &Service, found: ServiceState, goal: Goal) -> Result<ServiceState> {
     if found.service.is_null() || planned.is_origin_of(found.spec()) {
         return Ok(found);
     }
@@ -253,15 +263,15 @@ fn imported(planned: &Service, found: Side, goal: Goal) -> Result<Side> {
         planned.name,
         planned.name_conflict()
     );
-    Ok(Side::default())
+    Ok(ServiceState::default())
 }
 
-fn side(name: &str, services: &Value, tasks: &Value) -> Side {
+fn find_service(name: &str, services: &Value, tasks: &Value) -> ServiceState {
     let Some(service) = items(services).iter().find(|service| service["Spec"]["Name"] == name) else {
-        return Side::default();
+        return ServiceState::default();
     };
     let tasks = items(tasks).iter().filter(|task| task["ServiceID"] == service["ID"]);
-    Side { service: service.clone(), tasks: tasks.cloned().collect() }
+    ServiceState { service: service.clone(), tasks: tasks.cloned().collect() }
 }
 
 fn distinct(mut ids: Vec<String>) -> Vec<String> {
@@ -276,8 +286,8 @@ mod tests {
 
     use super::*;
 
-    fn with_spec(spec: Value) -> Side {
-        Side { service: json!({"Spec": spec}), tasks: Vec::new() }
+    fn with_spec(spec: Value) -> ServiceState {
+        ServiceState { service: json!({"Spec": spec}), tasks: Vec::new() }
     }
 
     #[test]
@@ -303,7 +313,7 @@ mod tests {
         let observe = |spec| Observation {
             planned: &planned,
             swarm: with_spec(spec),
-            drover: Side::default(),
+            drover: ServiceState::default(),
             record: None,
             has_container: false,
         };
@@ -318,14 +328,56 @@ mod tests {
         for (slot, state, ready) in
             [(1, "pending", 0), (2, "pending", 0), (1, "failed", 0), (1, "complete", 1)]
         {
-            let mut side = with_spec(json!({"Mode": {"Replicated": {"Replicas": 1}},
+            let mut service = with_spec(json!({"Mode": {"Replicated": {"Replicas": 1}},
                 "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}}));
-            side.tasks = vec![
+            service.tasks = vec![
                 json!({"Slot": 1, "CreatedAt": "1", "Status": {"State": "complete"}}),
                 json!({"Slot": slot, "CreatedAt": "2", "Status": {"State": state}}),
             ];
 
-            assert_eq!(side.counts().ready, ready, "{slot} {state}");
+            assert_eq!(service.counts().ready, ready, "{slot} {state}");
+        }
+    }
+
+    #[test]
+    fn global_service_is_awaited_on_the_nodes_that_it_has_in_drover() {
+        for (states, expected) in [
+            ("", InDrover::Starting),
+            ("running", InDrover::Ready),
+            ("running pending", InDrover::Starting),
+            ("running failed", InDrover::Starting),
+        ] {
+            let mut drover = with_spec(json!({"Mode": {"Global": {}}}));
+            for (state, node) in states.split_whitespace().zip(["a", "b"]) {
+                let desired = if state == "failed" { "shutdown" } else { "running" };
+                drover
+                    .tasks
+                    .push(json!({"NodeID": node, "DesiredState": desired, "Status": {"State": state}}));
+            }
+            let service = Observation {
+                planned: &Service::default(),
+                swarm: ServiceState::default(),
+                drover,
+                record: Some(Record { running: 3, ..Record::default() }),
+                has_container: false,
+            };
+
+            assert_eq!(service.status().drover, expected, "{states}");
+        }
+    }
+
+    #[test]
+    fn job_is_neither_stopped_nor_started_in_swarm() {
+        for mode in ["ReplicatedJob", "GlobalJob"] {
+            let job = Observation {
+                planned: &Service::default(),
+                swarm: with_spec(json!({"Mode": {mode: {}}})),
+                drover: ServiceState::default(),
+                record: None,
+                has_container: false,
+            };
+
+            assert!(!job.status().needs(Step::StopInSwarm) && !job.status().needs(Step::StartInSwarm));
         }
     }
 }

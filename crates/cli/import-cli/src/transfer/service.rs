@@ -6,8 +6,8 @@ use anyhow::{Context as _, Result, bail};
 use client::{Context, Route};
 use serde_json::Value;
 
-use super::observation::{Observation, Side};
-use super::step::Goal;
+use super::observation::{Observation, ServiceState};
+use super::step::{Goal, Step};
 use super::{Transfer, awaited_start, report};
 use crate::record::{self, Record, Start};
 use crate::source::{get, items, text};
@@ -49,10 +49,8 @@ impl Transfer<'_> {
         self.redirect_ports(context, services).await?;
         report(context, "Waiting for open requests in Swarm");
         let Some(failure) = self.monitor(context, DRAIN_PERIOD).await? else { return Ok(()) };
-        // A redirect ends with its service. After an interrupted switch, Swarm may lack part of the group.
-        if self.observe_with_retries(context).await?.iter().all(|service| service.record.is_none()) {
-            remove_from_drover(context, services).await?;
-        }
+        let group = self.observe_with_retries(context).await?;
+        remove_from_drover(context, &copies_to_remove(group)).await?;
         bail!("{failure}")
     }
 
@@ -100,7 +98,7 @@ impl Transfer<'_> {
                     awaited = Some(format!(
                         "{} to be the only active node of {name}, since it has the volume of {name}.{slot}: \
                          run `docker node update --availability pause` for the others, and make them active after the revert",
-                        self.hostname(&node),
+                        self.plan.hostname(&node),
                         name = planned.name
                     ));
                 }
@@ -110,8 +108,9 @@ impl Transfer<'_> {
     }
 
     /// Updates a service in Swarm. If it has changed since it was observed, the next observation repeats the step.
-    async fn update(&self, side: &Side, spec: &Value) -> Result<()> {
-        let (path, version) = (format!("/services/{}", text(&side.service["ID"])), &side.service["Version"]);
+    async fn update(&self, state: &ServiceState, spec: &Value) -> Result<()> {
+        let (path, version) =
+            (format!("/services/{}", text(&state.service["ID"])), &state.service["Version"]);
         let route = Route::new(format!("{path}/update")).with("version", version["Index"].to_string());
         if let Err(error) = self.docker.post_raw(route, spec).await
             && get(self.docker, Route::new(path)).await?["Version"] == *version
@@ -120,6 +119,14 @@ impl Transfer<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the services and jobs whose removal from Drover undoes an overlap, including its redirects.
+fn copies_to_remove(mut group: Vec<Observation<'_>>) -> Vec<Observation<'_>> {
+    // After an interrupted switch, Swarm may lack part of the group.
+    let runs_in_swarm = group.iter().all(|service| service.record.is_none());
+    group.retain(|service| runs_in_swarm && service.status().needs(Step::RemoveFromDrover));
+    group
 }
 
 pub(super) async fn create_in_drover(context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
@@ -146,4 +153,31 @@ pub(super) async fn remove_from_drover(context: &mut Context, services: &[Observ
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_overlap_removes_services_and_jobs_unless_swarm_has_stopped_one() {
+        let planned = swarm_import::Service::default();
+        let state = |mode: &str| ServiceState {
+            service: serde_json::json!({"Spec": {"Mode": {mode: {}}}}),
+            tasks: Vec::new(),
+        };
+        for (record, removed) in [(None, 2), (Some(Record::default()), 0)] {
+            let mut group = ["Global", "ReplicatedJob", "GlobalJob"].map(|mode| Observation {
+                planned: &planned,
+                swarm: state(mode),
+                drover: state(mode),
+                record: None,
+                has_container: false,
+            });
+            group[0].record = record;
+            group[2].drover = ServiceState::default();
+
+            assert_eq!(copies_to_remove(group.into()).len(), removed);
+        }
+    }
 }

@@ -27,7 +27,7 @@ impl Transfer<'_> {
         }
         for Volume { name, node, .. } in &self.group.volumes {
             if !volumes.iter().any(|it| it.name == *name && it.node == *node) {
-                let host = self.hostname(node);
+                let host = self.plan.hostname(node);
                 warn(context, &format!("Drover keeps its volume {name}; the copy on {host} stays in Docker"));
             }
         }
@@ -43,7 +43,7 @@ impl Transfer<'_> {
             let id = self.drover_node(&volume.node)?;
             // Before the move, bindings may be those of an earlier switch.
             if !self.was_in_docker(volume) || is_in_drover && is_recorded(&volume.name) {
-                binding::check(volume, id, self.hostname(&volume.node), items(&copies["Volumes"]))?;
+                binding::check(volume, id, self.plan.hostname(&volume.node), items(&copies["Volumes"]))?;
             }
         }
         for node in &self.plan.nodes {
@@ -91,7 +91,7 @@ impl Transfer<'_> {
         let (verb, target) =
             if self.goal == Goal::Revert { ("revert", "Docker") } else { ("import", "Drover") };
         let describe = |volume: &Volume| {
-            format!("volume {} on {} to {target}", volume.name, self.hostname(&volume.node))
+            format!("volume {} on {} to {target}", volume.name, self.plan.hostname(&volume.node))
         };
         for batch in volumes.chunks(CONCURRENT_REQUESTS) {
             let mut routes = Vec::new();

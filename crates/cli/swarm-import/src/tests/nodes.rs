@@ -57,3 +57,14 @@ fn node_that_cannot_be_asked_is_not_said_to_have_an_outdated_copy() {
     sides.cluster.nodes.pop();
     sides.assert_prints(&["run 'drover swarm join' on b first"]);
 }
+
+#[test]
+fn global_service_that_loses_a_node_gets_a_warning() {
+    let mut sides = Sides::new();
+    let placement = json!({"Constraints": ["Node.Role==manager"]});
+    sides.service("agent", json!({"Mode": {"Global": {}}, "TaskTemplate": {"Placement": placement}}));
+    sides.tasks("agent", "0:a:running 0:b:running");
+    sides.cluster.nodes[0]["Spec"]["Role"] = "manager".into();
+
+    sides.assert_prints(&["b does not meet its constraints in Drover, and gets no task", "1 ready"]);
+}

@@ -287,3 +287,15 @@ fn copy_that_swarm_has_used_after_a_switch_is_refused() {
 
     sides.assert_prints(&["moved to Drover on b, but Swarm has used a copy on a", "1 refused"]);
 }
+
+#[test]
+fn mount_options_are_compared_after_their_expansion() {
+    for (device, expected) in [(":/data/2", None), (":/data/1", Some(Risk::MountOptions))] {
+        let mut sides = Sides::new();
+        sides.service("db", mounting_device("v", json!({"type": "nfs", "device": ":/data/{{.Task.Slot}}"})));
+        sides.tasks("db", "1:a:running 2:b:running");
+        sides.devices([":/data/1", device]);
+
+        assert_eq!(sides.risks(), expected.as_slice(), "{device}");
+    }
+}

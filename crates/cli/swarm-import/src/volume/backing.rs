@@ -97,10 +97,8 @@ pub(crate) fn resolve(
 ) -> Option<(PathBuf, MountedStorage)> {
     // All ids differ between the clusters.
     let id = if daemon == Daemon::Drover { OTHER_ID } else { 0 };
-    let container = ContainerSpec { mounts: vec![mount.clone()], ..ContainerSpec::default() };
-    let expanded = placeholders(spec, slot, node, PlaceholderIds { service_and_node: id, task: id })
-        .expand_container(&container);
-    let Mount { kind, source, target, .. } = expanded.unwrap_or(container).mounts.pop()?;
+    let ids = PlaceholderIds { service_and_node: id, task: id };
+    let Mount { kind, source, target, .. } = expand_mount(spec, mount, slot, node, ids)?;
     let (backing, subpath) = match kind {
         MountKind::Bind(_) if !is_system_path(&source) => (Backing::Path(normalize(&source)), String::new()),
         MountKind::Volume(volume) => {
@@ -110,6 +108,19 @@ pub(crate) fn resolve(
         MountKind::Bind(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => return None,
     };
     Some((normalize(&target), MountedStorage { backing, subpath }))
+}
+
+/// Expands the placeholders of a mount. The dry run refuses those that cannot be expanded.
+pub(super) fn expand_mount(
+    spec: &ServiceSpec,
+    mount: &Mount,
+    slot: u64,
+    node: Option<&Node>,
+    ids: PlaceholderIds,
+) -> Option<Mount> {
+    let container = ContainerSpec { mounts: vec![mount.clone()], ..ContainerSpec::default() };
+    let expanded = placeholders(spec, slot, node, ids).expand_container(&container);
+    expanded.unwrap_or(container).mounts.pop()
 }
 
 /// Docker keeps the first options of a volume. Drover applies those of the spec, or else gets those of Docker.

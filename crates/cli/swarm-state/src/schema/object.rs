@@ -1,6 +1,8 @@
 //! The objects of the store.
 
-use super::Kind::{Base64, Bool, Enum, Message, Signed, Spec, Text, TextMap, Time, Unsigned, Wrapper};
+use super::Kind::{
+    Base64, Bool, Duration, Enum, Message, Signed, Spec, Text, TextMap, Time, Unsigned, Wrapper,
+};
 use super::container::MOUNT;
 use super::service::{ENDPOINT_SPEC, NETWORK_ATTACHMENT, PLATFORM, PORT, RESOURCES, SERVICE_SPEC};
 use super::{ANNOTATIONS, DRIVER, Schema, always, ignored, inline, optional, repeated, runtime};
@@ -195,17 +197,29 @@ const CLUSTER: Schema = &[
     optional(13, "DataPathPort", Unsigned),
 ];
 
-/// The ignored fields configure the acceptance of nodes, Raft, heartbeats and the CA.
+/// The ignored fields configure the acceptance of nodes, Raft and heartbeats.
 const CLUSTER_SPEC: Schema = &[
     inline(1, ANNOTATIONS),
     ignored(2),
     optional(3, "Orchestration", Message(&[always(1, "TaskHistoryRetentionLimit", Signed)])),
     ignored(4),
     ignored(5),
-    ignored(6),
+    optional(6, "CAConfig", Message(CA_CONFIG)),
     optional(7, "TaskDefaults", Message(&[optional(1, "LogDriver", Message(DRIVER))])),
     optional(8, "EncryptionConfig", Message(&[always(1, "AutoLockManagers", Bool)])),
 ];
+
+/// The ignored fields are the signing certificate, its key, and the counter of rotations.
+const CA_CONFIG: Schema = &[
+    optional(1, "NodeCertExpiry", Duration),
+    repeated(2, "ExternalCAs", Message(EXTERNAL_CA)),
+    ignored(3),
+    ignored(4),
+    ignored(5),
+];
+
+/// The ignored fields are the protocol, its options, and the certificate.
+const EXTERNAL_CA: Schema = &[ignored(1), optional(2, "URL", Text), ignored(3), ignored(4)];
 
 const SECRET: Schema = &[optional(1, "ID", Text), inline(2, META), optional(3, "Spec", Spec(SECRET_SPEC))];
 

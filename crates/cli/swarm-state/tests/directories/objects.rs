@@ -56,6 +56,20 @@ fn fields_of_later_versions_are_decoded() {
 }
 
 #[test]
+fn settings_of_the_ca_are_decoded_without_its_key() {
+    const CLUSTER: u64 = 6;
+    let mut manager = Manager::new();
+    let settings = [message(1, &[number(1, 2)]), message(2, &[bytes(2, b"https://ca")]), bytes(4, b"key")];
+    manager.append(CREATE, CLUSTER, &object("default", &message(6, &settings)));
+
+    let cluster = manager.read().unwrap().clusters.remove(0);
+
+    let expected = json!({"NodeCertExpiry": 2_000_000_000, "ExternalCAs": [{"URL": "https://ca"}]});
+    assert_eq!(cluster.json["Spec"]["CAConfig"], expected);
+    assert!(cluster.unknown.is_empty());
+}
+
+#[test]
 fn small_messages_cannot_expand_beyond_the_budget() {
     assert!(matches!(service(&[message(8, &[]).repeat(30_000)]), Err(Error::TooLarge)));
 }

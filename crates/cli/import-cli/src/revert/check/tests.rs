@@ -2,7 +2,7 @@ use serde_json::json;
 use swarm_import::{Finding, Replica, Service};
 
 use super::*;
-use crate::transfer::observation::Side;
+use crate::transfer::observation::ServiceState;
 
 /// Service `db` after a switch, with volume `data` on the first of the nodes `a` and `b`.
 struct Switched {
@@ -52,8 +52,8 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
     let service = Observation {
         planned: &planned,
         record: record::read(&stopped).unwrap(),
-        swarm: Side { service: json!({"Spec": stopped}), tasks: Vec::new() },
-        drover: Side {
+        swarm: ServiceState { service: json!({"Spec": stopped}), tasks: Vec::new() },
+        drover: ServiceState {
             service: state.services.first().cloned().unwrap_or_default(),
             tasks: vec![json!({"NodeID": "a", "Slot": state.slot, "Status": {"State": "running"}})],
         },
