@@ -41,6 +41,8 @@ impl Record {
 #[derive(Debug, PartialEq)]
 pub enum Start {
     Update(Value),
+    /// The last update, which lets replicas leave their volumes. It is due once this many tasks keep running.
+    Release(Value, u64),
     Wait,
     /// Constraints cannot direct this slot to the node with this Swarm id.
     Ambiguous(u64, String),
@@ -137,7 +139,8 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
     volumes.retain(|slot, _| Some(*slot) <= record.replicas);
     let Some((&slot, volume)) = volumes.range(current + 1..).next() else {
         // A task that fails to start without the constraints would be replaced on another node.
-        if !volumes.is_empty() && (tasks.assigned < current || tasks.ready < current.min(record.running)) {
+        let expected = current.min(record.running);
+        if !volumes.is_empty() && (tasks.assigned < current || tasks.ready < expected) {
             return Ok(Start::Wait);
         }
         let mut spec = spec.clone();
@@ -145,7 +148,8 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
         if let Value::Object(labels) = &mut spec["Labels"] {
             labels.remove(IMPORT_STATE.name);
         }
-        return Ok(Start::Update(spec));
+        let is_monitored = !volumes.is_empty() && expected > 0;
+        return Ok(if is_monitored { Start::Release(spec, expected) } else { Start::Update(spec) });
     };
     if tasks.assigned < current {
         return Ok(Start::Wait);

@@ -19,6 +19,21 @@ use crate::{plan, prepare};
 const PLANS_MAX: u32 = 30;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The number of plans that a switch has made.
+#[derive(Default)]
+struct PlanCount(u32);
+
+impl PlanCount {
+    fn increment(&mut self) -> Result<()> {
+        ensure!(
+            self.0 < PLANS_MAX,
+            "the group keeps changing in Swarm, or the state on this manager is outdated; nothing was stopped"
+        );
+        self.0 += 1;
+        Ok(())
+    }
+}
+
 /// Arguments of `swarm import switch`.
 #[derive(Debug, Args)]
 pub struct Arguments {
@@ -52,9 +67,10 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -> Result<()> {
     let options = Options { completed_jobs: arguments.completed_jobs };
     let goal = if arguments.overlap { Goal::Overlap } else { Goal::Switch };
-    let mut prepared = None;
+    let (mut prepared, mut plans) = (None, PlanCount::default());
     // Copying images may take minutes, in which Swarm can move tasks or be deployed to.
-    for _ in 0..PLANS_MAX {
+    loop {
+        plans.increment()?;
         let state = source.read().await?;
         let plan = plan::load(context, &state, options).await?;
         let transfer = Transfer::new(source.require_docker()?, &plan, goal, &arguments.transfer)?;
@@ -98,7 +114,6 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
         transfer.run(context, &services, &volumes).await?;
         return transfer.report_result(context).await;
     }
-    bail!("the group keeps changing in Swarm, or the state on this manager is outdated; nothing was stopped")
 }
 
 /// Fails if the group has a risk that the user has not accepted.
@@ -149,4 +164,17 @@ fn check_overlap(group: &Group) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn switch_gives_up_after_30_plans() {
+        let mut plans = PlanCount::default();
+
+        assert!((0..30).all(|_| plans.increment().is_ok()));
+        assert!(plans.increment().unwrap_err().to_string().ends_with("nothing was stopped"));
+    }
 }

@@ -17,7 +17,12 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], 
     service.is_stopped = !record.is_null() && !tasks.iter().any(|task| is_desired_running_or_ready(task));
     let problem = match imported {
         None if record.is_null() => return,
-        None => "a switch or revert has not ended, so it may run in neither cluster",
+        None if service.is_stopped => &format!(
+            "it runs in neither cluster, after a removal from Drover or an interruption: if it is not needed, run \
+             'docker service rm {}'; otherwise switch or revert it",
+            service.name
+        ),
+        None => "a switch or revert has not ended",
         Some(_) if !service.is_stopped => "it is in Drover, but not stopped in Swarm",
         Some(imported) => {
             let running = number(imported, "/ServiceStatus/RunningTasks");

@@ -1,5 +1,6 @@
 //! A plan as text and as JSON. Neither has specs, which may contain secrets.
 
+use import_json::Location;
 use serde_json::{Value, json};
 
 use crate::{Finding, Group, Kind, Node, Object, Plan, Risk, Volume};
@@ -30,7 +31,8 @@ impl Plan {
             for volume in &group.volumes {
                 let (node, replicas) = (self.hostname(&volume.node), replica_names(volume).join(", "));
                 let separator = if replicas.is_empty() { "" } else { ", for " };
-                lines.push(format!("  volume   {} on {node}{separator}{replicas}", volume.name));
+                let note = if self.stays_in_docker(volume, group) { " (stays in Docker)" } else { "" };
+                lines.push(format!("  volume   {} on {node}{separator}{replicas}{note}", volume.name));
             }
             lines.extend(group.findings().map(finding_line));
             if let risks @ [_, ..] = &group.risks()[..]
@@ -42,9 +44,10 @@ impl Plan {
         let count = |wanted| self.groups.iter().filter(|group| status(group) == wanted).count();
         let (ready, refused, switched) = (count("ready"), count("refused"), count("switched"));
         let mut totals = vec![format!("Groups: {ready} ready, {refused} refused, {switched} switched")];
-        for (status, remedy) in
-            [("blocked", "resolve or accept the risks"), ("partial", "run switch or revert")]
-        {
+        for (status, remedy) in [
+            ("blocked", "resolve or accept the risks"),
+            ("partial", "see the warnings; switch or revert continues"),
+        ] {
             if let count @ 1.. = count(status) {
                 totals.push(format!("{count} {status} ({remedy})"));
             }
@@ -78,6 +81,14 @@ impl Plan {
             "Findings": Value::from_iter(self.general_findings().map(finding)),
             "Groups": Value::from_iter(self.groups.iter().map(group)),
         })
+    }
+
+    /// Returns `true` for Docker's copy of a replica that Drover already has, as after a later deployment.
+    fn stays_in_docker(&self, volume: &Volume, group: &Group) -> bool {
+        let is_imported = |name: &str| group.services.iter().any(|it| it.name == name && it.id.is_some());
+        let copy = self.node(&volume.node).and_then(|node| node.volume(&volume.name));
+        copy.is_some_and(|it| it.location == Location::Docker)
+            && volume.replicas.iter().any(|replica| is_imported(&replica.service))
     }
 
     fn general_findings(&self) -> impl Iterator<Item = &Finding> {

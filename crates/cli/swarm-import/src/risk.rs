@@ -21,10 +21,12 @@ pub enum Risk {
     ChangedPlaceholder,
     /// Drover has the service with an earlier spec than Swarm.
     ChangedSpec,
+    /// A replica has run on several copies of a volume.
+    AmbiguousVolume,
 }
 
 impl Risk {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::AnonymousVolume,
         Self::HostPath,
         Self::MountOptions,
@@ -33,6 +35,7 @@ impl Risk {
         Self::Rerun,
         Self::ChangedPlaceholder,
         Self::ChangedSpec,
+        Self::AmbiguousVolume,
     ];
 
     /// Returns its name in plans and in `--accept-risk`.
@@ -46,6 +49,7 @@ impl Risk {
             Self::Rerun => "rerun",
             Self::ChangedPlaceholder => "changed-placeholder",
             Self::ChangedSpec => "changed-spec",
+            Self::AmbiguousVolume => "ambiguous-volume",
         }
     }
 

@@ -172,15 +172,8 @@ impl Converter<'_> {
         if let Some(spec) = spec {
             let slots = slot::find(&spec, tasks, service.is_stopped, self.plan);
             template::check(&spec, &slots, &self.candidates, self.plan, &mut service);
-            service.storage = volume::locate(
-                &source.json,
-                &spec,
-                tasks,
-                &slots,
-                &self.candidates,
-                self.plan,
-                &mut service.findings,
-            );
+            service.storage =
+                volume::locate(&source.json, &spec, tasks, &slots, &self.candidates, self.plan, &mut service);
         }
         volume::selection::check_other_users(&self.other_users, &mut service);
         self.find_nodes(tasks, &mut service);

@@ -15,6 +15,8 @@ pub(crate) struct Slots<'a> {
     pub last_nodes: Vec<(u64, Option<&'a Node>)>,
     /// The slots whose last task neither runs nor has completed. It may never have run on its node.
     pub failing: Vec<u64>,
+    /// The slot and the id of the node of each task that has started.
+    pub history: Vec<(u64, &'a str)>,
     /// Whether other slots could be the current ones as well.
     pub is_ambiguous: bool,
 }
@@ -50,5 +52,7 @@ pub(crate) fn find<'a>(
     }
     let node = |task: &Value| plan.node(text(task, "/NodeID")).filter(|_| has_started(task));
     slots.last_nodes.extend(last.into_iter().map(|((slot, _), (task, _))| (slot, node(task))));
+    let started = tasks.iter().copied().filter(|task| has_started(task));
+    slots.history.extend(started.map(|task| (number(task, "/Slot"), text(task, "/NodeID"))));
     slots
 }

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::*;
 
+mod copies;
 mod identity;
 mod nodes;
 mod risks;
@@ -124,14 +125,14 @@ fn stacks_overlays_and_volumes_connect_services_but_ingress_and_host_do_not() {
 #[test]
 fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
     for (source, tasks, copies, expected) in [
-        ("v", "1:a:failed 1:b:running", "v@a v@b", "db volume v on b, for db.1 Groups: 1 ready"),
+        ("v", "1:a:failed 1:b:running", "v@a v@b", "db volume v on b, for db.1 risk"),
         (
             "v",
             "1:a:failed 1:b:running",
             "v@a v@b",
             "node a: volumes that no replica uses there stay in Docker: v",
         ),
-        ("v", "1:a:running 1:b:failed", "v@a v@b", "db volume v on a, for db.1 Groups"),
+        ("v", "1:a:running 1:b:failed", "v@a v@b", "db volume v on a, for db.1 risk"),
         ("v", "1:a:shutdown 1:b:rejected", "v@a", "db volume v on a, for db.1 warning service"),
         ("v", "2:b:running 5:a:running", "v@a v@b", "v on b, for db.1 volume v on a, for db.2 Groups"),
         ("v", "", "v@b", "db volume v on b, for db.1 warning volume v: its only copy"),
@@ -473,7 +474,9 @@ fn failure_before_a_stop_is_reported_only_if_no_task_ran() {
 #[test]
 fn group_in_both_clusters_or_in_neither_is_partial() {
     for (is_recorded, tasks, running_in_drover, expected) in [
-        (true, "", None, "partial services x warning service x: a switch or revert has not ended"),
+        (true, "", None, "partial services x warning service x: it runs in neither cluster"),
+        (true, "", None, "if it is not needed, run 'docker service rm x'"),
+        (true, "1:a:running", None, "a switch or revert has not ended"),
         (false, "", Some(1), "partial services x warning service x: it is in Drover, but not stopped"),
         (true, "1:a:running", Some(1), "0 switched, 1 partial"),
         (true, "", Some(0), "switched services x warning service x: only 0 of 1 tasks"),

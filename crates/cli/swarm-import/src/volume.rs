@@ -21,7 +21,7 @@ use crate::placement::{self, Candidate};
 use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, is_running, push_new};
 use crate::slot::Slots;
 use crate::template::{OTHER_ID, PlaceholderIds, placeholders};
-use crate::{Backing, Daemon, Level, Node, Plan, Risk};
+use crate::{Backing, Daemon, Level, Node, Plan, Risk, Service};
 
 /// The copy of a volume on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,11 +88,13 @@ pub(crate) fn locate(
     slots: &Slots<'_>,
     candidates: &[Candidate<'_>],
     plan: &Plan,
-    findings: &mut Findings,
+    service: &mut Service,
 ) -> Storage {
     let record = import_state(&source["Spec"]);
     let mut locator = Locator {
-        failing_slots: if record.is_null() { &slots.failing } else { &[] },
+        slots,
+        is_recorded: !record.is_null(),
+        is_imported: service.id.is_some(),
         spec,
         plan,
         last_nodes: slots.last_nodes.clone(),
@@ -102,7 +104,7 @@ pub(crate) fn locate(
             .map(|task| text(task, "/NodeID"))
             .collect(),
         candidates: placement::allowed(spec, candidates),
-        findings,
+        findings: &mut service.findings,
         storage: Storage::default(),
     };
     for mount in &spec.task.container.mounts {
@@ -110,7 +112,9 @@ pub(crate) fn locate(
         locator.check_slots(mount);
         locator.check_backing(mount);
     }
-    locator.check_required_nodes();
+    if !locator.is_imported {
+        locator.check_required_nodes();
+    }
     let mut storage = locator.storage;
     if slots.is_ambiguous && storage.is_used {
         let message = "it has tasks in more slots than it has replicas, so its current data is unknown: \
@@ -136,8 +140,11 @@ pub(crate) fn locate(
 
 /// Collects the [`Storage`] of a service, mount by mount.
 struct Locator<'a> {
-    /// Empty if a switch has recorded the copies.
-    failing_slots: &'a [u64],
+    slots: &'a Slots<'a>,
+    /// Whether a switch has recorded the copies.
+    is_recorded: bool,
+    /// Whether Drover has the service. Tasks in Swarm then say nothing about the nodes and copies that it needs.
+    is_imported: bool,
     spec: &'a ServiceSpec,
     plan: &'a Plan,
     last_nodes: Vec<(u64, Option<&'a Node>)>,
@@ -296,7 +303,7 @@ impl Locator<'_> {
             1 => !last().all(|node| is_allowed(&node.swarm_id)),
             _ => true,
         };
-        if !may_move {
+        if !may_move || self.is_imported {
             return;
         }
         let mut hosts = Vec::new();
@@ -383,8 +390,8 @@ impl Locator<'_> {
         let is_replicated = matches!(self.spec.mode, Mode::Replicated { .. });
         for ((old, node), new) in self.last_nodes.clone().into_iter().zip(1..) {
             self.add_copy(mount, if is_replicated { new } else { old }, node);
-            if node.is_some() && self.failing_slots.contains(&old) {
-                self.check_other_copies(mount, old);
+            if let Some(node) = node.filter(|_| is_replicated && !self.is_recorded && !self.is_imported) {
+                self.check_other_copies(mount, old, node);
             }
         }
         // The volumes of replicas that are scaled down, and of nodes that are drained, are needed later.
@@ -409,22 +416,36 @@ impl Locator<'_> {
         }
     }
 
-    /// Refuses a failing replica that may have left its data behind: each attempt to start creates a copy on its node.
-    fn check_other_copies(&mut self, mount: &Mount, slot: u64) {
-        let is_left = |node: &&Node| {
-            let name = |slot| self.expand(mount, slot, Some(node), PlaceholderIds::default());
+    /// Reports a replica that may have left its data behind: each attempt to start creates a copy on its node.
+    fn check_other_copies(&mut self, mount: &Mount, slot: u64, current: &Node) {
+        for node in &self.plan.nodes {
+            let name = |slot, node| self.expand(mount, slot, Some(node), PlaceholderIds::default());
             let is_user = |&(other, last): &(u64, Option<&Node>)| {
-                last.is_some_and(|it| it.swarm_id == node.swarm_id) && name(other) == name(slot)
+                last.is_some_and(|it| it.swarm_id == node.swarm_id) && name(other, node) == name(slot, node)
             };
-            node.has_files(&name(slot)) && !self.last_nodes.iter().any(is_user)
-        };
-        if let Some(node) = self.plan.nodes.iter().find(is_left) {
-            let problem = format!(
-                "has another copy on {}, and replica {slot} does not run: run it on the right node first, or remove the \
-                 outdated copies",
-                node.hostname
-            );
-            self.report(Level::Refused, mount, &problem);
+            let has_copy = node.has_files(&name(slot, node));
+            let may_have_copy = has_copy || node.dockerd.is_none() && current.has_files(&name(slot, current));
+            if !may_have_copy || self.last_nodes.iter().any(is_user) {
+                continue;
+            }
+            let (host, current) = (&node.hostname, &current.hostname);
+            if has_copy && self.slots.failing.contains(&slot) {
+                let problem = format!(
+                    "has another copy on {host}, and replica {slot} does not run: run it on the right node first, or \
+                     remove the outdated copies"
+                );
+                self.report(Level::Refused, mount, &problem);
+            } else if self.slots.history.contains(&(slot, node.swarm_id.as_str())) {
+                let problem = format!(
+                    "is taken from {current}, where it may have started empty, since replica {slot} has also run on \
+                     {host}: check which copy has the data, and run the replica on that node"
+                );
+                self.report(Level::Risk(Risk::AmbiguousVolume), mount, &problem);
+            } else if has_copy {
+                // Swarm keeps only the last few tasks of a slot.
+                let problem = format!("has another copy on {host}, which no replica of this service gets");
+                self.report(Level::Warning, mount, &problem);
+            }
         }
     }
 
@@ -449,7 +470,20 @@ impl Locator<'_> {
             Replica { service: self.spec.name.clone(), slot: if self.spec.mode.is_job() { 0 } else { slot } };
         let mut volume =
             Volume { name, node: String::new(), replicas: Vec::from_iter(is_bound.then_some(replica)) };
+        // A switch creates services after all moves, so what Docker has now is from a later deployment.
+        let is_stray = self.is_imported
+            && !self.spec.mode.has_slots()
+            && node
+                .and_then(|node| node.volume(&volume.name))
+                .is_some_and(|it| it.location == Location::Docker);
         match node {
+            Some(node) if is_stray => {
+                let problem = format!(
+                    "has a copy on {} that the switch did not move: it stays in Docker",
+                    node.hostname
+                );
+                self.report(Level::Warning, mount, &problem);
+            }
             Some(node) if node.dockerd.is_none() || node.has_files(&volume.name) => {
                 volume.node.clone_from(&node.swarm_id);
                 self.storage.copies.push(volume);

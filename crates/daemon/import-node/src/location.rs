@@ -32,7 +32,9 @@ pub(crate) enum Conflict {
     #[error("its directory in dockerd has both _data and _data.moving: remove the one that is not needed")]
     Recreated,
     #[error(
-        "its files are not on this node: if they were moved to another one, bring them back with `drover volume move`"
+        "its files are not on this node: if they were moved to another one, bring them back with `drover volume move`; \
+         if they were deleted, create the directory that `docker volume inspect` shows as Mountpoint on this node, and \
+         restore a backup there or leave it empty"
     )]
     Missing,
     #[error(

@@ -30,7 +30,7 @@ fn next(spec: &Value, assigned: u64, ready: u64, nodes: &[&str]) -> Start {
 
 fn updated(spec: &Value, tasks: u64) -> Value {
     match next(spec, tasks, tasks, &NODES) {
-        Start::Update(spec) => spec,
+        Start::Update(spec) | Start::Release(spec, _) => spec,
         other => panic!("{other:?}"),
     }
 }
@@ -98,4 +98,11 @@ fn volume_that_all_nodes_have_does_not_hide_that_of_a_slot() {
     let stopped = stop(&json!({"Name": "db", "Mode": {"Replicated": {"Replicas": 3}}}), record).unwrap();
 
     assert!(needs_paused_nodes(&stopped, &read(&stopped).unwrap().unwrap(), &["a", "b"]).unwrap());
+}
+
+#[test]
+fn constraints_of_a_replica_with_a_volume_are_removed_only_after_monitoring() {
+    let started = updated(&stopped(&["a"]), 0);
+
+    assert_eq!(next(&started, 1, 1, &NODES), Start::Release(replicated(1), 1));
 }

@@ -5,7 +5,7 @@ use import_json::Location;
 use serde_json::Value;
 use swarm_import::{Group, Level, Node, Volume, is_system_path};
 
-use super::placement::obstacle;
+use super::placement::{obstacle, unconstrained_volume};
 use super::risk::{self, Risk};
 use super::storage;
 use crate::record::{self, Record};
@@ -50,6 +50,9 @@ pub fn run(clusters: Clusters<'_>, group: &Group, services: &[Observation<'_>]) 
         let mut spec = service.swarm.spec().clone();
         record::undo(&mut spec)?;
         storage::check(&check.clusters, group, service, &spec, &mut check.findings);
+        if let Some(record) = &service.record {
+            check.findings.warnings.extend(unconstrained_volume(&spec, &record.volumes, swarm_nodes));
+        }
         // Once the services are removed, the other checks would only keep the group from starting.
         if !is_in_drover {
             continue;

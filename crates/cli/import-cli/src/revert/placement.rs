@@ -1,6 +1,7 @@
 //! Whether Swarm can place a task on a node; pure.
 
 use serde_json::Value;
+use swarm_import::Volume;
 
 use crate::source::{items, text};
 
@@ -8,8 +9,7 @@ use crate::source::{items, text};
 pub fn obstacle(spec: &Value, node: &Value) -> Option<String> {
     let host = text(&node["Description"]["Hostname"]);
     let (state, availability) = (text(&node["Status"]["State"]), text(&node["Spec"]["Availability"]));
-    let mut constraints = items(&spec["TaskTemplate"]["Placement"]["Constraints"]).iter().map(text);
-    if let Some(constraint) = constraints.find(|constraint| meets(node, constraint) == Some(false)) {
+    if let Some(constraint) = unmet_constraint(spec, node) {
         Some(format!("{host} does not meet {constraint}"))
     } else if state != "ready" {
         Some(format!("{host} is {state}"))
@@ -20,6 +20,28 @@ pub fn obstacle(spec: &Value, node: &Value) -> Option<String> {
     } else {
         None
     }
+}
+
+/// Returns a warning if the constraints of a service allow a node without one of its bound volumes.
+/// Availability does not count, since it may change at any time.
+pub fn unconstrained_volume(spec: &Value, volumes: &[Volume], nodes: &[Value]) -> Option<String> {
+    volumes.iter().filter(|volume| !volume.replicas.is_empty()).find_map(|volume| {
+        let has_copy = |node: &Value| volumes.iter().any(|it| it.name == volume.name && node["ID"] == it.node);
+        let own = nodes.iter().find(|node| node["ID"] == volume.node)?;
+        let other = nodes.iter().find(|node| !has_copy(node) && unmet_constraint(spec, node).is_none())?;
+        let [own, other] = [own, other].map(|node| text(&node["Description"]["Hostname"]));
+        Some(format!(
+            "no constraint keeps {} with volume {} on {own}: after the revert, Swarm may replace a task on {other}, \
+             without its data",
+            text(&spec["Name"]),
+            volume.name
+        ))
+    })
+}
+
+fn unmet_constraint<'a>(spec: &'a Value, node: &Value) -> Option<&'a str> {
+    let mut constraints = items(&spec["TaskTemplate"]["Placement"]["Constraints"]).iter().map(text);
+    constraints.find(|constraint| meets(node, constraint) == Some(false))
 }
 
 /// Returns `None` for a constraint that is left to Swarm, such as on an address.

@@ -1,10 +1,11 @@
-//! Whether the tasks that Drover has started keep running.
+//! Whether the tasks that a switch or revert has started keep running.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use client::Context;
 use serde_json::Value;
+use swarm_import::is_running;
 
 use super::observation::ServiceState;
 use super::{Transfer, Wait, report};
@@ -48,6 +49,13 @@ pub fn is_failing(before: &ServiceState, after: &ServiceState, expected: u64) ->
     expected > 0 && after.tasks.iter().filter(has_failed).any(|task| was_incomplete || is_new(task))
 }
 
+/// Counts the tasks that run at both observations, or have completed for good.
+pub fn count_stable(before: &ServiceState, after: &ServiceState) -> u64 {
+    let was_running =
+        |task: &Value| before.tasks.iter().any(|old| old["ID"] == task["ID"] && is_running(old));
+    after.tasks.iter().filter(|task| is_running(task) && was_running(task)).count() as u64 + after.completed()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -55,8 +63,10 @@ mod tests {
     use super::*;
 
     fn state(states: &str) -> ServiceState {
-        let tasks =
-            states.split(' ').zip(0..).map(|(state, id)| json!({"ID": id, "Status": {"State": state}}));
+        let tasks = states
+            .split(' ')
+            .zip(0..)
+            .map(|(state, id)| json!({"ID": id, "DesiredState": "running", "Status": {"State": state}}));
         ServiceState { tasks: tasks.collect(), ..ServiceState::default() }
     }
 
@@ -73,5 +83,18 @@ mod tests {
     fn recovered_service_and_one_that_did_not_run_in_swarm_pass() {
         assert!(!is_failing(&state("failed running"), &state("failed running"), 1));
         assert!(!is_failing(&state("running"), &state("failed"), 0));
+    }
+
+    #[test]
+    fn replaced_task_is_not_stable_whatever_its_exit_status() {
+        for (before, after, stable) in [
+            ("running", "failed", 0),
+            ("running", "failed running", 0),
+            ("running", "complete running", 0),
+            ("running starting", "running running", 1),
+            ("failed running", "failed running", 1),
+        ] {
+            assert_eq!(count_stable(&state(before), &state(after)), stable, "{before}, {after}");
+        }
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, bail};
 use client::{Context, Route};
 use serde_json::Value;
 
+use super::monitor::{MONITOR_PERIOD, count_stable};
 use super::observation::{Observation, ServiceState};
 use super::step::{Goal, Step};
 use super::{Transfer, awaited_start, report};
@@ -83,7 +84,7 @@ impl Transfer<'_> {
         let nodes = get(self.docker, Route::new("/nodes")).await?;
         let active = items(&nodes).iter().filter(|node| node["Spec"]["Availability"] == "active");
         let active: Vec<&str> = active.map(|node| text(&node["ID"])).collect();
-        let mut awaited = None;
+        let (mut awaited, mut started) = (None, Vec::new());
         for Observation { planned, swarm, record, .. } in services {
             let Some(record) = record else { continue };
             match record::start(swarm.spec(), record, swarm.counts(), &active)? {
@@ -93,6 +94,7 @@ impl Transfer<'_> {
                     }
                     self.update(swarm, &spec).await?;
                 }
+                Start::Release(spec, expected) => started.push((swarm, spec, expected)),
                 Start::Wait => awaited = awaited.or_else(|| Some(awaited_start(swarm, "Swarm"))),
                 Start::Ambiguous(slot, node) => {
                     awaited = Some(format!(
@@ -102,6 +104,31 @@ impl Transfer<'_> {
                         name = planned.name
                     ));
                 }
+            }
+        }
+        // Monitoring comes last, so that it delays the start of no other service.
+        if started.len() == services.len() {
+            return self.release_stable(context, &started).await;
+        }
+        Ok(awaited)
+    }
+
+    /// Applies each [`Start::Release`] whose tasks outlast the monitoring period. Returns what another one waits for.
+    async fn release_stable(
+        &self,
+        context: &mut Context,
+        started: &[(&ServiceState, Value, u64)],
+    ) -> Result<Option<String>> {
+        report(context, "Checking that the tasks keep running");
+        tokio::time::sleep(MONITOR_PERIOD).await;
+        let mut awaited = None;
+        for Observation { swarm: after, .. } in self.observe_with_retries(context).await? {
+            match started.iter().find(|(before, ..)| before.spec() == after.spec()) {
+                Some((before, spec, expected)) if count_stable(before, &after) >= *expected => {
+                    self.update(&after, spec).await?;
+                }
+                _ if record::read(after.spec())?.is_some() => awaited = Some(awaited_start(&after, "Swarm")),
+                _ => {}
             }
         }
         Ok(awaited)

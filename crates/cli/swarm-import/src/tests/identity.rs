@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn history_of_a_scaled_down_slot_is_no_replica() {
     for (source, replicas, tasks, expected) in [
-        ("v", 1, "1:a:failed 2:b:running", "db volume v on b, for db.1 Groups: 1 ready"),
+        ("v", 1, "1:a:failed 2:b:running", "db volume v on b, for db.1 warning"),
         ("v", 1, "1:a:failed 1:b:starting", "has another copy on a, and replica 1 does not run"),
         ("v", 1, "1:a:shutdown 1:b:failed", "1 refused"),
         ("v", 1, "1:a:failed 2:b:failed 2:b:ready", "has another copy on a, and replica 2 does not run"),

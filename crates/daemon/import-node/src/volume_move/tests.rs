@@ -137,7 +137,7 @@ fn two_copies_with_files_or_none_block_a_move() {
         ("_data.moving=a own=b", "each have a volume"),
         ("_data=a _data.moving=b", "both _data and _data.moving"),
         ("_data.outdated=a", "not on this node"),
-        ("own=", "not on this node"),
+        ("own=", "restore a backup"),
     ] {
         let host = Host::new(SAME_MOUNT, state);
 

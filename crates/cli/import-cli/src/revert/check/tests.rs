@@ -19,6 +19,7 @@ struct Switched {
 fn spec(name: &str, source: &str) -> Value {
     let kind = if source.starts_with('/') { "bind" } else { "volume" };
     json!({"Name": name, "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"Networks": [{"Target": "net"}],
+        "Placement": {"Constraints": ["node.id==a"]},
         "ContainerSpec": {"Image": "db", "Mounts": [{"Type": kind, "Source": source, "Target": "/data"}]}}})
 }
 
@@ -114,7 +115,12 @@ fn own_tasks_and_unused_nodes_are_no_obstacle() {
     let found = findings(|state| {
         state.mount("db");
         state.mount("removed");
-        state.constrain(&["node.labels.disk == SSD", "engine.labels.x!=y", "node.ip==10.0.0.0/8"]);
+        state.constrain(&[
+            "node.labels.disk == SSD",
+            "engine.labels.x!=y",
+            "node.ip==10.0.0.0/8",
+            "node.id!=b",
+        ]);
         state.swarm_nodes[1]["Spec"]["Availability"] = json!("drain");
     });
 
@@ -319,4 +325,17 @@ fn other_image_under_the_same_tag_gets_a_warning() {
 
         assert_eq!(found.warnings.len(), warnings, "{old} {new}: {found:?}");
     }
+}
+
+#[test]
+fn volume_that_no_constraint_protects_gets_a_warning() {
+    let found = findings(|state| {
+        state.constrain(&[]);
+        state.swarm_nodes[1]["Spec"]["Availability"] = json!("pause");
+    });
+
+    assert!(
+        matches!(&found.warnings[..], [only] if only.contains("keeps db with volume data on a")),
+        "{found:?}"
+    );
 }
