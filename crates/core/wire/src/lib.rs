@@ -5,6 +5,7 @@
 //! * [`entry`], [`outcome`], [`snapshot`]: the encoding of Raft log entries, of the results of applying them, and of
 //!   snapshots.
 //! * [`assignment`]: the assignments of a node, as items with keys; [`journal`]: the state that an agent persists.
+//! * [`framing`]: gRPC frames from parts that are encoded once for many sessions.
 //! * `From<&model::X> for pb::X` and `TryFrom<pb::X> for model::X`: conversions that cover every field, and whose
 //!   [`Error`] names the invalid one.
 //!
@@ -15,6 +16,7 @@ mod convert;
 pub mod entry;
 mod error;
 mod field;
+pub mod framing;
 pub mod journal;
 pub mod legacy;
 pub mod outcome;
