@@ -14,6 +14,8 @@ const MISSED_HEARTBEATS_MAX: u32 = 3;
 const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
 /// The further time for that: an agent notices the failure after a stall, and then opens a session.
 const FAILOVER_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
+/// The further time for each full hundred nodes, which may all reconnect at once.
+const FAILOVER_TIME_PER_100_NODES: Duration = Duration::from_millis(200);
 /// The usual delay of a heartbeat from a distant node: it waits for the previous call to the leader, and a retransmission.
 const DELAY_ROUND_TRIPS: u32 = 3;
 /// The time that a new node has for its first heartbeat. Its distance is not known before.
@@ -103,9 +105,11 @@ impl Liveness {
             .nodes()
             .filter_map(|node| Some((node.id, self.manager_silence(node, period, now)?)))
             .collect();
+        let reconnect_time = FAILOVER_TIME_PER_100_NODES * (view.node_count() / 100) as u32;
         let changed_nodes = view.nodes().filter_map(|node| {
-            let failover_timeout =
-                period * MISSED_HEARTBEATS_MAX_FAILOVER + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
+            let failover_timeout = period * MISSED_HEARTBEATS_MAX_FAILOVER
+                + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS
+                + reconnect_time;
             let is_failover = !self.last_heartbeats.contains_key(&node.id)
                 || silent_managers
                     .iter()
@@ -240,6 +244,16 @@ mod tests {
         let mut down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
 
         assert_eq!([13, 14, 16, 17].map(&mut down_at), [0, 1, 1, 2]);
+    }
+
+    #[test]
+    fn nodes_of_a_large_cluster_get_more_time_to_reach_a_new_leader() {
+        let view = testkit::notation::parse(
+            &(0..1000).map(|number| format!("node n{number}\n")).collect::<String>(),
+        );
+        let mut liveness = Liveness::new(Timestamp(0));
+
+        assert_eq!([8, 9].map(|now| liveness.changes(&view, Timestamp(now * SECOND)).len()), [0, 1000]);
     }
 
     #[test]

@@ -9,8 +9,9 @@ use model::{NodeDescription, NodeId, TaskId, TaskStatus};
 use store::{Change, Object, View};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-/// The maximum number of queued reports. When the queue is full, sessions wait and stop reading.
-const QUEUE_CAPACITY: usize = 1024;
+/// The maximum number of queued reports. When the queue is full, sessions wait and stop reading, also heartbeats. So it has
+/// room for a description and a batch of statuses from each node of a large cluster.
+const QUEUE_CAPACITY: usize = 32 << 10;
 /// The maximum size of the queued messages in KiB: four of the largest.
 const QUEUE_KIB_MAX: u32 = 64 << 10;
 /// The maximum size of an object with a reported status. An object that exceeds the size of a log entry would block
@@ -21,7 +22,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A report of a node.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "a full queue takes 400 KB")]
+#[expect(clippy::large_enum_variant, reason = "a full queue takes 13 MB")]
 pub(crate) enum Report {
     /// The statuses of tasks. `stored` is notified when they are committed.
     Statuses { node: NodeId, statuses: Vec<(TaskId, TaskStatus)>, stored: oneshot::Sender<()> },
