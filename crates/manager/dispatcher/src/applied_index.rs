@@ -5,7 +5,7 @@
 //! its peers, so that this works independently of the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use consensus::Proposer;
@@ -19,10 +19,12 @@ use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::assignment::ManagerAddresses;
-use crate::progress::AssignmentProgress;
+use crate::progress::Progress;
 
 /// The minimum time between two computations, so that a burst of changes causes only one.
 const DEBOUNCE: Duration = Duration::from_millis(1);
+/// The further time for each node, since a computation visits all.
+const DEBOUNCE_PER_NODE: Duration = Duration::from_micros(20);
 /// The pause before a lost stream of another manager is opened again.
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -31,41 +33,25 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 struct ManagerReport {
     /// The log index that all of these nodes have applied.
     log_index: u64,
-    nodes: Arc<BTreeSet<NodeId>>,
+    /// Ordered.
+    nodes: Arc<[NodeId]>,
 }
 
 /// The log indexes applied by the nodes of the cluster.
 #[derive(Clone, Default)]
 pub(crate) struct AppliedIndexes {
-    sessions: Arc<Mutex<Sessions>>,
+    progress: Arc<Mutex<Progress>>,
     changed: Arc<Notify>,
     own_report: watch::Sender<ManagerReport>,
     applied_by_all: watch::Sender<u64>,
 }
 
-#[derive(Default)]
-struct Sessions {
-    last_number: u64,
-    /// The node and applied log index of each session.
-    active: BTreeMap<u64, (NodeId, u64)>,
-}
-
-/// The entry of a session, which is removed when this is dropped.
-pub(crate) struct SessionTracker {
-    applied_indexes: AppliedIndexes,
-    number: u64,
-    progress: AssignmentProgress,
-}
-
 impl AppliedIndexes {
-    /// Starts to track the node of a session.
-    pub fn track(&self, node: NodeId) -> SessionTracker {
-        let number = self.with_sessions(|sessions| {
-            sessions.last_number += 1;
-            sessions.active.insert(sessions.last_number, (node, 0));
-            sessions.last_number
-        });
-        SessionTracker { applied_indexes: self.clone(), number, progress: AssignmentProgress::default() }
+    /// Records an event of a session.
+    pub fn update<T>(&self, event: impl FnOnce(&mut Progress) -> T) -> T {
+        let result = event(&mut self.progress());
+        self.changed.notify_one();
+        result
     }
 
     /// Returns a watch on the log index that all live nodes have applied, which never decreases.
@@ -117,14 +103,17 @@ impl AppliedIndexes {
             while let Ok((address, report)) = report_receiver.try_recv() {
                 update_report(&mut reports, address, report);
             }
-            self.update(&mut reports, views.borrow_and_update().clone());
-            tokio::time::sleep(DEBOUNCE).await;
+            let view = views.borrow_and_update().clone();
+            let pause = DEBOUNCE + DEBOUNCE_PER_NODE * view.node_count() as u32;
+            self.recompute(&reports, view);
+            tokio::time::sleep(pause).await;
         }
     }
 
     /// Recomputes the own report and the cluster-wide log index.
-    fn update(&self, reports: &mut BTreeMap<String, ManagerReport>, view: store::View) {
-        let report = self.with_sessions(|sessions| report(sessions.active.values().copied()));
+    fn recompute(&self, reports: &BTreeMap<String, ManagerReport>, view: store::View) {
+        let (nodes, log_index) = self.progress().summary();
+        let report = ManagerReport { log_index, nodes: nodes.into() };
         self.own_report.send_if_modified(|own_report| {
             let differs = *own_report != report;
             own_report.clone_from(&report);
@@ -132,8 +121,9 @@ impl AppliedIndexes {
         });
         let ready_nodes =
             view.nodes().filter(|node| node.status.state == NodeState::Ready).map(|node| node.id);
-        let reports = || reports.values().chain([&report]);
-        let applied = ready_nodes.map(|node| applied_by_node(node, reports())).min().unwrap_or(view.index());
+        let reports: Vec<_> = reports.values().chain([&report]).collect();
+        let known = *self.applied_by_all.borrow();
+        let applied = applied_by_nodes(known, ready_nodes, &reports).unwrap_or(view.index());
         self.applied_by_all.send_if_modified(|applied_by_all| {
             let grows = *applied_by_all < applied;
             *applied_by_all = applied.max(*applied_by_all);
@@ -141,50 +131,26 @@ impl AppliedIndexes {
         });
     }
 
-    fn with_sessions<T>(&self, operation: impl FnOnce(&mut Sessions) -> T) -> T {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
         // The table is consistent after each operation, so poisoning can be ignored.
-        operation(&mut self.sessions.lock().unwrap_or_else(PoisonError::into_inner))
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl SessionTracker {
-    /// Records an event of the session.
-    pub fn update(&mut self, event: impl FnOnce(&mut AssignmentProgress)) {
-        event(&mut self.progress);
-        let applied = self.progress.applied_index();
-        self.applied_indexes.with_sessions(|sessions| {
-            if let Some((_, log_index)) = sessions.active.get_mut(&self.number) {
-                *log_index = applied;
-            }
-        });
-        self.applied_indexes.changed.notify_one();
+/// Returns the log index that all nodes have applied, at least `known`; `None` without nodes. For each node, the maximum of what
+/// managers report counts: a log index that was applied once stays applied.
+fn applied_by_nodes(
+    known: u64,
+    nodes: impl Iterator<Item = NodeId>,
+    reports: &[&ManagerReport],
+) -> Option<u64> {
+    let mut minimum = None;
+    for node in nodes {
+        let later = reports.iter().filter(|it| it.log_index > known && it.nodes.binary_search(&node).is_ok());
+        let Some(applied) = later.map(|report| report.log_index).max() else { return Some(known) };
+        minimum = Some(applied.min(minimum.unwrap_or(applied)));
     }
-}
-
-impl Drop for SessionTracker {
-    fn drop(&mut self) {
-        self.applied_indexes.with_sessions(|sessions| sessions.active.remove(&self.number));
-        self.applied_indexes.changed.notify_one();
-    }
-}
-
-/// Returns the report on these sessions. If a node has two sessions, one of them is stale and has not been closed
-/// yet, so the later log index counts.
-fn report(sessions: impl Iterator<Item = (NodeId, u64)>) -> ManagerReport {
-    let mut log_indexes: BTreeMap<NodeId, u64> = BTreeMap::new();
-    for (node, applied) in sessions {
-        let log_index = log_indexes.entry(node).or_default();
-        *log_index = applied.max(*log_index);
-    }
-    let log_index = log_indexes.values().min().copied().unwrap_or_default();
-    ManagerReport { log_index, nodes: Arc::new(log_indexes.into_keys().collect()) }
-}
-
-/// Returns the log index that a node has applied, the maximum of what managers report. A log index that was applied
-/// once stays applied.
-fn applied_by_node<'a>(node: NodeId, reports: impl Iterator<Item = &'a ManagerReport>) -> u64 {
-    let log_indexes = reports.filter(|report| report.nodes.contains(&node)).map(|report| report.log_index);
-    log_indexes.max().unwrap_or_default()
+    minimum
 }
 
 fn update_report(
@@ -220,10 +186,12 @@ async fn receive_reports(
     reports: &mpsc::UnboundedSender<(String, Option<ManagerReport>)>,
 ) -> Result<(), Status> {
     let mut messages = client.watch_settled(pb::WatchAppliedRequest {}).await?.into_inner();
-    let mut nodes = Arc::new(BTreeSet::new());
+    let mut nodes = Arc::<[NodeId]>::default();
     while let Some(pb::AppliedByNodes { log_index, nodes: changed }) = messages.message().await? {
         if let Some(changed) = changed {
-            nodes = Arc::new(changed.ids.into_iter().map(NodeId::from).collect());
+            let mut ids: Vec<_> = changed.ids.into_iter().map(NodeId::from).collect();
+            ids.sort_unstable();
+            nodes = ids.into();
         }
         let report = ManagerReport { log_index, nodes: nodes.clone() };
         if reports.send((address.to_owned(), Some(report))).is_err() {
@@ -242,30 +210,15 @@ mod tests {
     }
 
     #[test]
-    fn manager_reports_the_log_index_of_its_slowest_node() {
-        let cases = [
-            (vec![], 0, 0),
-            (vec![(1, 9), (2, 7)], 7, 2),
-            (vec![(1, 9), (1, 3)], 9, 1),
-            (vec![(1, 9), (2, 0)], 0, 2),
-        ];
-
-        for (sessions, log_index, nodes) in cases {
-            let report = report(sessions.iter().map(|(id, log_index)| (node(*id), *log_index)));
-
-            assert_eq!((report.log_index, report.nodes.len()), (log_index, nodes), "{sessions:?}");
-        }
-    }
-
-    #[test]
     fn applied_index_of_a_node_is_the_highest_that_any_manager_reports() {
         let reports = [
-            ManagerReport { log_index: 5, nodes: Arc::new([node(1), node(2)].into()) },
-            ManagerReport { log_index: 8, nodes: Arc::new([node(2)].into()) },
+            ManagerReport { log_index: 5, nodes: [node(1), node(2)].into() },
+            ManagerReport { log_index: 8, nodes: [node(2)].into() },
         ];
 
-        let log_indexes = [1, 2, 3].map(|id| applied_by_node(node(id), reports.iter()));
+        let log_indexes =
+            [1..2, 2..3, 1..3, 1..4].map(|ids| applied_by_nodes(3, ids.map(node), &reports.each_ref()));
 
-        assert_eq!(log_indexes, [5, 8, 0], "no manager reports on the third");
+        assert_eq!(log_indexes, [5, 8, 5, 3].map(Some), "no manager reports on the third");
     }
 }

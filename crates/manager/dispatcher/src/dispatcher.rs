@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use consensus::Proposer;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt, stream};
 use identity::{GrpcStream, Tls};
-use model::{NodeId, TaskId, Timestamp};
+use model::{NodeId, NodeState, TaskId, Timestamp};
 use store::View;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -22,7 +24,10 @@ use wire::pb::manager_message::Kind as MessageKind;
 use crate::applied_index::AppliedIndexes;
 use crate::assignment::ManagerAddresses;
 use crate::caller;
+use crate::encoded_response::{EncodedBody, EncodedMessage, EncodedResponses};
+use crate::fan_out::{FanOut, FanOutHandle};
 use crate::heartbeats::{self, HeartbeatSender};
+use crate::isolation;
 use crate::legacy;
 use crate::liveness::SilentNodes;
 use crate::liveness_monitor::LivenessMonitor;
@@ -34,8 +39,10 @@ use crate::revocation::Revocation;
 use crate::session::{self, Session};
 use crate::stream_broker::{self, ConnectError, MESSAGE_QUEUE_CAPACITY, NodeStream, StreamBroker};
 
-/// The maximum number of queued messages to an agent. When the queue is full, the session waits.
-const OUTBOX_CAPACITY: usize = 256;
+/// The maximum number of queued requests to an agent, such as for logs.
+const REQUEST_QUEUE_CAPACITY: usize = 256;
+/// The same for other messages. Further assignments wait where a complete set can replace them.
+const OUTBOX_CAPACITY: usize = 4;
 /// The maximum size of a message from an agent: a batch of 100,000 statuses of about 150 bytes.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
@@ -63,6 +70,8 @@ pub struct Dispatcher {
     tls: Tls,
     clock: fn() -> Timestamp,
     managers: watch::Receiver<ManagerAddresses>,
+    fan_out: FanOutHandle,
+    isolation: watch::Receiver<Option<&'static str>>,
     reports: ReportSender,
     heartbeats: HeartbeatSender,
     report_digests: ReportDigests,
@@ -98,20 +107,26 @@ impl Dispatcher {
         let applied_indexes = AppliedIndexes::default();
         let applied_indexes_loop =
             applied_indexes.clone().run(proposer.clone(), tls.clone(), managers.clone());
-        let loops = async move {
-            tokio::join!(
-                report_batcher.run(),
-                liveness_monitor.run(),
-                applied_indexes_loop,
-                revocation.run()
-            );
-        };
+        let (fan_out, fan_out_loop) = FanOut::new(applied_indexes.clone());
+        let (isolation_sender, isolation) = watch::channel(None);
+        let loops = [
+            report_batcher.run().boxed(),
+            liveness_monitor.run().boxed(),
+            applied_indexes_loop.boxed(),
+            revocation.run().boxed(),
+            fan_out_loop.run(proposer.views(), managers.clone()).boxed(),
+            isolation::run(proposer.statuses(), proposer.raft().latency().clone(), isolation_sender).boxed(),
+        ];
+        // Separate tasks, so that a long round of assignments does not delay heartbeats.
+        let loops = async move { drop(JoinSet::from_iter(loops).join_all().await) };
         (
             Self {
                 proposer,
                 tls,
                 clock,
                 managers,
+                fan_out,
+                isolation,
                 reports,
                 heartbeats,
                 report_digests,
@@ -127,8 +142,8 @@ impl Dispatcher {
     }
 
     /// Returns the gRPC service.
-    pub fn service(&self) -> DispatcherServer<Self> {
-        DispatcherServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    pub fn service(&self) -> EncodedResponses<DispatcherServer<Self>> {
+        EncodedResponses(DispatcherServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
 
     /// Returns a watch on the log index up to which all live nodes have applied changes of networks and published ports.
@@ -239,11 +254,22 @@ fn tasks_by_node(proposer: &Proposer, query: &pb::LogQuery) -> BTreeMap<NodeId, 
     tasks
 }
 
+/// Returns the messages of a session and the requests to its agent, until the session ends.
+fn merge(
+    mut of_session: mpsc::Receiver<EncodedMessage>,
+    mut requests: mpsc::Receiver<pb::ManagerMessage>,
+) -> impl Stream<Item = EncodedMessage> {
+    stream::poll_fn(move |context| match requests.poll_recv(context) {
+        Poll::Ready(Some(request)) => Poll::Ready(Some(vec![wire::framing::frame(&request)])),
+        Poll::Ready(None) | Poll::Pending => of_session.poll_recv(context),
+    })
+}
+
 type Responses<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl dispatcher_server::Dispatcher for Dispatcher {
-    type SessionStream = Responses<pb::ManagerMessage>;
+    type SessionStream = stream::Empty<Result<pb::ManagerMessage, Status>>;
     type WatchSettledStream = Responses<pb::AppliedByNodes>;
     type LogsStream = Responses<pb::LogRecord>;
     type PublishLogsStream = Responses<pb::LogAcknowledgement>;
@@ -262,37 +288,37 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::permission_denied(format!("node {node} is not part of this cluster")));
         }
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
-        let welcome = session::welcome(node, &view);
-        let kind = pb::manager_message::Kind::Welcome(welcome.clone());
-        outbox
-            .try_send(pb::ManagerMessage { kind: Some(kind) })
-            .map_err(|_| Status::internal("a new queue has room for its first message"))?;
+        let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
+        let (welcome, log_index) = (session::welcome(node, &view), view.index());
+        let first = session::encode(MessageKind::Welcome(welcome.clone()));
         let session = Session {
-            node,
+            id: self.applied_indexes.update(|progress| progress.open(node)),
             proposer: self.proposer.clone(),
-            managers: self.managers.clone(),
+            views: self.proposer.views(),
+            fan_out: self.fan_out.clone(),
+            isolation: self.isolation.clone(),
             reports: self.reports.clone(),
             heartbeats: self.heartbeats.clone(),
             report_digests: self.report_digests.clone(),
             applied_indexes: self.applied_indexes.clone(),
-            outbox: outbox.clone(),
-            welcome,
+            outbox,
         };
-        self.logs.add_session(node, outbox.clone());
+        self.logs.add_session(node, request_sender.clone());
         let logs = self.logs.clone();
-        let (result, failure) = mpsc::channel(1);
         // Ends with the incoming stream, which the server drops when the connection closes.
-        drop(tokio::spawn(async move {
-            let ended = session.run(request.into_inner()).await;
-            logs.remove_session(node, &outbox);
-            if let Err(status) = ended {
-                tracing::debug!(%node, %status, "session ended");
-                let _agent_gone = result.send(Err(status)).await;
-            }
-        }));
-        let messages = ReceiverStream::new(outgoing).map(Ok);
-        let messages = futures_util::stream::select(messages, ReceiverStream::new(failure));
-        Ok(Response::new(Box::pin(messages)))
+        let ended = tokio::spawn(async move {
+            let ended = session.run(request.into_inner(), welcome, log_index).await;
+            logs.remove_session(node, &request_sender);
+            ended.inspect_err(|status| tracing::debug!(%node, %status, "session ended"))
+        });
+        let status = ended.map(|ended| match ended {
+            Ok(result) => result.err().unwrap_or_else(|| Status::ok("")),
+            Err(error) => Status::internal(error.to_string()),
+        });
+        let messages = stream::iter([first]).chain(merge(outgoing, requests));
+        let mut response = Response::new(stream::empty());
+        response.extensions_mut().insert(EncodedBody::new(messages, status));
+        Ok(response)
     }
 
     async fn relay(&self, request: Request<pb::RelayRequest>) -> Result<Response<pb::RelayResponse>, Status> {
@@ -317,8 +343,9 @@ impl dispatcher_server::Dispatcher for Dispatcher {
                 self.report_digests.insert(node.id, digest);
             }
         }
-        let nodes = live.iter().filter_map(|node| node.parse().ok());
-        nodes.filter(|node| view.node(*node).is_some()).for_each(|node| self.heartbeats.send(node));
+        for node in live.iter().filter_map(|id| view.node(id.parse().ok()?)) {
+            self.heartbeats.send(node.id, node.status.state == NodeState::Ready);
+        }
         let round_trip_max_ms = self.latency().to_any_node().as_millis() as u32;
         Ok(Response::new(pb::RelayResponse { round_trip_max_ms }))
     }

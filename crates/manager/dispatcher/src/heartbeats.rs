@@ -31,18 +31,19 @@ pub(crate) fn channel() -> (HeartbeatSender, HeartbeatReceiver) {
 }
 
 impl HeartbeatSender {
-    /// Queues a heartbeat of a node.
-    pub fn send(&self, node: NodeId) {
-        self.nodes.lock().insert(node);
-        // A full channel wakes the receiver all the same, and a closed one belongs to a manager that stops.
-        let _already_woken = self.wake.try_send(());
+    /// Queues a heartbeat of a node. It wakes the receiver only if the node is not ready.
+    pub fn send(&self, node: NodeId, is_ready: bool) {
+        if self.nodes.lock().insert(node) && !is_ready {
+            // A full channel wakes the receiver all the same, and a closed one belongs to a manager that stops.
+            let _already_woken = self.wake.try_send(());
+        }
     }
 }
 
 impl HeartbeatReceiver {
-    /// Waits for heartbeats and returns their nodes; `None` once all senders are gone.
-    pub async fn recv(&mut self) -> Option<BTreeSet<NodeId>> {
-        self.woken.recv().await.map(|()| self.drain())
+    /// Waits for the heartbeat of a node that is not ready; `None` once all senders are gone.
+    pub async fn wait_for_unready_node(&mut self) -> Option<()> {
+        self.woken.recv().await
     }
 
     /// Returns the nodes whose heartbeats are queued, without waiting.
@@ -66,13 +67,15 @@ mod tests {
     async fn node_is_queued_once_for_any_number_of_heartbeats() {
         let (sender, mut receiver) = channel();
         for at in 0..10_000 {
-            sender.send(NodeId::from_bits(at % 2));
+            sender.send(NodeId::from_bits(at % 2), true);
         }
 
-        assert_eq!(receiver.recv().await, Some([0, 1].map(NodeId::from_bits).into()));
-        sender.send(NodeId::from_bits(7));
-        assert_eq!(receiver.recv().await, Some([NodeId::from_bits(7)].into()));
+        assert!(receiver.woken.is_empty());
+        assert_eq!(receiver.drain(), [0, 1].map(NodeId::from_bits).into());
+        sender.send(NodeId::from_bits(7), false);
+        assert_eq!(receiver.wait_for_unready_node().await, Some(()));
+        assert_eq!(receiver.drain(), [NodeId::from_bits(7)].into());
         drop(sender);
-        assert_eq!(receiver.recv().await, None);
+        assert_eq!(receiver.wait_for_unready_node().await, None);
     }
 }

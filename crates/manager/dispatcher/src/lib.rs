@@ -3,7 +3,6 @@
 //! the task. It also relays task logs, and connections to the Engine APIs of nodes.
 //!
 //! * [`Dispatcher`] serves the sessions and runs the associated background loops.
-//! * [`complete`] and [`difference`] compute the assignments of a node.
 //! * [`Liveness`] detects failed nodes by their heartbeats.
 //!
 //! It never decides what should run, and never changes specs or the decisions of the planner.
@@ -12,14 +11,18 @@ mod applied_index;
 mod assignment;
 mod caller;
 mod dispatcher;
+mod encoded_response;
+mod fan_out;
 mod heartbeats;
 mod hello;
+mod isolation;
 pub mod legacy;
 mod liveness;
 mod liveness_monitor;
 mod log_broker;
 mod log_collector;
 mod log_cursor;
+mod pacing;
 mod progress;
 mod report_batcher;
 mod report_digests;
@@ -27,8 +30,8 @@ mod revocation;
 mod session;
 mod stream_broker;
 
-pub use assignment::{AssignmentInput, ManagerAddresses};
-pub use assignment::{complete, difference};
+pub use assignment::ManagerAddresses;
 pub use dispatcher::{Dispatcher, LogOptions};
+pub use encoded_response::EncodedResponses;
 pub use liveness::Liveness;
 pub use stream_broker::ConnectError;

@@ -28,6 +28,8 @@ const SUSPENSION_MAX: Duration = Duration::from_secs(2);
 const HEARTBEAT_AGE_MAX: Duration = Duration::from_secs(2);
 /// The interval of calls without heartbeats. As the next leader, this manager needs to know how distant nodes can be.
 const FORWARD_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// Larger clusters are checked only once per period, since a check visits all nodes.
+const IMMEDIATE_CHECK_NODES_MAX: usize = 100;
 /// The timeout of calls to the leader.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -60,26 +62,14 @@ impl LivenessMonitor {
         let mut tick = tokio::time::interval(PERIOD);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
+            let is_small = self.proposer.view().node_count() <= IMMEDIATE_CHECK_NODES_MAX;
             tokio::select! {
-                received = self.heartbeats.recv() => match received {
-                    Some(nodes) => {
-                        // A node that becomes ready does not have to wait for the next tick.
-                        let is_new = |node: &&NodeId| !recent.contains_key(*node);
-                        let has_unready_node = nodes.iter().filter(is_new).any(|node| self.is_unready(*node));
-                        record(&mut recent, nodes, (self.clock)());
-                        if has_unready_node {
-                            self.process_heartbeats(&mut role, &mut recent).await;
-                        }
-                    }
-                    None => return,
-                },
-                _ = tick.tick() => self.process_heartbeats(&mut role, &mut recent).await,
+                // A node that becomes ready does not have to wait for the next tick.
+                woken = self.heartbeats.wait_for_unready_node(), if is_small => if woken.is_none() { return },
+                _ = tick.tick() => {}
             }
+            self.process_heartbeats(&mut role, &mut recent).await;
         }
-    }
-
-    fn is_unready(&self, node: NodeId) -> bool {
-        self.proposer.view().node(node).is_some_and(|node| node.status.state != model::NodeState::Ready)
     }
 
     async fn process_heartbeats(&mut self, role: &mut MonitorRole, recent: &mut RecentHeartbeats) {
@@ -96,8 +86,10 @@ impl LivenessMonitor {
                 if *term == status.term && (*last_check..last_check.plus(suspension_max)).contains(&now) =>
             {
                 liveness.set_round_trip_max(latency.to_any_node());
+                let is_lan = latency.to_any_node().is_zero();
                 for node in std::mem::take(recent).into_keys() {
-                    liveness.set_round_trip(node, latency.to_node(&node.to_string()).max(to_managers));
+                    let round_trip = if is_lan { Duration::ZERO } else { latency.to_node(&node.to_string()) };
+                    liveness.set_round_trip(node, round_trip.max(to_managers));
                     liveness.record_heartbeat(node, now);
                 }
                 self.silent_nodes.send_replace(Some(liveness.silent_nodes(&self.proposer.view(), now)));
@@ -154,12 +146,12 @@ async fn forward_heartbeats(
     digests: &ReportDigests,
     latency: &Latency,
 ) {
-    let round_trip = |node_id: String| {
-        let round_trip_ms = latency.to_node(&node_id).as_millis() as u32;
-        (round_trip_ms > 0).then_some(pb::NodeRoundTrip { node_id, round_trip_ms })
+    let round_trip = |node_id: &String| {
+        let round_trip_ms = latency.to_node(node_id).as_millis() as u32;
+        (round_trip_ms > 0).then(|| pb::NodeRoundTrip { node_id: node_id.clone(), round_trip_ms })
     };
-    let round_trips = recent.keys().map(NodeId::to_string).filter_map(round_trip).collect();
-    let live = recent.keys().map(NodeId::to_string).collect();
+    let live: Vec<_> = recent.keys().map(NodeId::to_string).collect();
+    let round_trips = live.iter().filter_map(round_trip).collect();
     let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
     let reports = digests.take().into_iter().map(report).collect();
     let limit = TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;

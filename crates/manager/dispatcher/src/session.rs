@@ -4,114 +4,183 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use consensus::Proposer;
-use identity::Latency;
-use model::{NodeId, TaskId, TaskStatus};
+use model::{NodeId, NodeState, TaskId, TaskStatus};
 use store::View;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tonic::{Status, Streaming};
-use wire::assignment::Assignment;
-use wire::pb;
 use wire::pb::agent_message::Kind as AgentKind;
+use wire::pb::manager_message::Kind as ManagerKind;
+use wire::{framing, pb};
 
-use crate::applied_index::{AppliedIndexes, SessionTracker};
-use crate::assignment::{self, AssignmentInput, ManagerAddresses};
+use crate::applied_index::AppliedIndexes;
+use crate::encoded_response::EncodedMessage;
+use crate::fan_out::{Event, FanOutHandle};
 use crate::heartbeats::HeartbeatSender;
 use crate::hello::{self, Hello};
+use crate::progress::SessionId;
 use crate::report_batcher::{self, Report, ReportSender};
 use crate::report_digests::ReportDigests;
 
-/// The time for which sessions continue without a leader: longer than an election, shorter than the time after which
-/// the nodes would be considered down.
-const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 2500 });
 /// The maximum number of reports of a node that wait to be committed, so that one node cannot fill the queue. Beyond
 /// it, the session stops reading.
 const PENDING_REPORTS_MAX: usize = 64;
 
 /// The state and channels of a session.
 pub(crate) struct Session {
-    pub node: NodeId,
+    pub id: SessionId,
     pub proposer: Proposer,
-    pub managers: watch::Receiver<ManagerAddresses>,
+    pub views: watch::Receiver<View>,
+    pub fan_out: FanOutHandle,
+    /// The reason to end all sessions.
+    pub isolation: watch::Receiver<Option<&'static str>>,
     pub reports: ReportSender,
     pub heartbeats: HeartbeatSender,
     pub report_digests: ReportDigests,
-    /// The log indexes that its node has applied.
     pub applied_indexes: AppliedIndexes,
-    pub outbox: mpsc::Sender<pb::ManagerMessage>,
-    /// The last welcome message sent to the agent.
-    pub welcome: pb::Welcome,
-}
-
-/// The state that was last sent to the node.
-struct SentState {
-    view: View,
-    managers: ManagerAddresses,
-    sequence: u64,
-    tracker: SessionTracker,
-    /// The log indexes that all nodes have to apply before the node may stop tasks, oldest first.
-    awaited_indexes: VecDeque<u64>,
-    /// A request for leases, and the log index that has to be sent before its grant.
-    due_grant: Option<(u64, u64)>,
+    pub outbox: mpsc::Sender<EncodedMessage>,
 }
 
 impl Session {
-    /// Serves the session until the agent disconnects or sends an invalid message.
-    pub async fn run(mut self, mut incoming: Streaming<pb::AgentMessage>) -> Result<(), Status> {
-        let mut views = self.proposer.views();
-        let mut applied_by_all = self.applied_indexes.applied_by_all();
-        let mut last_hello = self.receive_required_hello(&mut incoming).await?;
-        let mut sent_state = self.send_complete(&mut views).await?;
+    /// Serves the session until the agent disconnects or sends an invalid message. The agent has got `welcome`, and gets no
+    /// assignments from before `log_index`.
+    pub async fn run(
+        self,
+        mut incoming: Streaming<pb::AgentMessage>,
+        welcome: pb::Welcome,
+        log_index: u64,
+    ) -> Result<(), Status> {
+        let mut isolation = self.isolation.clone();
+        let is_isolated = async { isolation.wait_for(Option::is_some).await.ok().and_then(|reason| *reason) };
+        let exchange = async {
+            let hello = self.receive_required_hello(&mut incoming).await?;
+            // Heartbeats are read also while a slow link takes the assignments.
+            tokio::select! {
+                result = self.receive(incoming, hello) => result,
+                result = self.send_assignments(welcome, log_index) => result,
+            }
+        };
+        tokio::select! {
+            reason = is_isolated => Err(reason.map_or_else(stopping, Status::unavailable)),
+            result = exchange => result,
+        }
+    }
+
+    async fn receive(
+        &self,
+        mut incoming: Streaming<pb::AgentMessage>,
+        mut last_hello: Option<Hello>,
+    ) -> Result<(), Status> {
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
         let mut lease_reads = JoinSet::new();
-        let connection_lost =
-            wait_for_isolation(self.proposer.statuses(), self.proposer.raft().latency().clone());
-        tokio::pin!(connection_lost);
+        while let Some(message) = incoming.message().await? {
+            let Some(kind) = message.kind else { continue };
+            let needs_repeat = self.record_heartbeat(&kind, last_hello.as_ref())?;
+            match kind {
+                AgentKind::Hello(hello) => {
+                    let hello = last_hello.insert(Hello::parse(self.id.node, hello)?);
+                    self.report(hello.to_report(), hello.size_bytes).await?;
+                }
+                AgentKind::Heartbeat(heartbeat) => {
+                    if let Some(digest) = heartbeat.report_digest {
+                        self.report_digests.insert(self.id.node, digest);
+                    }
+                    if let Some(hello) = last_hello.as_ref().filter(|_| needs_repeat) {
+                        self.report(hello.to_report(), hello.size_bytes).await?;
+                    }
+                }
+                AgentKind::Applied(applied) => {
+                    self.applied_indexes.update(|progress| progress.applied(self.id, applied.log_index));
+                }
+                AgentKind::LeaseRequest(request) => {
+                    // The agent repeats a request that is dropped.
+                    if lease_reads.is_empty() || lease_reads.try_join_next().is_some() {
+                        lease_reads.spawn(self.grant_lease(request.sequence));
+                    }
+                }
+                AgentKind::Statuses(batch) => self.report_statuses(batch, &mut pending_commits).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts any message as a heartbeat, and returns `true` if the hello has to be stored again.
+    fn record_heartbeat(&self, kind: &AgentKind, hello: Option<&Hello>) -> Result<bool, Status> {
+        let view = self.views.borrow();
+        hello.iter().try_for_each(|hello| hello.check_encryption(&view))?;
+        self.heartbeats.send(
+            self.id.node,
+            view.node(self.id.node).ok_or_else(removed)?.status.state == NodeState::Ready,
+        );
+        Ok(matches!(kind, AgentKind::Heartbeat(_)) && hello.is_some_and(|hello| hello.needs_repeat(&view)))
+    }
+
+    /// Grants a lease after every order to stop from before its request; not without a quorum.
+    fn grant_lease(&self, sequence: u64) -> impl Future<Output = ()> + use<> {
+        let (id, proposer, fan_out) = (self.id, self.proposer.clone(), self.fan_out.clone());
+        async move {
+            if let Ok(view) = proposer.read_linearizable().await {
+                fan_out.grant_lease(id, view.index(), sequence);
+            }
+        }
+    }
+
+    async fn report_statuses(
+        &self,
+        batch: pb::StatusReports,
+        pending_commits: &mut JoinSet<()>,
+    ) -> Result<(), Status> {
+        let (stored, done) = oneshot::channel();
+        let size = wire::size_of(&batch);
+        let statuses = self.filter_own_tasks(parse_statuses(batch.reports)?);
+        self.report(Report::Statuses { node: self.id.node, statuses, stored }, size).await?;
+        let (outbox, sequence) = (self.outbox.clone(), batch.sequence);
+        pending_commits.spawn(async move {
+            if done.await.is_ok() {
+                let _agent_gone =
+                    outbox.send(encode(ManagerKind::Stored(pb::StatusesStored { sequence }))).await;
+            }
+        });
+        while pending_commits.try_join_next().is_some() {}
+        if pending_commits.len() >= PENDING_REPORTS_MAX {
+            pending_commits.join_next().await;
+        }
+        Ok(())
+    }
+
+    async fn send_assignments(&self, mut last_welcome: pb::Welcome, first_index: u64) -> Result<(), Status> {
+        let subscribe = || self.fan_out.subscribe(self.id, first_index).ok_or_else(stopping);
+        let (mut events, mut sequence) = (subscribe()?, 0);
+        let mut applied_by_all = self.applied_indexes.applied_by_all();
+        // The log indexes that all nodes have to apply before the node may stop tasks, oldest first.
+        let mut awaited_indexes = VecDeque::new();
         loop {
-            tokio::select! {
-                reason = &mut connection_lost => return Err(Status::unavailable(reason)),
-                received = incoming.message(), if pending_commits.len() < PENDING_REPORTS_MAX => match received? {
-                    Some(pb::AgentMessage { kind: Some(kind) }) => {
-                        if let AgentKind::Applied(applied) = &kind {
-                            sent_state.tracker.update(|progress| progress.applied(applied.log_index));
-                        }
-                        if let AgentKind::Heartbeat(pb::Heartbeat { report_digest: Some(digest) }) = &kind {
-                            self.report_digests.insert(self.node, *digest);
-                        }
-                        // The agent repeats a request that is dropped.
-                        if let AgentKind::LeaseRequest(request) = &kind && lease_reads.is_empty() {
-                            lease_reads.spawn(read_for_lease(self.proposer.clone(), request.sequence));
-                        }
-                        tokio::select! {
-                            result = self.handle_message(kind, &sent_state.view, &mut last_hello, &mut pending_commits) => result?,
-                            // Without a leader there may be no room for its report.
-                            reason = &mut connection_lost => return Err(Status::unavailable(reason)),
-                        }
-                    }
-                    Some(pb::AgentMessage { kind: None }) => {}
-                    None => return Ok(()),
-                },
-                changed = views.changed() => {
-                    changed.map_err(|_| Status::unavailable("this manager is stopping"))?;
-                    self.send_difference(&mut views, &mut sent_state).await?;
+            let event = tokio::select! {
+                event = events.recv() => event,
+                log_index = wait_for_index(&mut applied_by_all, awaited_indexes.front().copied()) => {
+                    awaited_indexes.retain(|awaited_index| *awaited_index > log_index);
+                    self.send(encode(ManagerKind::AppliedByAll(pb::AppliedByAll { log_index }))).await?;
+                    continue;
                 }
-                changed = self.managers.changed() => {
-                    changed.map_err(|_| Status::unavailable("this manager is stopping"))?;
-                    self.send_difference(&mut views, &mut sent_state).await?;
+            };
+            // The complete set replaces the differences that have accumulated.
+            match event.filter(|_| !events.is_closed()) {
+                None => (events, sequence) = (subscribe()?, 0),
+                Some(Event::NodeRemoved) => return Err(removed()),
+                Some(Event::Welcome(welcome)) if *welcome == last_welcome => {}
+                Some(Event::Welcome(welcome)) => {
+                    last_welcome = *welcome;
+                    self.send(encode(ManagerKind::Welcome(last_welcome.clone()))).await?;
                 }
-                log_index = wait_for_index(&mut applied_by_all, sent_state.awaited_indexes.front().copied()) => {
-                    sent_state.awaited_indexes.retain(|awaited_index| *awaited_index > log_index);
-                    self.send(pb::manager_message::Kind::AppliedByAll(pb::AppliedByAll { log_index })).await?;
+                Some(Event::LeaseGrant { sequence }) => {
+                    self.send(encode(ManagerKind::LeaseGrant(pb::LeaseGrant { sequence }))).await?;
                 }
-                Some(read) = lease_reads.join_next() => {
-                    sent_state.due_grant = read.ok().flatten();
-                    self.send_difference(&mut views, &mut sent_state).await?;
-                }
-                Some(stored) = pending_commits.join_next() => {
-                    if let Ok(Some(sequence)) = stored {
-                        self.send(pb::manager_message::Kind::Stored(pb::StatusesStored { sequence })).await?;
-                    }
+                Some(Event::Assignment { log_index, mut update }) => {
+                    awaited_indexes.extend(update.has_stopping_tasks.then_some(log_index));
+                    update.parts.insert(0, framing::assignment_header(sequence, log_index, &update.parts));
+                    sequence += 1;
+                    self.send(update.parts).await?;
                 }
             }
         }
@@ -128,94 +197,10 @@ impl Session {
         let Some(AgentKind::Hello(hello)) = incoming.message().await?.and_then(|first| first.kind) else {
             return Err(Status::invalid_argument("the session does not start with hello"));
         };
-        let hello = Hello::parse(self.node, hello)?;
+        let hello = Hello::parse(self.id.node, hello)?;
         hello.check_encryption(&self.proposer.view())?;
         self.report(hello.to_report(), hello.size_bytes).await?;
         Ok(Some(hello))
-    }
-
-    async fn send_complete(&mut self, views: &mut watch::Receiver<View>) -> Result<SentState, Status> {
-        let view = views.borrow_and_update().clone();
-        let managers = self.managers.borrow_and_update().clone();
-        let items = assignment::complete(AssignmentInput { view: &view, managers: &managers }, self.node);
-        let assignment = Assignment::complete(view.index(), &items);
-        let (tracker, awaited_indexes) = (self.applied_indexes.track(self.node), VecDeque::new());
-        // The first welcome message may come from an older view.
-        self.update_welcome(&view).await?;
-        let mut sent_state =
-            SentState { view, managers, sequence: 0, tracker, awaited_indexes, due_grant: None };
-        self.assign(&mut sent_state, &assignment).await?;
-        sent_state.tracker.update(|progress| progress.all_sent(assignment.log_index));
-        Ok(sent_state)
-    }
-
-    async fn send_difference(
-        &mut self,
-        views: &mut watch::Receiver<View>,
-        sent_state: &mut SentState,
-    ) -> Result<(), Status> {
-        let view = views.borrow_and_update().clone();
-        let managers = self.managers.borrow_and_update().clone();
-        if view.node(self.node).is_none() {
-            return Err(Status::permission_denied("this node was removed from the cluster"));
-        }
-        self.update_welcome(&view).await?;
-        let before = AssignmentInput { view: &sent_state.view, managers: &sent_state.managers };
-        let after = AssignmentInput { view: &view, managers: &managers };
-        if let Some(assignment) = assignment::difference(before, after, self.node, sent_state.sequence + 1) {
-            sent_state.sequence += 1;
-            self.assign(sent_state, &assignment).await?;
-        }
-        sent_state.tracker.update(|progress| progress.all_sent(view.index()));
-        sent_state.view = view;
-        sent_state.managers = managers;
-        if let Some((sequence, _)) =
-            sent_state.due_grant.take_if(|(_, index)| *index <= sent_state.view.index())
-        {
-            self.send(pb::manager_message::Kind::LeaseGrant(pb::LeaseGrant { sequence })).await?;
-        }
-        Ok(())
-    }
-
-    /// Sends another welcome message if its content has changed.
-    async fn update_welcome(&mut self, view: &View) -> Result<(), Status> {
-        let welcome = welcome(self.node, view);
-        if welcome == self.welcome {
-            return Ok(());
-        }
-        self.welcome = welcome.clone();
-        self.send(pb::manager_message::Kind::Welcome(welcome)).await
-    }
-
-    async fn handle_message(
-        &self,
-        kind: AgentKind,
-        view: &View,
-        last_hello: &mut Option<Hello>,
-        pending_commits: &mut JoinSet<Option<u64>>,
-    ) -> Result<(), Status> {
-        last_hello.iter().try_for_each(|hello| hello.check_encryption(view))?;
-        // Every message counts as a heartbeat.
-        self.heartbeats.send(self.node);
-        match kind {
-            AgentKind::Hello(hello) => {
-                let hello = last_hello.insert(Hello::parse(self.node, hello)?);
-                self.report(hello.to_report(), hello.size_bytes).await
-            }
-            AgentKind::Heartbeat(_) => match last_hello.as_ref().filter(|hello| hello.needs_repeat(view)) {
-                Some(hello) => self.report(hello.to_report(), hello.size_bytes).await,
-                None => Ok(()),
-            },
-            AgentKind::Applied(_) | AgentKind::LeaseRequest(_) => Ok(()),
-            AgentKind::Statuses(batch) => {
-                let (stored, done) = oneshot::channel();
-                let size = wire::size_of(&batch);
-                let statuses = self.filter_own_tasks(parse_statuses(batch.reports)?);
-                self.report(Report::Statuses { node: self.node, statuses, stored }, size).await?;
-                pending_commits.spawn(async move { done.await.ok().map(|()| batch.sequence) });
-                Ok(())
-            }
-        }
     }
 
     /// Returns the statuses of tasks that are assigned to the node. Statuses of other tasks must not compete with
@@ -224,34 +209,42 @@ impl Session {
         if mutant::is_active("foreign-status-queued") || mutant::is_active("foreign-status-stored") {
             return statuses;
         }
-        let (view, count) = (self.proposer.view(), statuses.len());
-        statuses.retain(|(task, _)| report_batcher::is_assigned_to(&view, *task, self.node));
+        let (view, count) = (self.views.borrow().clone(), statuses.len());
+        statuses.retain(|(task, _)| report_batcher::is_assigned_to(&view, *task, self.id.node));
         if statuses.len() < count {
             let refused = count - statuses.len();
-            tracing::debug!(node = %self.node, refused, "ignored reports on tasks that are not assigned to the node");
+            tracing::debug!(node = %self.id.node, refused, "ignored reports on tasks that are not assigned to the node");
         }
         statuses
     }
 
     async fn report(&self, report: Report, message_bytes: usize) -> Result<(), Status> {
         let result = self.reports.send(report, message_bytes).await;
-        result.map_err(|report_batcher::Stopping| Status::unavailable("this manager is stopping"))
+        result.map_err(|report_batcher::Stopping| stopping())
     }
 
-    async fn assign(&self, sent_state: &mut SentState, assignment: &Assignment) -> Result<(), Status> {
-        if assignment.affects_networks() {
-            sent_state.tracker.update(|progress| progress.assignment_sent(assignment.log_index));
-        }
-        if assignment.has_stopping_tasks() {
-            sent_state.awaited_indexes.push_back(assignment.log_index);
-        }
-        self.send(pb::manager_message::Kind::Assignment(assignment.into())).await
-    }
-
-    async fn send(&self, kind: pb::manager_message::Kind) -> Result<(), Status> {
-        let message = pb::ManagerMessage { kind: Some(kind) };
+    async fn send(&self, message: EncodedMessage) -> Result<(), Status> {
         self.outbox.send(message).await.map_err(|_| Status::cancelled("the agent has left"))
     }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.fan_out.unsubscribe(self.id);
+        self.applied_indexes.update(|progress| progress.close(self.id));
+    }
+}
+
+pub(crate) fn encode(kind: ManagerKind) -> EncodedMessage {
+    vec![framing::frame(&pb::ManagerMessage { kind: Some(kind) })]
+}
+
+fn stopping() -> Status {
+    Status::unavailable("this manager is stopping")
+}
+
+fn removed() -> Status {
+    Status::permission_denied("this node was removed from the cluster")
 }
 
 /// Returns the welcome message, which is sent at the start of a session and after each change of its content.
@@ -267,11 +260,6 @@ pub(crate) fn welcome(node: NodeId, view: &View) -> pb::Welcome {
     }
 }
 
-/// Returns the request with a log index that contains every order to stop from before it; `None` without a quorum.
-async fn read_for_lease(proposer: Proposer, sequence: u64) -> Option<(u64, u64)> {
-    Some((sequence, proposer.read_linearizable().await.ok()?.index()))
-}
-
 /// Waits until all nodes have applied the assignments up to the awaited log index.
 async fn wait_for_index(applied_by_all: &mut watch::Receiver<u64>, awaited_index: Option<u64>) -> u64 {
     let Some(awaited_index) = awaited_index else { return std::future::pending().await };
@@ -281,26 +269,6 @@ async fn wait_for_index(applied_by_all: &mut watch::Receiver<u64>, awaited_index
         Ok(log_index) => log_index,
         // The manager and this session are stopping.
         Err(_) => std::future::pending().await,
-    }
-}
-
-/// Returns the reason to end a session: this manager has stopped, or was without a leader for too long, so that
-/// heartbeats do not reach a leader.
-async fn wait_for_isolation(
-    mut statuses: watch::Receiver<consensus::Status>,
-    latency: Latency,
-) -> &'static str {
-    loop {
-        let is_lost = |status: &consensus::Status| status.leader.is_none() || status.stopped.is_some();
-        match statuses.wait_for(is_lost).await.map(|status| status.stopped.is_some()) {
-            Ok(false) => {}
-            Ok(true) | Err(_) => return "this manager has stopped",
-        }
-        let leader_or_stop = statuses.wait_for(|status| status.leader.is_some() || status.stopped.is_some());
-        let limit = LEADERLESS_TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
-        if tokio::time::timeout(limit, leader_or_stop).await.is_err() {
-            return "this manager does not hear from a leader";
-        }
     }
 }
 
@@ -314,47 +282,4 @@ fn parse_statuses(reports: Vec<pb::StatusReport>) -> Result<Vec<(TaskId, TaskSta
             Ok((task, status.try_into().map_err(|error: wire::Error| refuse(error.to_string()))?))
         })
         .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use consensus::{Member, MemberRole, Role};
-
-    use super::*;
-
-    fn status(is_led: bool) -> consensus::Status {
-        let leader = Member {
-            raft_id: 2,
-            node_id: "m2".into(),
-            address: "127.0.0.1:1".into(),
-            role: MemberRole::Voter,
-            is_reachable: true,
-        };
-        consensus::Status {
-            raft_id: 1,
-            role: Role::Follower,
-            term: 1,
-            leader: is_led.then_some(leader),
-            applied: 1,
-            members: [].into(),
-            removed: [].into(),
-            stopped: None,
-        }
-    }
-
-    #[tokio::test]
-    async fn election_ends_no_session_and_a_lost_cluster_does() {
-        let (statuses, watched) = watch::channel(status(true));
-        let connection_lost = wait_for_isolation(watched, Latency::default());
-        tokio::pin!(connection_lost);
-        let election = LEADERLESS_TIMEOUT / 2;
-
-        statuses.send_replace(status(false));
-        assert!(tokio::time::timeout(election, &mut connection_lost).await.is_err());
-        statuses.send_replace(status(true));
-        assert!(tokio::time::timeout(election * 3, &mut connection_lost).await.is_err());
-        statuses.send_replace(status(false));
-
-        assert_eq!(connection_lost.await, "this manager does not hear from a leader");
-    }
 }

@@ -1,6 +1,6 @@
 //! The load balancing policies of services, which all nodes receive.
 
-use model::{FormatVersion, Node, Service, TrafficPolicy};
+use model::{FormatVersion, Service, TrafficPolicy};
 use store::View;
 use wire::assignment::{AssignedPolicy, AssignmentItem, ItemKey};
 
@@ -9,9 +9,9 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
 }
 
 /// Returns the policy of a service, unless it is the default one or the release of the node knows no policies.
-pub(super) fn item(service: &Service, node: &Node) -> Option<AssignmentItem> {
+pub(super) fn item(service: &Service, version: Option<FormatVersion>) -> Option<AssignmentItem> {
     let extensions = service.spec.labels.extensions();
-    (has_policy(service) && node.format_version() >= Some(FormatVersion::V4)).then(|| {
+    (has_policy(service) && version >= Some(FormatVersion::V4)).then(|| {
         AssignmentItem::Policy(AssignedPolicy {
             service: service.id,
             traffic: extensions.traffic.clone(),

@@ -2,24 +2,15 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, NodeId};
+use model::FormatVersion;
 use route::TrustedProxies;
 use route_resolution::Resolution;
 use store::{Feature, View};
 use wire::assignment::{AssignedCertificate, AssignedRoutes, AssignmentItem, ItemKey};
 
 /// Returns `true` if the release of a node knows these items.
-pub(super) fn are_supported(view: &View, node: NodeId) -> bool {
-    version(view, node) >= Some(Feature::Routes.format_version())
-}
-
-/// Returns `true` if a node receives other routes in one view than in the other, because its release has changed.
-pub(super) fn has_other_support(before: &View, after: &View, node: NodeId) -> bool {
-    version(before, node) != version(after, node)
-}
-
-fn version(view: &View, node: NodeId) -> Option<FormatVersion> {
-    view.node(node)?.format_version()
+pub(super) fn are_supported(version: Option<FormatVersion>) -> bool {
+    version >= Some(Feature::Routes.format_version())
 }
 
 pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
@@ -28,10 +19,14 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
     services.map(|service| ItemKey::Routes(service.id)).chain(certificates)
 }
 
-pub(super) fn routes(view: &View, service: &model::Service, node: NodeId) -> Option<AssignmentItem> {
+pub(super) fn routes(
+    view: &View,
+    service: &model::Service,
+    version: Option<FormatVersion>,
+) -> Option<AssignmentItem> {
     let mut labels = service.spec.route_labels()?;
     // An earlier release would refuse them, or serve them with less protection.
-    if version(view, node) < Some(labels.format_version()) {
+    if version < Some(labels.format_version()) {
         labels = labels.closed()?;
     }
     let secrets =

@@ -1,10 +1,14 @@
+mod properties;
+
 use std::net::{IpAddr, Ipv4Addr};
 
-use model::{AttachmentId, Availability, TaskAddress, Timestamp};
-use proptest::prelude::*;
-use store::Change;
+use model::{
+    Attachment, AttachmentId, Availability, NetworkId, NodeState, Protocol, SecretId, ServiceId, Task,
+    TaskAddress, TaskId, TaskState, Timestamp,
+};
+use store::{Change, Object, View};
 use testkit::notation::{self, id_bits};
-use wire::assignment::Assignment;
+use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
 
 use super::*;
 
@@ -21,6 +25,47 @@ fn network_id(name: &str) -> NetworkId {
 
 fn service_id(name: &str) -> ServiceId {
     ServiceId::from_bits(id_bits(name))
+}
+
+#[derive(Clone, Copy)]
+struct AssignmentInput<'a> {
+    view: &'a View,
+    managers: &'a ManagerAddresses,
+}
+
+fn publisher_at(input: AssignmentInput<'_>) -> Publisher {
+    let mut publisher = Publisher::default();
+    publisher.advance(input.view.clone(), input.managers.clone());
+    publisher
+}
+
+fn decode(update: &Update) -> Assignment {
+    let message: wire::pb::Assignment = wire::framing::decode(&update.parts.concat()).unwrap();
+    Assignment { sequence: 1, ..message.try_into().unwrap() }
+}
+
+fn subscribe(publisher: &mut Publisher, node: NodeId) -> AssignmentItems {
+    let mut items = AssignmentItems::new();
+    decode(&publisher.subscribe(node)).apply(&mut items);
+    items
+}
+
+fn complete(input: AssignmentInput<'_>, node: NodeId) -> AssignmentItems {
+    subscribe(&mut publisher_at(input), node)
+}
+
+/// Returns what a node is sent, ordered by key, without items that are removed and added again unchanged.
+fn difference(before: AssignmentInput<'_>, after: AssignmentInput<'_>, node: NodeId) -> Option<Assignment> {
+    let mut publisher = publisher_at(before);
+    let known = subscribe(&mut publisher, node);
+    let update = publisher.advance(after.view.clone(), after.managers.clone()).remove(&node);
+    let mut sent = decode(&update.filter(|update| !update.parts.is_empty())?);
+    let put: BTreeMap<_, _> = sent.put.drain(..).map(|item| (item.key(), item)).collect();
+    let is_restored =
+        |item: &AssignmentItem| sent.removed.contains(&item.key()) && known.get(&item.key()) == Some(item);
+    sent.put = put.values().filter(|item| !is_restored(item)).cloned().collect();
+    sent.removed.retain(|key| !put.contains_key(key));
+    Some(sent)
 }
 
 fn describe(items: &AssignmentItems) -> Vec<String> {
@@ -97,7 +142,7 @@ fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
         (with_routes("node a"), with_routes("node a plugin=Format:3"), ManagerAddresses::new());
     let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
 
-    let sent = difference(before, after, node_id("a"), 1).unwrap().put;
+    let sent = difference(before, after, node_id("a")).unwrap().put;
 
     assert_eq!(describe(&complete(before, node_id("a"))), ["node a"]);
     let sent = sent.into_iter().map(|item| (item.key(), item)).collect();
@@ -111,12 +156,12 @@ fn restricted_port_reaches_only_nodes_that_honour_its_address() {
     let (managers, node) = (ManagerAddresses::new(), node_id("a"));
     let [old, new] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
 
-    let sent = difference(old, new, node, 1).unwrap().put;
+    let sent = difference(old, new, node).unwrap().put;
 
     assert_eq!(describe(&complete(old, node)), ["node a"]);
     assert!(matches!(&sent[..], [AssignmentItem::Port(port)] if port.host_ips == [Ipv4Addr::LOCALHOST]));
     assert!(matches!(wire::pb::Item::from(&sent[0]).kind, Some(wire::pb::item::Kind::RestrictedPort(_))));
-    assert_eq!(difference(new, old, node, 2).unwrap().removed, [ItemKey::Port(81, Protocol::Tcp)]);
+    assert_eq!(difference(new, old, node).unwrap().removed, [ItemKey::Port(81, Protocol::Tcp)]);
 }
 
 #[test]
@@ -141,8 +186,8 @@ fn policy_follows_the_labels_and_reaches_only_nodes_that_know_policies() {
     assert_eq!(describe(&complete(scaled, node)), ["node a", "policy web"]);
     for without in [old, plain] {
         assert_eq!(describe(&complete(without, node)), ["node a"]);
-        assert_eq!(difference(without, scaled, node, 1).unwrap().put, std::slice::from_ref(&policy));
-        assert_eq!(difference(scaled, without, node, 1).unwrap().removed, [policy.key()]);
+        assert_eq!(difference(without, scaled, node).unwrap().put, std::slice::from_ref(&policy));
+        assert_eq!(difference(scaled, without, node).unwrap().removed, [policy.key()]);
     }
 }
 
@@ -173,7 +218,7 @@ fn check_closed_on_version_3(format: model::LabelFormat, labels: &[(&str, &str)]
     web.spec.endpoint.route_format = Some(format);
     view.apply_unchecked(&store::Change::Put(web.clone().into()));
 
-    let item = routes::routes(&view, &web, view.nodes().next().unwrap().id);
+    let item = routes::routes(&view, &web, view.nodes().next().unwrap().format_version());
 
     let Some(AssignmentItem::Routes(assigned)) = item else { panic!("{item:?}") };
     let route = &assigned.labels.routes().unwrap()[0];
@@ -205,7 +250,7 @@ fn check_routes_require_version_4(format: model::LabelFormat, labels: &[(&str, &
     );
     let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
 
-    let sent = difference(before, after, node_id("a"), 1).unwrap().put;
+    let sent = difference(before, after, node_id("a")).unwrap().put;
 
     assert_eq!(describe(&complete(before, node_id("a"))), ["node a"]);
     assert!(sent.iter().any(|item| matches!(item, AssignmentItem::Routes(_))));
@@ -374,7 +419,7 @@ fn assignment_changes(before: &str, after: &str, node: &str) -> (Vec<String>, us
         AssignmentInput { view: &before, managers: &managers },
         AssignmentInput { view: &after, managers: &managers },
     );
-    let Some(assignment) = difference(before, after, node_id(node), 1) else { return (Vec::new(), 0) };
+    let Some(assignment) = difference(before, after, node_id(node)) else { return (Vec::new(), 0) };
     (describe(&assignment.put.into_iter().map(|item| (item.key(), item)).collect()), assignment.removed.len())
 }
 
@@ -408,6 +453,25 @@ fn task_status_report_causes_no_delta_for_its_own_node() {
 }
 
 #[test]
+fn endpoint_is_encoded_once_and_reaches_only_the_nodes_of_its_network() {
+    let mut view = notation::parse(
+        "node a | node b | node c | net back subnet=10.0.1.0/24 vni=4097
+         web : 1→a starting ip=back:10.0.1.2 | api : 1→b running ip=back:10.0.1.3",
+    );
+    let mut publisher = publisher_at(AssignmentInput { view: &view, managers: &ManagerAddresses::new() });
+    view.node_ids().for_each(|node| _ = publisher.subscribe(node));
+    let mut task = (**view.tasks_on_node(node_id("a")).next().unwrap()).clone();
+    task.status.state = TaskState::Running;
+    view.apply_unchecked(&Change::Put(task.into()));
+
+    let updates = publisher.advance(view, ManagerAddresses::new());
+
+    assert_eq!(Vec::from_iter(updates.keys().copied()), ["a", "b"].map(node_id));
+    let parts: Vec<_> = updates.values().flat_map(|update| &update.parts).map(|part| part.as_ptr()).collect();
+    assert_eq!(parts, [parts[0]; 2]);
+}
+
+#[test]
 fn changed_manager_address_is_sent() {
     let view = notation::parse("node a | node b");
     let before: ManagerAddresses = [(node_id("a"), "10.0.0.1:2377".into())].into();
@@ -417,7 +481,6 @@ fn changed_manager_address_is_sent() {
         AssignmentInput { view: &view, managers: &before },
         AssignmentInput { view: &view, managers: &after },
         node_id("b"),
-        1,
     );
 
     let items = assignment.unwrap().put.into_iter().map(|item| (item.key(), item)).collect();
@@ -465,7 +528,7 @@ fn secrets_are_assigned_to_a_node_until_its_tasks_have_ended() {
         (with_secrets("node a | web : 1→a running"), with_secrets("node a | web : 1→a failed"));
     let managers = ManagerAddresses::new();
     let input_of = |view| AssignmentInput { view, managers: &managers };
-    let assignment = difference(input_of(&before), input_of(&after), node_id("a"), 1).unwrap();
+    let assignment = difference(input_of(&before), input_of(&after), node_id("a")).unwrap();
     assert_eq!(assignment.removed, [ItemKey::Secret(reference("of-web").id)]);
 }
 
@@ -487,7 +550,7 @@ fn credentials_of_dns_providers_reach_no_node() {
     assert!(after.acme_settings().unwrap().dns_secret("*.a.org").is_some());
     let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
 
-    let delta = difference(before, after, node_id("a"), 1).unwrap().put;
+    let delta = difference(before, after, node_id("a")).unwrap().put;
 
     for items in [complete(after, node_id("a")), delta.into_iter().map(|item| (item.key(), item)).collect()] {
         let sent = describe(&items).join(", ");
@@ -495,243 +558,5 @@ fn credentials_of_dns_providers_reach_no_node() {
             sent.contains(r#"routes web ["pem"], certificate *.a.org"#) && !sent.contains("dns"),
             "{sent}"
         );
-    }
-}
-
-/// A random change of a cluster.
-#[derive(Debug, Clone)]
-enum RandomChange {
-    Node {
-        at: usize,
-        state: u8,
-        number: u32,
-        is_there: bool,
-    },
-    Network {
-        at: usize,
-        is_ingress: bool,
-        has_numbers: bool,
-        /// A bit for each node that has a container attached to it.
-        attachments: u8,
-        is_there: bool,
-    },
-    Service {
-        at: u128,
-        port: u16,
-        /// For each of the three networks, a bit for a virtual IP, for a reference by id and for one by name.
-        networks: [u8; 3],
-        is_dnsrr: bool,
-        is_there: bool,
-    },
-    Task {
-        at: u128,
-        service: u128,
-        version: u32,
-        node: usize,
-        state: usize,
-        desired: usize,
-        networks: u8,
-        is_there: bool,
-    },
-    Secret {
-        version: u32,
-        is_labelled: bool,
-        is_there: bool,
-    },
-}
-
-fn any_change() -> impl Strategy<Value = RandomChange> {
-    let is_there = prop::bool::weighted(0.8);
-    prop_oneof![
-        1 => (0..3usize, 0..4u8, 0..3u32, is_there)
-            .prop_map(|(at, state, number, is_there)| RandomChange::Node { at, state, number, is_there }),
-        1 => (0..3usize, any::<bool>(), any::<bool>(), 0..8u8, is_there).prop_map(
-            |(at, is_ingress, has_numbers, attachments, is_there)| {
-                RandomChange::Network { at, is_ingress, has_numbers, attachments, is_there }
-            }
-        ),
-        2 => (0..3u128, 80..83u16, [0..8u8, 0..8u8, 0..8u8], any::<bool>(), is_there).prop_map(
-            |(at, port, networks, is_dnsrr, is_there)| RandomChange::Service { at, port, networks, is_dnsrr, is_there }
-        ),
-        1 => (1..3u32, any::<bool>(), is_there)
-            .prop_map(|(version, is_labelled, is_there)| RandomChange::Secret { version, is_labelled, is_there }),
-        4 => ((0..8u128, 0..3u128, 1..3u32, 0..4usize), (0..14usize, 0..14usize, 0..8u8, is_there)).prop_map(
-            |((at, service, version, node), (state, desired, networks, is_there))| RandomChange::Task {
-                at, service, version, node, state, desired, networks, is_there
-            }
-        ),
-    ]
-}
-
-fn apply_change(view: &mut View, random_change: &RandomChange) {
-    let (key, object): (store::Key, Object) = match random_change {
-        RandomChange::Node { at, state, number, .. } => {
-            let mut node = notation::node(NODES[*at]);
-            node.status.state =
-                [NodeState::Ready, NodeState::Down, NodeState::Unknown, NodeState::Disconnected]
-                    [usize::from(*state)];
-            node.number = (*number > 0).then_some(*number);
-            node.status.address = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, *number as u8)));
-            node.spec.availability = Availability::Active;
-            (store::Key::Node(node.id), node.into())
-        }
-        RandomChange::Network { at, is_ingress, has_numbers, attachments: attached_nodes, .. } => {
-            let id = network_id(NETWORKS[*at]);
-            let is_ingress = *is_ingress && view.ingress_network().is_none_or(|ingress| ingress.id == id);
-            let spec = model::NetworkSpec {
-                name: NETWORKS[*at].into(),
-                ingress: is_ingress,
-                ..model::NetworkSpec::default()
-            };
-            let subnet = has_numbers.then(|| "10.0.0.0/24".parse().unwrap());
-            let meta = model::Meta::default();
-            let attached = NODES.iter().zip(0..).filter(|(_, bit)| attached_nodes & (1 << bit) != 0);
-            let attachments = attached.map(|(name, bit)| attachment(bit, name)).collect();
-            let vni = Some(4096);
-            let network = model::Network { id, meta, spec, subnet, vni, last_address: None, attachments };
-            (store::Key::Network(id), network.into())
-        }
-        RandomChange::Service { at, port, networks, is_dnsrr, .. } => {
-            let mut description = format!("s{at} has={port}:80{}", if *is_dnsrr { " dnsrr" } else { "" });
-            for (name, bits) in NETWORKS.iter().zip(networks) {
-                for (bit, field) in [(1, format!(" vip={name}:10.0.0.{port}")), (2, format!(" on={name}"))] {
-                    description.push_str(if bits & bit != 0 { &field } else { "" });
-                }
-                description.push_str(&if bits & 4 != 0 { format!(" on-name={name}") } else { String::new() });
-            }
-            let service = notation::service(&description);
-            (store::Key::Service(service.id), service.into())
-        }
-        RandomChange::Task { .. } => {
-            let task = task_of(random_change);
-            for version in 1..3 {
-                let mut service = notation::empty_service("spec");
-                service.id = task.service;
-                let mut spec = notation::spec_at(&service, model::SpecVersion(version));
-                spec.task.container.secrets = vec![reference(&format!("v{version}"))];
-                view.apply_unchecked(&Change::Put(spec.into()));
-            }
-            (store::Key::Task(task.id), task.into())
-        }
-        RandomChange::Secret { version, is_labelled, .. } => {
-            let mut secret = secret(&format!("v{version}"));
-            if *is_labelled {
-                secret.spec.labels.insert("a".into(), "b".into());
-            }
-            (store::Key::Secret(secret.id), secret.into())
-        }
-    };
-    let is_there = match random_change {
-        RandomChange::Node { is_there, .. }
-        | RandomChange::Network { is_there, .. }
-        | RandomChange::Service { is_there, .. }
-        | RandomChange::Task { is_there, .. }
-        | RandomChange::Secret { is_there, .. } => *is_there,
-    };
-    if is_there {
-        view.apply_unchecked(&Change::Put(object));
-    } else if view.get(key).is_some() {
-        view.apply_unchecked(&Change::Delete(key, model::Version(0)));
-    }
-}
-
-fn attachment(number: u8, node: &str) -> Attachment {
-    Attachment {
-        id: AttachmentId::from_bits(number.into()),
-        node: node_id(node),
-        container: String::new(),
-        address: Ipv4Addr::new(10, 0, 0, 100 + number),
-        names: Vec::new(),
-    }
-}
-
-fn task_of(random_change: &RandomChange) -> Task {
-    let RandomChange::Task { at, service, version, node, state, desired, networks, .. } = random_change
-    else {
-        panic!("{random_change:?} is no task");
-    };
-    let address = |(index, name): (usize, &&str)| TaskAddress {
-        network: network_id(name),
-        address: Ipv4Addr::new(10, 0, index as u8, *at as u8),
-    };
-    let task_networks = NETWORKS.iter().enumerate().filter(|(index, _)| networks & (1 << index) != 0);
-    Task {
-        id: TaskId::from_bits(*at),
-        meta: model::Meta::default(),
-        service: model::ServiceId::from_bits(id_bits(&format!("s{service}"))),
-        spec_version: model::SpecVersion(*version),
-        slot: *at as u32,
-        desired_state: TaskState::ALL[*desired],
-        node: NODES.get(*node).map(|name| node_id(name)),
-        addresses: task_networks.map(address).collect(),
-        generic: Box::default(),
-        status: model::TaskStatus::new(TaskState::ALL[*state], Timestamp(0), ""),
-        volumes: Box::default(),
-        running_since: None,
-        run: None,
-        expected_ports: None,
-        restarts: model::Restarts::default(),
-    }
-}
-
-/// Resets the fields that the node itself reports.
-fn without_reports(items: AssignmentItems) -> AssignmentItems {
-    let reset_item = |(key, item)| match item {
-        AssignmentItem::Task(task) => {
-            let mut task = (*task).clone();
-            task.meta = model::Meta::default();
-            task.status.state = TaskState::New;
-            (key, AssignmentItem::Task(task.into()))
-        }
-        other => (key, other),
-    };
-    items.into_iter().map(reset_item).collect()
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(512))]
-
-    #[test]
-    fn delta_transforms_one_complete_set_into_the_next(
-        random_changes in prop::collection::vec(any_change(), 0..24),
-        more in prop::collection::vec(any_change(), 0..6),
-        is_manager_moved in any::<bool>(),
-    ) {
-        let mut before = View::default();
-        random_changes.iter().for_each(|random_change| apply_change(&mut before, random_change));
-        let mut after = before.clone();
-        more.iter().for_each(|random_change| apply_change(&mut after, random_change));
-        let managers: ManagerAddresses = [(node_id("a"), "one".into())].into();
-        let new_managers: ManagerAddresses = if is_manager_moved { [(node_id("b"), "two".into())].into() } else { managers.clone() };
-
-        for name in NODES {
-            let node = node_id(name);
-            let (before, after) =
-                (AssignmentInput { view: &before, managers: &managers }, AssignmentInput { view: &after, managers: &new_managers });
-            let mut items = complete(before, node);
-            let expected = complete(after, node);
-            let assignment = difference(before, after, node, 1);
-
-            if let Some(assignment) = &assignment {
-                let mut keys: Vec<ItemKey> = assignment.put.iter().map(AssignmentItem::key).chain(assignment.removed.clone()).collect();
-                let all = keys.len();
-                keys.sort();
-                keys.dedup();
-                prop_assert_eq!(keys.len(), all, "each key occurs once");
-                assignment.clone().apply(&mut items);
-            }
-
-            prop_assert_eq!(without_reports(items), without_reports(expected), "node {}", name);
-        }
-    }
-
-    #[test]
-    fn equal_views_yield_no_delta(random_changes in prop::collection::vec(any_change(), 0..24)) {
-        let mut view = View::default();
-        random_changes.iter().for_each(|random_change| apply_change(&mut view, random_change));
-        let managers = ManagerAddresses::new();
-        let input = AssignmentInput { view: &view, managers: &managers };
-
-        prop_assert_eq!(difference(input, input, node_id("a"), 1), None::<Assignment>);
     }
 }

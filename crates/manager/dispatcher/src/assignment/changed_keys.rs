@@ -1,0 +1,191 @@
+//! Finds the items that may differ between two snapshots, and whom they concern.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{Network, NetworkId, NodeId, SecretKind, Service, ServiceId, Task};
+use store::{Difference, Object};
+use wire::assignment::ItemKey;
+
+use super::data_path;
+use super::index::Index;
+use super::own_items::{is_equivalent, task_keys};
+use super::snapshot::{Snapshot, ingress_ports, is_active, is_assigned, networks_of};
+use super::topic::Topic;
+
+pub(super) type Keys = BTreeSet<ItemKey>;
+
+#[derive(Default)]
+pub(super) struct ChangedKeys {
+    /// Of all topics but those of proxies.
+    pub topics: BTreeMap<Topic, Keys>,
+    /// Of each [`Topic::Proxy`].
+    pub proxies: Keys,
+    /// Of the own items of nodes.
+    pub own: BTreeMap<NodeId, Keys>,
+    /// Networks whose item concerns each node that participates in them.
+    pub networks: BTreeSet<NetworkId>,
+    /// Nodes whose topics may differ.
+    pub subscriptions: BTreeSet<NodeId>,
+    /// The settings of any node may differ.
+    pub has_node_settings: bool,
+}
+
+struct Collector<'a> {
+    before: &'a Snapshot,
+    after: &'a Snapshot,
+    index: &'a Index,
+    keys: ChangedKeys,
+    /// Routes may refer to a changed secret by name.
+    has_secrets: bool,
+    changed_volumes: BTreeSet<&'a str>,
+}
+
+impl ChangedKeys {
+    /// Takes time in proportion to the differences. The index has to cover both snapshots.
+    pub fn between(before: &Snapshot, after: &Snapshot, differences: &[Difference], index: &Index) -> Self {
+        let (keys, changed_volumes) = Default::default();
+        let mut collector = Collector { before, after, index, keys, has_secrets: false, changed_volumes };
+        differences.iter().for_each(|difference| collector.add(difference));
+        collector.finish()
+    }
+
+    fn of_topic(&mut self, topic: Topic) -> &mut Keys {
+        self.topics.entry(topic).or_default()
+    }
+
+    pub fn of_node(&mut self, node: NodeId) -> &mut Keys {
+        self.own.entry(node).or_default()
+    }
+
+    fn add_endpoints(&mut self, task: &Task) {
+        for address in task.addresses.iter() {
+            self.of_topic(Topic::Network(address.network))
+                .insert(ItemKey::Endpoint(address.network, task.id));
+        }
+    }
+
+    fn add_peer(&mut self, node: NodeId) {
+        self.of_topic(Topic::Nodes).insert(ItemKey::Node(node));
+        self.of_node(node).insert(ItemKey::Node(node));
+    }
+}
+
+impl<'a> Collector<'a> {
+    fn add(&mut self, difference: &'a Difference) {
+        let (old, new) = difference.sides();
+        if let (Some(Object::Task(old)), Some(Object::Task(new))) = (old, new)
+            && is_status_report(old, new)
+        {
+            return self.keys.add_endpoints(new);
+        }
+        let definitions = route_resolution::changed_definitions(old, new);
+        let dependents = route_resolution::dependents(&self.after.view, definitions);
+        self.keys.proxies.extend(dependents.into_iter().map(ItemKey::Routes));
+        for object in [old, new].into_iter().flatten() {
+            match object {
+                Object::Task(task) => self.add_task(task),
+                // A new one comes with its first task on a node.
+                Object::TaskTemplate(_) if old.is_none() => {}
+                Object::TaskTemplate(template) => {
+                    self.add_for_nodes_of(template.id.service, ItemKey::TaskTemplate(template.id));
+                }
+                Object::Node(node) => self.add_node(node.id),
+                Object::Service(service) => self.add_service(service),
+                Object::Network(network) => self.add_network(network, ingress_flag(old) != ingress_flag(new)),
+                Object::Secret(secret) => {
+                    self.has_secrets |= secret.kind == SecretKind::Secret;
+                    for service in self.index.secrets.of(secret.id) {
+                        self.add_for_nodes_of(service, ItemKey::Secret(secret.id));
+                    }
+                }
+                Object::Certificate(certificate) => {
+                    _ = self.keys.proxies.insert(ItemKey::Certificate(certificate.id))
+                }
+                Object::Cluster(_) => self.keys.has_node_settings = true,
+                Object::VolumeBinding(binding) => _ = self.changed_volumes.insert(&binding.name),
+                Object::ManifestReference(_) | Object::Revision(_) => {}
+            }
+        }
+    }
+
+    fn add_task(&mut self, task: &Task) {
+        self.keys.add_endpoints(task);
+        let Some(node) = task.node else { return };
+        let keys = [self.before, self.after].into_iter().flat_map(|side| task_keys(&side.view, task));
+        self.keys.of_node(node).extend(keys);
+        let ingress = self.after.view.ingress_network().map(|network| network.id);
+        if task.addresses.iter().any(|address| Some(address.network) != ingress) {
+            self.keys.subscriptions.insert(node);
+        }
+    }
+
+    fn add_node(&mut self, node: NodeId) {
+        self.keys.add_peer(node);
+        self.keys.subscriptions.insert(node);
+        // What the node has only in the earlier snapshot is a difference of its own.
+        self.after.view.tasks_on_node(node).for_each(|task| self.keys.add_endpoints(task));
+        self.keys.networks.extend(self.after.attached_networks(node));
+    }
+
+    fn add_service(&mut self, service: &Service) {
+        let keys = &mut self.keys;
+        keys.proxies.extend(ingress_ports(service).map(|port| ItemKey::Port(port.published, port.protocol)));
+        keys.proxies.insert(ItemKey::Policy(service.id));
+        keys.proxies.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
+        keys.has_node_settings |= service.spec.binds_volumes();
+        for network in [self.before, self.after].into_iter().flat_map(|side| networks_of(&side.view, service))
+        {
+            keys.of_topic(Topic::Network(network)).insert(ItemKey::Service(network, service.id));
+        }
+    }
+
+    fn add_network(&mut self, network: &Network, affects_all_items: bool) {
+        self.keys.networks.insert(network.id);
+        self.keys.subscriptions.extend(network.attachments.iter().map(|attachment| attachment.node));
+        if affects_all_items {
+            let topic = Topic::Network(network.id);
+            let items = [self.before, self.after].into_iter().flat_map(|side| side.items(topic, self.index));
+            self.keys.of_topic(topic).extend(items.map(|item| item.key()));
+        }
+    }
+
+    fn add_for_nodes_of(&mut self, service: ServiceId, key: ItemKey) {
+        for node in self.after.view.tasks_of_service(service).filter_map(|task| task.node) {
+            self.keys.of_node(node).insert(key);
+        }
+    }
+
+    fn finish(self) -> ChangedKeys {
+        let Self { before, after, index: _, mut keys, has_secrets, changed_volumes } = self;
+        if has_secrets {
+            let services = after
+                .view
+                .services()
+                .filter(|service| service.spec.certificate_secret_names().next().is_some());
+            keys.proxies.extend(services.map(|service| ItemKey::Routes(service.id)));
+        }
+        for node in after.view.nodes().take_while(|_| !changed_volumes.is_empty()) {
+            let mut volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
+            if volumes.any(|volume| changed_volumes.contains(volume.name.as_str())) {
+                keys.of_node(node.id).insert(ItemKey::Node(node.id));
+            }
+        }
+        if data_path::affects_all_peers(&before.view, &after.view) {
+            after.view.node_ids().for_each(|node| keys.add_peer(node));
+        }
+        if before.managers != after.managers {
+            before.managers.keys().chain(after.managers.keys()).for_each(|node| keys.add_peer(*node));
+        }
+        keys
+    }
+}
+
+/// Returns `true` if the change of a task affects at most its endpoints.
+fn is_status_report(old: &Task, new: &Task) -> bool {
+    is_equivalent(old, new) && is_assigned(old) == is_assigned(new) && is_active(old) == is_active(new)
+}
+
+/// Returns the `ingress` flag of a network, or `None` if it does not exist.
+fn ingress_flag(object: Option<&Object>) -> Option<bool> {
+    if let Some(Object::Network(network)) = object { Some(network.spec.ingress) } else { None }
+}

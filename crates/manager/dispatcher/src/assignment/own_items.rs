@@ -1,0 +1,161 @@
+//! The items that are computed for a single node.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use model::{Attachment, NetworkId, NodeId, SecretId, Task, TaskTemplateId};
+use store::View;
+use wire::assignment::{AssignedNetwork, AssignedNode, AssignmentItem, ItemKey};
+
+use super::snapshot::{Snapshot, is_active, is_assigned};
+use super::topic::Topic;
+use super::{data_path, routes, volumes};
+
+/// From the minimum MTU of IPv4 to the largest one that devices support.
+const MTU_RANGE: std::ops::RangeInclusive<u32> = 576..=65_000;
+
+pub(super) struct OwnItems<'a> {
+    snapshot: &'a Snapshot,
+    node: NodeId,
+    topics: &'a BTreeSet<Topic>,
+    secrets: OnceCell<BTreeSet<SecretId>>,
+}
+
+impl<'a> OwnItems<'a> {
+    pub fn new(snapshot: &'a Snapshot, node: NodeId, topics: &'a BTreeSet<Topic>) -> Self {
+        Self { snapshot, node, topics, secrets: OnceCell::new() }
+    }
+
+    pub fn all(&self) -> Vec<AssignmentItem> {
+        let view = &self.snapshot.view;
+        let mut keys: BTreeSet<_> =
+            view.tasks_on_node(self.node).flat_map(|task| task_keys(view, task)).collect();
+        keys.extend(self.topics.iter().filter_map(|topic| topic.network()).map(ItemKey::Network));
+        keys.insert(ItemKey::Node(self.node));
+        keys.into_iter().filter_map(|key| self.item(key)).collect()
+    }
+
+    /// Returns the item with this key, if it is assigned to the node.
+    pub fn item(&self, key: ItemKey) -> Option<AssignmentItem> {
+        let view = &self.snapshot.view;
+        match key {
+            ItemKey::Task(id) => {
+                view.task(id).filter(|task| self.has_task(task)).cloned().map(AssignmentItem::Task)
+            }
+            ItemKey::TaskTemplate(id) => view
+                .template(id)
+                .filter(|_| self.uses_template(id))
+                .cloned()
+                .map(AssignmentItem::TaskTemplate),
+            ItemKey::Network(id) => self.network(id),
+            ItemKey::Node(id) => view.node(id).filter(|_| id == self.node).map(|node| {
+                AssignmentItem::Node(AssignedNode {
+                    bound_volumes: volumes::bound_on(view, node),
+                    data_path: data_path::of_receiver(view),
+                    trusted_proxies: routes::trusted_proxies(view),
+                    ..self.snapshot.peer(node)
+                })
+            }),
+            ItemKey::Secret(id) => {
+                let is_used = self.secrets().contains(&id) || mutant::is_active("secrets-of-other-nodes");
+                is_used.then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
+            }
+            ItemKey::Endpoint(..)
+            | ItemKey::Port(..)
+            | ItemKey::Service(..)
+            | ItemKey::Policy(_)
+            | ItemKey::Routes(_)
+            | ItemKey::Certificate(_) => None,
+        }
+    }
+
+    fn has_task(&self, task: &Task) -> bool {
+        task.node == Some(self.node) && is_assigned(task)
+    }
+
+    fn network(&self, id: NetworkId) -> Option<AssignmentItem> {
+        let network = self.snapshot.view.network(id).filter(|_| self.topics.contains(&Topic::Network(id)))?;
+        let (subnet, vni) = (network.subnet?, network.vni?);
+        let (spec, cluster) = (&network.spec, self.snapshot.view.cluster());
+        let (internal, ingress, name) = (spec.internal, spec.ingress, spec.name.clone());
+        let mtu = spec.driver_opts.get(model::NetworkSpec::MTU_OPTION).and_then(|mtu| mtu.parse().ok());
+        let mtu = mtu.filter(|mtu| MTU_RANGE.contains(mtu));
+        let is_known =
+            |attachment: &&Attachment| attachment.node == self.node || self.snapshot.is_live(attachment.node);
+        Some(AssignmentItem::Network(AssignedNetwork {
+            id,
+            vni,
+            data_path_port: cluster
+                .map_or(model::Cluster::DATA_PATH_PORT_DEFAULT, |cluster| cluster.data_path_port),
+            subnet,
+            internal,
+            ingress,
+            name,
+            mtu,
+            attachments: network.attachments.iter().filter(is_known).cloned().collect(),
+            attachable: spec.attachable,
+            created_at: network.meta.created_at,
+            labels: spec.labels.clone(),
+            options: spec.driver_opts.clone(),
+        }))
+    }
+
+    fn uses_template(&self, id: TaskTemplateId) -> bool {
+        let view = &self.snapshot.view;
+        let is_user = |task: &Task| task.template_id() == id && self.has_task(task);
+        // Such a task is in both lists, so the search can end with the shorter one.
+        let mut pairs = view.tasks_of_service(id.service).zip(view.tasks_on_node(self.node));
+        pairs.any(|(of_service, on_node)| is_user(of_service) || is_user(on_node))
+    }
+
+    /// Returns the secrets and configs of the node's tasks, except ended ones.
+    fn secrets(&self) -> &BTreeSet<SecretId> {
+        self.secrets.get_or_init(|| {
+            let view = &self.snapshot.view;
+            let own_tasks = view.tasks_on_node(self.node).filter(|task| is_active(task));
+            own_tasks.flat_map(|task| secrets_of(view, task)).collect()
+        })
+    }
+}
+
+/// Returns the keys of a task, its template and its secrets.
+pub(super) fn task_keys<'a>(view: &'a View, task: &Task) -> impl Iterator<Item = ItemKey> + use<'a> {
+    let secrets = secrets_of(view, task).map(ItemKey::Secret);
+    [ItemKey::Task(task.id), ItemKey::TaskTemplate(task.template_id())].into_iter().chain(secrets)
+}
+
+fn secrets_of<'a>(view: &'a View, task: &Task) -> impl Iterator<Item = SecretId> + use<'a> {
+    let spec = view.template(task.template_id());
+    spec.into_iter().flat_map(|spec| spec.task.container.secrets.iter().map(|reference| reference.id))
+}
+
+/// Returns `true` if two versions of a task are equal for its node, which has reported the status itself.
+pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
+    let Task {
+        id,
+        meta: _,
+        service,
+        spec_version,
+        slot,
+        desired_state: desired,
+        node,
+        addresses,
+        generic,
+        volumes,
+        status: _,
+        running_since: _,
+        run: _,
+        restarts: _,
+        // The node reads only the targets, which never change.
+        expected_ports: _,
+    } = after;
+    before.id == *id
+        && before.service == *service
+        && before.spec_version == *spec_version
+        && before.slot == *slot
+        && before.desired_state == *desired
+        && before.node == *node
+        && before.addresses == *addresses
+        && before.generic == *generic
+        && before.volumes == *volumes
+}

@@ -1,0 +1,266 @@
+//! The topics and their items at one log index.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{
+    EndpointMode, NetworkId, Node, NodeId, NodeState, Protocol, PublishMode, ServiceId, Task, TaskState,
+    TaskTemplate,
+};
+use placeholder::{Placeholders, TaskContext};
+use store::View;
+use wire::assignment::{
+    AssignedEndpoint, AssignedNode, AssignedPort, AssignedService, AssignmentItem, ItemKey, container_name,
+};
+
+use super::index::Index;
+use super::topic::{Capabilities, Topic};
+use super::{ManagerAddresses, data_path, policy, routes};
+
+type Ports = BTreeMap<(u16, Protocol), AssignedPort>;
+
+/// The state from which assignments are computed, with lookup tables that are built on demand.
+#[derive(Default)]
+pub(super) struct Snapshot {
+    pub view: View,
+    /// Not part of the view, since they come from the Raft group.
+    pub managers: ManagerAddresses,
+    /// For nodes without and with support for host addresses.
+    ports: [OnceCell<Ports>; 2],
+    attached_networks: OnceCell<BTreeMap<NodeId, Vec<NetworkId>>>,
+    named_services: OnceCell<BTreeMap<NetworkId, Vec<ServiceId>>>,
+    is_probing: OnceCell<bool>,
+}
+
+impl Snapshot {
+    pub fn new(view: View, managers: ManagerAddresses) -> Self {
+        Self { view, managers, ..Self::default() }
+    }
+
+    /// Returns the topics of a node. Its networks are the ingress network, and those of its tasks and standalone containers.
+    pub fn topics(&self, node: NodeId) -> BTreeSet<Topic> {
+        let view = &self.view;
+        let capabilities = view.node(node).map(|node| Capabilities::of(node)).unwrap_or_default();
+        let addresses =
+            view.tasks_on_node(node).filter(|task| is_active(task)).flat_map(|task| &task.addresses);
+        let networks = addresses
+            .map(|address| address.network)
+            .chain(view.ingress_network().map(|network| network.id))
+            .chain(self.attached_networks(node).iter().copied());
+        networks.map(Topic::Network).chain([Topic::Nodes, Topic::Proxy(capabilities)]).collect()
+    }
+
+    /// Returns all items of a topic. The index may have more entries than this snapshot needs.
+    pub fn items(&self, topic: Topic, index: &Index) -> Vec<AssignmentItem> {
+        let view = &self.view;
+        match topic {
+            Topic::Nodes => view.nodes().map(|node| AssignmentItem::Node(self.peer(node))).collect(),
+            Topic::Proxy(capabilities) => {
+                let ports = self.ports(capabilities.has_host_ips).values().cloned().map(AssignmentItem::Port);
+                let keys = routes::keys(view).chain(policy::keys(view));
+                ports.chain(keys.filter_map(|key| self.item(topic, key))).collect()
+            }
+            Topic::Network(network) => {
+                let tasks = index.networks.of(network).flat_map(|service| view.tasks_of_service(service));
+                let names = self.named_services(network).iter().filter_map(|id| self.service(network, *id));
+                tasks.filter_map(|task| self.endpoint(network, task)).chain(names).collect()
+            }
+        }
+    }
+
+    /// Returns the item of a topic with this key.
+    pub fn item(&self, topic: Topic, key: ItemKey) -> Option<AssignmentItem> {
+        let view = &self.view;
+        match (topic, key) {
+            (Topic::Nodes, ItemKey::Node(id)) => Some(AssignmentItem::Node(self.peer(view.node(id)?))),
+            (Topic::Network(_), ItemKey::Endpoint(network, task)) => self.endpoint(network, view.task(task)?),
+            (Topic::Network(_), ItemKey::Service(network, service)) => self.service(network, service),
+            (Topic::Proxy(node), ItemKey::Port(published, protocol)) => {
+                self.ports(node.has_host_ips).get(&(published, protocol)).cloned().map(AssignmentItem::Port)
+            }
+            (Topic::Proxy(node), ItemKey::Policy(id)) => policy::item(view.service(id)?, node.format_version),
+            (Topic::Proxy(node), _) if !routes::are_supported(node.format_version) => None,
+            (Topic::Proxy(node), ItemKey::Routes(id)) => {
+                routes::routes(view, view.service(id)?, node.format_version)
+            }
+            (Topic::Proxy(_), ItemKey::Certificate(id)) => Some(routes::certificate(view.certificate(id)?)),
+            (_, _) => None,
+        }
+    }
+
+    /// Returns a node as the others see it.
+    pub fn peer(&self, node: &Node) -> AssignedNode {
+        let is_probing = || *self.is_probing.get_or_init(|| encryption::is_probing(&self.view));
+        AssignedNode {
+            id: node.id,
+            address: node.status.address,
+            number: node.number,
+            manager_address: self.managers.get(&node.id).cloned(),
+            bound_volumes: Default::default(),
+            data_path: data_path::of_peer(&self.view, node, is_probing),
+            trusted_proxies: Default::default(),
+        }
+    }
+
+    /// Returns the networks of a node's standalone containers.
+    pub fn attached_networks(&self, node: NodeId) -> &[NetworkId] {
+        let by_node = self.attached_networks.get_or_init(|| {
+            let networks = self.view.networks();
+            group(networks.flat_map(|network| network.attachments.iter().map(|it| (it.node, network.id))))
+        });
+        by_node.get(&node).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the services that may have DNS names on a network.
+    fn named_services(&self, network: NetworkId) -> &[ServiceId] {
+        let by_network = self.named_services.get_or_init(|| {
+            let services = self.view.services();
+            group(services.flat_map(|service| networks_of(&self.view, service).map(|id| (id, service.id))))
+        });
+        by_network.get(&network).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn is_live(&self, node: NodeId) -> bool {
+        self.view.node(node).is_some_and(|node| node.status.state != NodeState::Down)
+    }
+
+    /// Returns the DNS names of a service on a network. There are none on the ingress network, and none until the
+    /// virtual IP to which they resolve is allocated.
+    fn service(&self, network: NetworkId, service: ServiceId) -> Option<AssignmentItem> {
+        let view = &self.view;
+        view.network(network).filter(|network| !network.spec.ingress)?;
+        let service = view.service(service)?;
+        let vip = service.endpoint.virtual_ips.iter().find(|vip| vip.network == network);
+        let mut attachments = service.spec.task.networks.iter();
+        let attachment =
+            attachments.find(|attachment| find_network(view, &attachment.target) == Some(network));
+        match (service.spec.endpoint.mode, vip, attachment) {
+            (EndpointMode::Vip, None, _) | (EndpointMode::Dnsrr, None, None) => return None,
+            (EndpointMode::Vip, Some(_), _)
+            | (EndpointMode::Dnsrr, Some(_), _)
+            | (EndpointMode::Dnsrr, None, Some(_)) => {}
+        }
+        Some(AssignmentItem::Service(AssignedService {
+            network,
+            service: service.id,
+            name: service.spec.name.clone(),
+            aliases: attachment.map(|attachment| attachment.aliases.clone()).unwrap_or_default(),
+            stack: service.spec.labels.get(model::STACK_LABEL).cloned(),
+            virtual_ip: vip.map(|vip| vip.address),
+            ports: service.spec.endpoint.ports.clone(),
+        }))
+    }
+
+    fn endpoint(&self, network: NetworkId, task: &Task) -> Option<AssignmentItem> {
+        let view = &self.view;
+        let address = task.addresses.iter().find(|address| address.network == network)?.address;
+        let host = task.node?;
+        let is_assigned_and_live = task.status.state >= TaskState::Assigned
+            && (!task.status.state.is_terminal() || mutant::is_active("endpoint-of-ended-task"));
+        let on = view.network(network)?;
+        if !is_assigned_and_live {
+            return None;
+        }
+        let spec = view.template(task.template_id()).filter(|_| !on.spec.ingress);
+        let is_node_live = self.is_live(host);
+        let serving = is_node_live
+            && task.status.state == TaskState::Running
+            && task.desired_state <= TaskState::Complete
+            // Elsewhere a task has its DNS names before it is ready, since replicas may need them to start.
+            && (task.is_ready() || !on.spec.ingress);
+        Some(AssignmentItem::Endpoint(AssignedEndpoint {
+            network,
+            task: task.id,
+            service: task.service,
+            address,
+            node: host,
+            serving,
+            is_waiting: serving && !task.is_ready(),
+            name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
+            hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
+            is_node_down: !is_node_live,
+            accepts_client_address: on.spec.ingress && self.accepts_client_address(host),
+        }))
+    }
+
+    fn accepts_client_address(&self, host: NodeId) -> bool {
+        let description = self.view.node(host).and_then(|node| node.description.as_deref());
+        description.is_some_and(|description| {
+            description.engine.plugins.iter().any(model::Plugin::is_client_address)
+        })
+    }
+
+    /// Returns the host name that a service gives to a task's container; empty if its placeholders cannot be
+    /// expanded.
+    fn hostname(&self, task: &Task, spec: &TaskTemplate, host: NodeId) -> String {
+        let hostname = &spec.task.container.hostname;
+        let description = self.view.node(host).and_then(|node| node.description.as_deref());
+        let Some(description) = description.filter(|_| hostname.contains("{{")) else {
+            return hostname.clone();
+        };
+        let name = container_name(task, &spec.service_name);
+        let context = TaskContext::new(task, &name, spec, (host, description));
+        Placeholders::new(context).expand_hostname(hostname).unwrap_or_default()
+    }
+
+    fn ports(&self, has_host_ips: bool) -> &Ports {
+        self.ports[usize::from(has_host_ips)].get_or_init(|| {
+            let mut ports = BTreeMap::new();
+            for service in self.view.services_with_ports() {
+                // Other nodes would open a restricted port on all addresses.
+                for port in ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted()) {
+                    let (published, protocol, target) = (port.published, port.protocol, port.target);
+                    let options = service.spec.labels.extensions().port(target);
+                    let service_name = service.spec.name.clone();
+                    let port = AssignedPort {
+                        published,
+                        protocol,
+                        target,
+                        service: service.id,
+                        service_name,
+                        forwarding_mode: options.forwarding_mode,
+                        timeouts: options.timeouts,
+                        host_ips: port.host_ips.clone(),
+                        preserves_client_address: options.preserves_client_address(protocol),
+                    };
+                    ports.entry((published, protocol)).or_insert(port);
+                }
+            }
+            ports
+        })
+    }
+}
+
+/// Returns `true` if the node of a task knows it.
+pub(super) fn is_assigned(task: &Task) -> bool {
+    task.status.state >= TaskState::Assigned
+}
+
+/// Returns `true` if the node of a task needs its networks and secrets.
+pub(super) fn is_active(task: &Task) -> bool {
+    is_assigned(task) && !task.status.state.is_terminal()
+}
+
+/// Returns the networks on which a service may have DNS names.
+pub(super) fn networks_of(view: &View, service: &model::Service) -> impl Iterator<Item = NetworkId> + use<> {
+    let vip_networks = service.endpoint.virtual_ips.iter().map(|vip| vip.network);
+    let attached_networks =
+        service.spec.task.networks.iter().filter_map(|attachment| find_network(view, &attachment.target));
+    vip_networks.chain(attached_networks).collect::<BTreeSet<_>>().into_iter()
+}
+
+/// Returns the network with this id or name, as written in a user's spec.
+fn find_network(view: &View, target: &str) -> Option<NetworkId> {
+    let by_id = target.parse().ok().and_then(|id| view.network(id));
+    by_id.or_else(|| view.network_by_name(target)).map(|network| network.id)
+}
+
+pub(super) fn ingress_ports(service: &model::Service) -> impl Iterator<Item = &model::PortSpec> {
+    service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress)
+}
+
+fn group<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> BTreeMap<K, Vec<V>> {
+    let mut groups: BTreeMap<K, Vec<V>> = BTreeMap::new();
+    pairs.for_each(|(key, value)| groups.entry(key).or_default().push(value));
+    groups
+}

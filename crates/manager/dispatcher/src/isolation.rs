@@ -1,0 +1,91 @@
+//! Ends the sessions of a manager whose heartbeats do not reach a leader.
+
+use std::time::Duration;
+
+use identity::Latency;
+use tokio::sync::watch;
+
+/// The time for which sessions continue without a leader: longer than an election, shorter than the time after which
+/// the nodes would be considered down.
+const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 2500 });
+
+/// Publishes the reason to end sessions while there is one, until Raft has stopped. The status itself changes with each log
+/// entry, which would wake all sessions.
+pub(crate) async fn run(
+    mut statuses: watch::Receiver<consensus::Status>,
+    latency: Latency,
+    reason: watch::Sender<Option<&'static str>>,
+) {
+    loop {
+        reason.send_replace(Some(wait_for_isolation(statuses.clone(), latency.clone()).await));
+        let has_ended = |status: &consensus::Status| status.leader.is_some() || status.stopped.is_some();
+        let has_leader = statuses.wait_for(has_ended).await.is_ok_and(|status| status.stopped.is_none());
+        if !has_leader || statuses.has_changed().is_err() {
+            return;
+        }
+        reason.send_replace(None);
+    }
+}
+
+/// Returns the reason to end a session: this manager has stopped, or was without a leader for too long, so that
+/// heartbeats do not reach a leader.
+async fn wait_for_isolation(
+    mut statuses: watch::Receiver<consensus::Status>,
+    latency: Latency,
+) -> &'static str {
+    loop {
+        let is_lost = |status: &consensus::Status| status.leader.is_none() || status.stopped.is_some();
+        match statuses.wait_for(is_lost).await.map(|status| status.stopped.is_some()) {
+            Ok(false) => {}
+            Ok(true) | Err(_) => return "this manager has stopped",
+        }
+        let leader_or_stop = statuses.wait_for(|status| status.leader.is_some() || status.stopped.is_some());
+        let limit = LEADERLESS_TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+        if tokio::time::timeout(limit, leader_or_stop).await.is_err() {
+            return "this manager does not hear from a leader";
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus::{Member, MemberRole, Role};
+
+    use super::*;
+
+    fn status(is_led: bool) -> consensus::Status {
+        let leader = Member {
+            raft_id: 2,
+            node_id: "m2".into(),
+            address: "127.0.0.1:1".into(),
+            role: MemberRole::Voter,
+            is_reachable: true,
+        };
+        consensus::Status {
+            raft_id: 1,
+            role: Role::Follower,
+            term: 1,
+            leader: is_led.then_some(leader),
+            applied: 1,
+            members: [].into(),
+            removed: [].into(),
+            stopped: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn election_ends_no_session_and_a_lost_cluster_does() {
+        let (statuses, watched) = watch::channel(status(true));
+        let connection_lost = wait_for_isolation(watched, Latency::default());
+        tokio::pin!(connection_lost);
+        let election = LEADERLESS_TIMEOUT / 2;
+
+        statuses.send_replace(status(false));
+        assert!(tokio::time::timeout(election, &mut connection_lost).await.is_err());
+        statuses.send_replace(status(true));
+        assert!(tokio::time::timeout(election * 3, &mut connection_lost).await.is_err());
+        statuses.send_replace(status(false));
+
+        assert_eq!(connection_lost.await, "this manager does not hear from a leader");
+    }
+}
