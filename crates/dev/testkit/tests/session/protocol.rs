@@ -50,6 +50,14 @@ impl RawSession {
         }
     }
 
+    async fn next_assignment(&mut self) -> Assignment {
+        loop {
+            if let Down::Assignment(assignment) = self.receive().await.unwrap() {
+                return assignment.try_into().unwrap();
+            }
+        }
+    }
+
     /// Returns the status with which the manager ends the session.
     async fn wait_end(&mut self) -> Status {
         loop {
@@ -231,6 +239,38 @@ async fn deltas_follow_the_complete_set_without_a_gap() {
         assert_eq!(assignment.sequence, sequence);
         cluster.put(vec![Change::Put(task(sequence).into())]).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stalled_node_delays_no_other_and_catches_up_with_a_complete_set() {
+    let cluster = Cluster::bootstrap().await;
+    let server = cluster.serve().await;
+    let mut stalled = RawSession::open(&server, &cluster.add_worker_node("w1").await).await.unwrap();
+    let mut other = RawSession::open(&server, &cluster.add_worker_node("w2").await).await.unwrap();
+    stalled.next_assignment().await;
+    cluster
+        .propose_notation(
+            "net back subnet=10.0.1.0/24 vni=4097 | web : 1→w1 running ip=back:10.0.1.2, 2→w2 running ip=back:10.0.1.3",
+        )
+        .await;
+
+    let mut log_index = 0;
+    for round in 0..340 {
+        let mut network = (**cluster.proposer.view().network_by_name("back").unwrap()).clone();
+        // The first rounds fill the flow control window.
+        let padding = "x".repeat(if round < 60 { 100_000 } else { 0 });
+        network.spec.labels.insert("round".into(), format!("{round}{padding}"));
+        log_index = cluster.proposer.propose(vec![Change::Put(network.into())]).await.unwrap();
+        while other.next_assignment().await.log_index < log_index {}
+    }
+
+    let mut last = stalled.next_assignment().await;
+    while last.log_index < log_index {
+        last = stalled.next_assignment().await;
+    }
+    assert_eq!(last.sequence, 0);
+    let is_latest = |item: &AssignmentItem| matches!(item, AssignmentItem::Network(network) if network.labels.values().any(|round| round == "339"));
+    assert!(last.put.iter().any(is_latest));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
