@@ -61,7 +61,7 @@ impl SessionLoop {
         let mut next_manager = 0usize;
         let mut errors = BTreeMap::new();
         while !self.events.is_closed() {
-            let managers = self.managers.borrow().clone();
+            let managers = failover_order(self.managers.borrow().clone(), self.tls.identity().node_id());
             let Some(address) = managers.get(next_manager % managers.len().max(1)) else {
                 tokio::time::sleep(backoff::delay(1, rand::random())).await;
                 continue;
@@ -245,6 +245,14 @@ impl<'a> DescriptionWatch<'a> {
     }
 }
 
+/// Keeps the preferred manager first. The others are rotated by the node's id, so that the nodes of a failed manager spread.
+fn failover_order(mut managers: Vec<String>, node_id: &str) -> Vec<String> {
+    if let Some(others) = managers.get_mut(1..).filter(|others| !others.is_empty()) {
+        others.rotate_left(node_id.bytes().map(usize::from).sum::<usize>() % others.len());
+    }
+    managers
+}
+
 /// Returns the interval of heartbeats that the manager requests. The first one is due immediately.
 fn heartbeat_interval(welcome: &pb::Welcome) -> tokio::time::Interval {
     tokio::time::interval(Duration::from_millis(welcome.heartbeat_period_ms.max(10)))
@@ -253,4 +261,18 @@ fn heartbeat_interval(welcome: &pb::Welcome) -> tokio::time::Interval {
 /// Wraps the content of a message.
 pub(crate) fn message(kind: pb::agent_message::Kind) -> pb::AgentMessage {
     pb::AgentMessage { kind: Some(kind) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_of_a_failed_manager_spread_over_the_others() {
+        let order =
+            |managers: &str, id| failover_order(managers.chars().map(String::from).collect(), id).concat();
+
+        assert_eq!([order("abc", "n0"), order("abc", "n1")], ["abc", "acb"]);
+        assert_eq!([order("a", "n1"), order("", "n1")], ["a", ""]);
+    }
 }
