@@ -242,7 +242,8 @@ impl View {
             }
             Object::Node(node) => {
                 self.indexes.loads.add_node(node.id);
-                self.nodes.insert(node.id, node);
+                let before = self.nodes.insert(node.id, Arc::clone(&node));
+                self.indexes.nodes.update(before.as_deref(), Some(&node));
             }
             Object::Service(service) => {
                 let before = self.services.insert(service.id, Arc::clone(&service));
@@ -287,7 +288,8 @@ impl View {
             }
             Key::Node(id) => {
                 self.indexes.loads.remove_node(id);
-                self.nodes.remove(&id);
+                let before = self.nodes.remove(&id);
+                self.indexes.nodes.update(before.as_deref(), None);
             }
             Key::Service(id) => {
                 let before = self.services.remove(&id);

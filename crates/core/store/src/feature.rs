@@ -1,7 +1,7 @@
 //! The features that managers of earlier releases would skip or lose, and the checks that keep them out of the log
 //! until all managers support them.
 
-use model::{FormatVersion, Node, NodeId, Role, TaskExtensions, TaskSpec};
+use model::{FormatVersion, Node, NodeId, TaskExtensions, TaskSpec};
 
 use crate::{Change, Key, Object, View};
 
@@ -275,7 +275,7 @@ impl View {
             None => Some(format!("{} (has not reported its version)", node.name())),
         };
         let others = self.managers().filter(|node| Some(node.id) != proposer);
-        let managers: Vec<String> = others.filter_map(describe_if_older).collect();
+        let managers: Vec<String> = others.filter_map(|node| describe_if_older(node)).collect();
         if managers.is_empty() { Ok(()) } else { Err(UpgradeRequired { feature, managers }) }
     }
 
@@ -283,12 +283,5 @@ impl View {
     pub fn supports(&self, feature: Feature) -> bool {
         let required = feature.format_version();
         self.format_version >= required || self.managers().all(|node| node.format_version() >= Some(required))
-    }
-
-    /// A node that is being promoted will receive the log, and one that is being demoted still does.
-    fn managers(&self) -> impl Iterator<Item = &Node> {
-        self.nodes()
-            .map(|node| &**node)
-            .filter(|node| node.role == Role::Manager || node.spec.role == Role::Manager)
     }
 }

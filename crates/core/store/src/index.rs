@@ -10,6 +10,7 @@ use model::{
 
 use crate::address_index::AddressIndex;
 use crate::load::{self, Loads};
+use crate::node_index::NodeIndex;
 use crate::reference_index::ReferenceIndex;
 use crate::service_index::ServiceIndex;
 use crate::table::Set;
@@ -26,10 +27,13 @@ pub(crate) struct Indexes {
     templates_by_service_name: Set<(Arc<str>, TaskTemplateId)>,
     networks_by_name: Set<(Arc<str>, NetworkId)>,
     ingress: Set<NetworkId>,
+    pub(crate) unallocated_networks: Set<NetworkId>,
+    pub(crate) networks_with_attachments: Set<NetworkId>,
     secrets_by_name: Set<(SecretKind, Arc<str>, SecretId)>,
     manifest_references: Set<(RepositoryName, ManifestReferenceId)>,
     pub(crate) tasks_by_node: TasksByNode,
     pub(crate) loads: Loads,
+    pub(crate) nodes: NodeIndex,
     pub(crate) references: ReferenceIndex,
     pub(crate) addresses: AddressIndex,
     pub(crate) services: ServiceIndex,
@@ -118,6 +122,21 @@ impl Indexes {
     pub(crate) fn update_network(&mut self, before: Option<&Network>, after: Option<&Network>) {
         let name = |network: &Network| (fold_case(&network.spec.name), network.id);
         let ingress = |network: &Network| network.spec.ingress.then_some(network.id);
+        let unallocated = |network: &Network| {
+            (network.spec.is_overlay() && (network.subnet.is_none() || network.vni.is_none()))
+                .then_some(network.id)
+        };
+        let attached = |network: &Network| (!network.attachments.is_empty()).then_some(network.id);
+        replace_entry(
+            &mut self.unallocated_networks,
+            before.and_then(unallocated),
+            after.and_then(unallocated),
+        );
+        replace_entry(
+            &mut self.networks_with_attachments,
+            before.and_then(attached),
+            after.and_then(attached),
+        );
         replace_entry(&mut self.networks_by_name, before.map(name), after.map(name));
         replace_entry(&mut self.ingress, before.and_then(ingress), after.and_then(ingress));
     }

@@ -50,8 +50,8 @@ impl Loads {
         self.counts.get(&node).copied().unwrap_or(0)
     }
 
-    pub(crate) fn lightest_first(&self) -> impl Iterator<Item = (u32, NodeId)> {
-        self.lightest_first.iter().copied()
+    pub(crate) fn lightest_from(&self, first: (u32, NodeId)) -> impl Iterator<Item = (u32, NodeId)> {
+        self.lightest_first.starting_at(first).copied()
     }
 }
 

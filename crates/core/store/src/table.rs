@@ -123,6 +123,10 @@ impl<K: Ord + Clone> Set<K> {
         self.0.range(keys)
     }
 
+    pub(crate) fn starting_at(&self, first: K) -> impl Iterator<Item = &K> {
+        self.0.range(first..)
+    }
+
     /// Returns the first key that is greater than this one.
     pub(crate) fn after(&self, key: &K) -> Option<&K> {
         self.0.range((Bound::Excluded(key.clone()), Bound::Unbounded)).next()

@@ -20,7 +20,7 @@ pub enum Touched {
         nodes: BTreeSet<NodeId>,
         /// Set if any network was written.
         networks: bool,
-        /// Set if the cluster object was written.
+        /// Set if the spec of the cluster changed.
         cluster: bool,
     },
 }
@@ -72,6 +72,11 @@ impl Touched {
         let mut touched = Self::empty();
         for difference in differences(before, after) {
             let (before, after) = difference.sides();
+            // Each new network and each removal of a node writes the cluster object, but concerns no other service.
+            if matches!((before, after), (Some(Object::Cluster(old)), Some(Object::Cluster(new))) if old.spec == new.spec)
+            {
+                continue;
+            }
             for object in [before, after].into_iter().flatten() {
                 touched.add(object);
             }
@@ -190,7 +195,7 @@ impl Touched {
         }
     }
 
-    /// Returns `true` if the cluster changed.
+    /// Returns `true` if the spec of the cluster changed.
     pub fn has_cluster(&self) -> bool {
         match self {
             Self::Everything => true,
@@ -244,6 +249,24 @@ mod tests {
         assert!(Touched::default().is_empty() && !Touched::Everything.is_empty());
     }
 
+    fn cluster_spec(view: &View) -> Option<(model::ClusterId, model::ClusterSpec)> {
+        view.cluster().map(|cluster| (cluster.id, cluster.spec.clone()))
+    }
+
+    #[test]
+    fn cluster_is_touched_only_by_its_spec() {
+        let mut cluster = crate::samples::cluster(1);
+        let view = |cluster: &model::Cluster| View::restore(1, [cluster.clone().into()]).unwrap();
+        let before = view(&cluster);
+
+        cluster.last_vni = Some(4096);
+        let allocated = view(&cluster);
+        cluster.spec.task_history_limit += 1;
+
+        assert!(Touched::between(&before, &allocated).is_empty());
+        assert!(Touched::between(&before, &view(&cluster)).has_cluster());
+    }
+
     proptest! {
         #[test]
         fn every_difference_is_covered(random_changes in any_changes(), more in any_changes()) {
@@ -257,7 +280,7 @@ mod tests {
                 let (old_object, new_object) = difference.sides();
                 for object in [old_object, new_object].into_iter().flatten() {
                     let covered = match object {
-                        Object::Cluster(_) => touched.has_cluster(),
+                        Object::Cluster(_) => touched.has_cluster() || cluster_spec(&before) == cluster_spec(&after),
                         Object::Node(node) => touched.has_node(node.id),
                         Object::Service(service) => touched.has_service(service.id),
                         Object::TaskTemplate(spec) => touched.has_service(spec.id.service),
@@ -270,8 +293,8 @@ mod tests {
             }
             let decided_by = |view: &View| {
                 let is_decisive =
-                    |object: &Object| !matches!(object, Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_)| Object::Revision(_));
-                view.objects().filter(is_decisive).collect::<Vec<_>>()
+                    |object: &Object| !matches!(object, Object::Cluster(_) | Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_)| Object::Revision(_));
+                (cluster_spec(view), view.objects().filter(is_decisive).collect::<Vec<_>>())
             };
             prop_assert_eq!(touched.is_empty(), decided_by(&before) == decided_by(&after));
         }

@@ -11,6 +11,7 @@ use model::{
 
 use crate::index::Indexes;
 use crate::revisions::Revisions;
+use crate::secrets::Secrets;
 use crate::table::Table;
 use crate::tasks::Tasks;
 use crate::{Key, Object};
@@ -26,7 +27,7 @@ pub struct View {
     pub(crate) specs: Table<TaskTemplateId, TaskTemplate>,
     pub(crate) tasks: Tasks,
     pub(crate) networks: Table<NetworkId, Network>,
-    pub(crate) secrets: Table<SecretId, Secret>,
+    pub(crate) secrets: Secrets,
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
@@ -161,6 +162,11 @@ impl View {
         if has_rejoined { format!("the former {}", node.name()) } else { node.name() }
     }
 
+    /// Returns `true` if no node differs between the views. Nodes that they share are not visited.
+    pub fn has_same_nodes(&self, other: &Self) -> bool {
+        self.nodes == other.nodes
+    }
+
     /// Returns the ids of all nodes, ordered.
     pub fn node_ids(&self) -> impl Iterator<Item = NodeId> {
         self.nodes.keys().copied()
@@ -184,6 +190,16 @@ impl View {
     /// Returns all networks, ordered by id.
     pub fn networks(&self) -> impl Iterator<Item = &Arc<Network>> {
         self.networks.rows()
+    }
+
+    /// Returns the overlay networks that lack a subnet or a VNI.
+    pub fn unallocated_networks(&self) -> impl Iterator<Item = &Arc<Network>> {
+        self.indexes.unallocated_networks.iter().filter_map(|id| self.network(*id))
+    }
+
+    /// Returns the networks to which standalone containers are attached.
+    pub fn networks_with_attachments(&self) -> impl Iterator<Item = &Arc<Network>> {
+        self.indexes.networks_with_attachments.iter().filter_map(|id| self.network(*id))
     }
 
     /// Returns all secrets and configs, ordered by id.
@@ -291,7 +307,12 @@ impl View {
 
     /// Returns all nodes with the number of their active tasks, ordered by that number and then by id.
     pub fn nodes_by_load(&self) -> impl Iterator<Item = (u32, NodeId)> {
-        self.indexes.loads.lightest_first()
+        self.nodes_by_load_from((0, NodeId::from_bits(0)))
+    }
+
+    /// Returns the entries of [`Self::nodes_by_load`] from this one on.
+    pub fn nodes_by_load_from(&self, first: (u32, NodeId)) -> impl Iterator<Item = (u32, NodeId)> {
+        self.indexes.loads.lightest_from(first)
     }
 
     /// Returns the specs of a service, oldest first.

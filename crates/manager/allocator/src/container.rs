@@ -94,7 +94,7 @@ fn check_address(view: &View, network: &Network, address: Ipv4Addr) -> Result<()
 pub(crate) fn plan(draft: &mut Draft) {
     let is_lost = |view: &View, attachment: &Attachment| view.node(attachment.node).is_none();
     let view = draft.view().clone();
-    for network in view.networks() {
+    for network in view.networks_with_attachments() {
         if network.attachments.iter().any(|attachment| is_lost(&view, attachment)) {
             let mut network = (**network).clone();
             network.attachments.retain(|attachment| !is_lost(&view, attachment));

@@ -19,8 +19,7 @@ pub(crate) type UnallocatedNetworks = BTreeMap<NetworkId, AllocationError>;
 /// Allocates subnets and VNIs, for the ingress network first, then for older networks first.
 pub(crate) fn plan(draft: &mut Draft) -> UnallocatedNetworks {
     let mut unallocated = UnallocatedNetworks::new();
-    let mut waiting: Vec<Arc<Network>> =
-        draft.view().networks().filter(|network| is_waiting(network)).cloned().collect();
+    let mut waiting: Vec<Arc<Network>> = draft.view().unallocated_networks().cloned().collect();
     waiting.sort_by_key(|network| (!network.spec.ingress, network.meta.created_at, network.id));
     for network in waiting {
         if let Err(reason) = allocate(draft, &network) {
@@ -57,10 +56,6 @@ impl fmt::Display for AllocationError {
 pub fn check_network(view: &View, spec: &NetworkSpec) -> Result<(), AllocationError> {
     let claimed = |other: &Network| other.subnet.or_else(|| requested_subnet(&other.spec));
     subnet_for(view, spec, &claimed).and_then(|_| vni_for(view, spec)).map(|_| ())
-}
-
-fn is_waiting(network: &Network) -> bool {
-    network.spec.is_overlay() && (network.subnet.is_none() || network.vni.is_none())
 }
 
 fn allocate(draft: &mut Draft, network: &Network) -> Result<(), AllocationError> {
@@ -125,11 +120,9 @@ fn subnet_for(
         AllocationError::PoolsExhausted("has no subnet: there is no cluster to take one from".to_owned())
     })?;
     let of_networks: Vec<Subnet> = occupied().map(|(subnet, _)| subnet).collect();
-    let descriptions = view.nodes().filter_map(|node| node.description.as_ref());
-    let of_hosts: BTreeSet<Subnet> =
-        descriptions.flat_map(|description| &description.host_networks).copied().collect();
+
     let allocate_beside = |is_avoided: &dyn Fn(&Subnet) -> bool| {
-        let mut occupied: Vec<Subnet> = of_hosts.iter().copied().filter(is_avoided).collect();
+        let mut occupied: Vec<Subnet> = view.host_networks().filter(is_avoided).collect();
         occupied.extend(&of_networks);
         occupied.sort();
         allocate_from_pools(cluster, &occupied)

@@ -3,7 +3,6 @@
 //! The number of a node determines the address of its ingress proxy in 198.18.0.0/15. Swarm takes an address per node
 //! from the subnet of the ingress network instead, so that a /24 is exhausted by some 200 nodes and tasks together.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Node;
@@ -25,8 +24,12 @@ pub(crate) fn plan(draft: &mut Draft, touched: &Touched) {
     if unnumbered.is_empty() {
         return;
     }
-    let used_numbers: BTreeSet<u32> = draft.view().nodes().filter_map(|node| node.number).collect();
-    let mut free = (1..=NUMBER_MAX).filter(|number| !used_numbers.contains(number));
+    let view = draft.view().clone();
+    let mut used = view.node_numbers().peekable();
+    let mut free = (1..=NUMBER_MAX).filter(|number| {
+        while used.next_if(|used| used < number).is_some() {}
+        used.peek() != Some(number)
+    });
     for mut node in unnumbered {
         let Some(number) = free.next() else { return };
         Arc::make_mut(&mut node).number = Some(number);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use model::{DaemonPorts, PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
+use model::{PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
 use store::View;
 
 use crate::error::{PortConflict, WaitReason};
@@ -33,8 +33,7 @@ struct PortOwner {
 impl PortTable {
     /// Reads the ports that services have.
     pub(crate) fn from_view(view: &View) -> Self {
-        let registries =
-            view.nodes().filter_map(|node| Some((Protocol::Tcp, DaemonPorts::of_node(node).registry?)));
+        let registries = view.registry_ports().map(|port| (Protocol::Tcp, port));
         let of_daemons = view.reserved_ports().into_keys().chain(registries).collect();
         let mut ports = Self { owners: BTreeMap::new(), of_daemons, of_registries: registry_ports(view) };
         for service in view.services_with_ports() {
@@ -106,9 +105,7 @@ impl PortTable {
 /// Returns the ports in the image names of services, and in the mirrors and proxies of nodes.
 fn registry_ports(view: &View) -> BTreeSet<u16> {
     let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
-    let mirrors = view.nodes().flat_map(|node| DaemonPorts::of_node(node).mirrors);
-    let of_images = view.image_registries().filter_map(port);
-    of_images.chain(mirrors.filter_map(|mirror| port(&mirror))).collect()
+    view.image_registries().chain(view.registry_mirrors()).filter_map(port).collect()
 }
 
 /// Returns an error if another service than `own` publishes one of the ports or is about to. [`plan`](crate::plan)

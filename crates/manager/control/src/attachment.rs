@@ -98,7 +98,7 @@ fn check_attachable(network: &Network, name: &str) -> Result<(), Error> {
 
 fn detach_changes(view: &View, node: NodeId, ids: &[AttachmentId]) -> Vec<Change> {
     let is_detached = |attachment: &Attachment| attachment.node == node && ids.contains(&attachment.id);
-    let left = view.networks().filter(|network| network.attachments.iter().any(is_detached));
+    let left = view.networks_with_attachments().filter(|network| network.attachments.iter().any(is_detached));
     left.map(|network| {
         let mut network = (**network).clone();
         network.attachments.retain(|attachment| !is_detached(attachment));

@@ -48,12 +48,13 @@ impl FormerNode<'_> {
 
 /// Returns the nodes that are down and whose hosts have joined again.
 pub fn former_nodes(view: &View) -> Vec<FormerNode<'_>> {
-    let mut down = view.nodes().filter(|node| node.status.state == NodeState::Down).peekable();
+    let mut down = view.down_nodes().peekable();
     if down.peek().is_none() {
         return Vec::new();
     }
     let mut by_hostname: BTreeMap<&str, Vec<&Arc<Node>>> = BTreeMap::new();
-    for node in view.nodes() {
+    let addresses: BTreeSet<_> = view.down_nodes().map(|node| node.status.address).collect();
+    for node in view.nodes().filter(|node| addresses.contains(&node.status.address)) {
         if let Some(description) = &node.description {
             by_hostname.entry(&description.hostname).or_default().push(node);
         }

@@ -66,11 +66,13 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
         Touched::Only { services, nodes, networks: _, cluster: false } => {
             let on_nodes = nodes.iter().flat_map(|node| view.tasks_on_node(*node)).map(|task| task.service);
             // A node that is new or available again has no tasks yet through which these services could be found.
-            let all = view.services().take_while(|_| !nodes.is_empty());
-            let spreading = all.filter(|service| {
-                !service.spec.mode.has_slots() || service.spec.labels.extensions().has_auto_rebalance
-            });
-            services.keys().copied().chain(on_nodes).chain(spreading.map(|service| service.id)).collect()
+            let spreading = if nodes.is_empty() { Vec::new() } else { view.services_following_nodes() };
+            services
+                .keys()
+                .copied()
+                .chain(on_nodes)
+                .chain(spreading.iter().map(|service| service.id))
+                .collect()
         }
         Touched::Everything | Touched::Only { cluster: true, .. } => {
             // Every task has a spec, so the specs also lead to removed services.

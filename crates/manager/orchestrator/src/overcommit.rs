@@ -9,7 +9,11 @@ use store::{Touched, View};
 /// Returns the tasks that exceed the resources of the touched nodes. Older tasks take precedence.
 pub(crate) fn find_excess_tasks(view: &View, touched: &Touched) -> BTreeSet<TaskId> {
     let is_any = || view.templates().any(|spec| spec.task.reservations().is_some());
-    if !touched.has_any_node() || !is_any() {
+    let has_tasks = match touched {
+        Touched::Everything => true,
+        Touched::Only { nodes, .. } => nodes.iter().any(|node| view.tasks_on_node(*node).next().is_some()),
+    };
+    if !has_tasks || !is_any() {
         return BTreeSet::new();
     }
     match touched {

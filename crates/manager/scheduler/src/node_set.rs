@@ -27,6 +27,8 @@ pub(crate) struct NodeSet<'a> {
     candidates: Vec<Candidate>,
     indexes: BTreeMap<NodeId, usize>,
     by_load: BTreeSet<Load>,
+    /// The nodes of the view before this load are candidates or unavailable, so that further groups need not visit them.
+    first_unvisited: Load,
     members: Vec<usize>,
     /// The history of the current group's service on the nodes. These nodes are not returned by [`LoadOrder`].
     history: Rc<ServiceHistory>,
@@ -66,6 +68,7 @@ impl<'a> NodeSet<'a> {
             candidates: Vec::new(),
             indexes: BTreeMap::new(),
             by_load: BTreeSet::new(),
+            first_unvisited: (0, NodeId::from_bits(0)),
             members: Vec::new(),
             history: Rc::default(),
             assigned: BTreeMap::new(),
@@ -148,11 +151,18 @@ impl<'a> NodeSet<'a> {
 
     /// Starts an iteration over the nodes without a history of the current group's service; `None` if there are no
     /// such nodes.
-    pub(crate) fn load_order(&self) -> Option<LoadOrder<'a>> {
+    pub(crate) fn load_order(&mut self) -> Option<LoadOrder<'a>> {
         if self.history.contains_all(self.view.node_ids()) {
             return None;
         }
-        let nodes: Box<dyn Iterator<Item = Load> + 'a> = Box::new(self.view.nodes_by_load());
+        for load @ (_, id) in self.view.nodes_by_load_from(self.first_unvisited) {
+            self.first_unvisited = load;
+            if !self.indexes.contains_key(&id) && self.is_available(id) {
+                break;
+            }
+        }
+        let nodes: Box<dyn Iterator<Item = Load> + 'a> =
+            Box::new(self.view.nodes_by_load_from(self.first_unvisited));
         Some(LoadOrder { new_nodes: nodes.peekable(), last_indexed: None })
     }
 
@@ -170,7 +180,9 @@ impl<'a> NodeSet<'a> {
 
     /// Returns the least loaded node that is not a member and was not passed by the iteration.
     pub(crate) fn least_loaded(&self, load_order: &mut LoadOrder<'a>) -> Option<Load> {
-        let is_other = |node: &NodeId| self.indexes.contains_key(node) || self.history.get(*node).is_some();
+        let is_other = |node: &NodeId| {
+            self.indexes.contains_key(node) || self.history.get(*node).is_some() || !self.is_available(*node)
+        };
         while load_order.new_nodes.next_if(|(_, node)| is_other(node)).is_some() {}
         let unindexed = load_order.new_nodes.peek().copied();
         let from = load_order.last_indexed.map_or(Bound::Unbounded, Bound::Excluded);
@@ -210,6 +222,10 @@ impl<'a> NodeSet<'a> {
         {
             usage.add_names(assigned);
         }
+    }
+
+    fn is_available(&self, id: NodeId) -> bool {
+        self.view.node(id).is_some_and(|node| crate::is_available(node))
     }
 
     fn add_candidate(&mut self, id: NodeId) -> Option<usize> {

@@ -58,7 +58,7 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
 }
 
 fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
-    let all = || view.services().map(|service| service.id).collect();
+    let all = || view.services_binding_volumes().iter().map(|service| service.id).collect();
     let Touched::Only { services, nodes, networks: _, cluster: _ } = touched else { return all() };
     // The last manager that did not support bindings may have been upgraded, demoted or removed.
     let may_be_manager = |id| view.node(id).is_none_or(|node| node.role == Role::Manager);
