@@ -10,16 +10,20 @@ use store::{Change, View};
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Proposes the results of `decide` while this manager is the leader, until Raft has stopped. `log` gets those that were
-/// committed.
+/// committed. `decide` is not repeated while the nodes and the cluster object stay the same.
 pub(crate) async fn run(proposer: Proposer, decide: fn(&View) -> Option<Cluster>, log: fn(&Cluster)) {
     let (mut views, mut statuses) = (proposer.views(), proposer.statuses());
+    let mut settled: Option<View> = None;
     loop {
         let status = statuses.borrow_and_update().clone();
         if status.stopped.is_some() {
             return;
         }
         let view = views.borrow_and_update().clone();
-        let next = if status.is_leader() { decide(&view) } else { None };
+        let is_settled =
+            settled.take().is_some_and(|last| last.has_same_nodes(&view) && last.cluster() == view.cluster());
+        let next = if status.is_leader() && !is_settled { decide(&view) } else { None };
+        settled = (status.is_leader() && next.is_none()).then_some(view);
         if let Some(cluster) = &next {
             match proposer.propose(vec![Change::Put(cluster.clone().into())]).await {
                 Ok(_) => log(cluster),

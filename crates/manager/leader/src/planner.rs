@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use consensus::{Proposer, UpdateError};
 use model::{NodeId, Timestamp};
 use prometheus_text::DurationHistogram;
-use store::{Env, Plan, Touched, View, Wakeups};
+use store::{Change, Env, Object, Plan, Touched, View, Wakeups};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::stages;
 
@@ -20,6 +21,9 @@ const IMMEDIATE_RETRIES_MAX: u32 = 8;
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The interval between complete passes, which ignore change tracking. They limit the effect of errors in it.
 const FULL_PASS_PERIOD: Duration = Duration::from_secs(60);
+
+/// The number of tasks from which a pass over many services would delay the messages of Raft on the same thread.
+const LARGE_TASK_COUNT: usize = 10_000;
 
 /// The duration of planning passes, without their proposals.
 pub static PLANNING_DURATION: DurationHistogram = DurationHistogram::new();
@@ -114,12 +118,18 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
     async fn pass(&self, view: &View, touched: &Touched, now: Timestamp) -> PassResult {
         let mut next_id = rand::random::<u128>;
         let started_at = Instant::now();
-        let plan = (self.plan)(view, touched, &mut Env::new(now, &mut next_id));
+        let mut compute = || (self.plan)(view, touched, &mut Env::new(now, &mut next_id));
+        let is_long =
+            view.task_count() >= LARGE_TASK_COUNT && (touched.has_cluster() || touched.has_any_node());
+        let plan = match is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+            true => tokio::task::block_in_place(compute),
+            false => compute(),
+        };
         PLANNING_DURATION.observe(started_at.elapsed());
         if plan.changes.is_empty() {
             return PassResult::Done { wakeups: plan.wakeups };
         }
-        match self.proposer.propose_in_parts(plan.changes).await {
+        match self.propose(plan.changes).await {
             Ok(_) => PassResult::Done { wakeups: plan.wakeups },
             Err(UpdateError::Conflict(conflict)) => {
                 tracing::debug!(%conflict, "the plan conflicts with a concurrent write, planning again");
@@ -128,6 +138,31 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
             Err(error) => PassResult::Rejected(error),
         }
     }
+
+    /// Proposes a plan, and leaves the numbers of nodes that were written meanwhile to the next pass. While nodes keep
+    /// joining, each new plan would conflict with the first report of another one.
+    async fn propose(&self, mut changes: Vec<Change>) -> Result<u64, UpdateError> {
+        while changes.iter().any(|change| matches!(change, Change::Put(Object::Node(_)))) {
+            let result = self.proposer.propose_in_parts(changes.clone()).await;
+            let Err(UpdateError::Conflict(_)) = result else { return result };
+            let (view, count) = (self.proposer.view(), changes.len());
+            changes.retain(|change| !is_outdated_numbering(&view, change));
+            if changes.len() == count {
+                return result;
+            }
+        }
+        self.proposer.propose_in_parts(changes).await
+    }
+}
+
+/// Returns `true` if a change numbers a node that was written since and still has no number. A number from another
+/// leader must remain a conflict, since this plan may give the same one to another node.
+fn is_outdated_numbering(view: &View, change: &Change) -> bool {
+    let Change::Put(Object::Node(planned)) = change else { return false };
+    planned.number.is_some()
+        && view
+            .node(planned.id)
+            .is_some_and(|node| node.number.is_none() && node.meta.version > planned.meta.version)
 }
 
 /// The schedule of passes that are due although nothing changed.

@@ -3,7 +3,7 @@
 //! The spec contains the desired role immediately. A manager to be demoted first leaves the Raft group and gets its
 //! new role afterwards, since it must not lose its manager certificate while its vote counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use consensus::{Member, MemberError, Proposer, UpdateError};
@@ -77,7 +77,8 @@ fn role_changes(view: &View, members: &[Member]) -> Vec<RoleChange> {
         (desired_role, _) if node.role != desired_role => Some(RoleChange::Grant(with_desired_role(node))),
         (Role::Worker, None) | (Role::Manager, _) => None,
     };
-    view.nodes().filter_map(|node| step(node)).collect()
+    let ids: BTreeSet<NodeId> = view.managers().map(|node| node.id).chain(members.keys().copied()).collect();
+    ids.into_iter().filter_map(|id| step(view.node(id)?)).collect()
 }
 
 fn with_desired_role(node: &Node) -> Node {

@@ -261,3 +261,23 @@ fn full_pass_follows_a_clock_that_was_set_back() {
     assert_eq!(schedule.time_to_next(now), FULL_PASS_PERIOD);
     assert_eq!(schedule.touched(Some(&view), &view, now), Touched::Everything);
 }
+
+#[tokio::test]
+async fn concurrent_write_of_a_node_stops_other_numbers_only_if_it_has_a_number() {
+    for (concurrent, expected) in [(None, Some(2)), (Some(2), None)] {
+        let (_dir, proposer) = manager(1 << 20).await;
+        let write = |name, number| {
+            let node = notation::node(name);
+            let meta = proposer.view().node(node.id).map(|stored| stored.meta).unwrap_or_default();
+            Change::Put(model::Node { meta, number, ..node }.into())
+        };
+        proposer.propose(vec![write("a", None), write("b", None)]).await.unwrap();
+        let changes = vec![write("a", Some(1)), write("b", Some(2))];
+        proposer.propose(vec![write("a", concurrent)]).await.unwrap();
+
+        let result = PlanningLoop { proposer: proposer.clone(), plan: stages::plan }.propose(changes).await;
+
+        let numbers = ["a", "b"].map(|name| proposer.view().node(notation::node(name).id).unwrap().number);
+        assert_eq!((result.is_ok(), numbers), (expected.is_some(), [concurrent, expected]));
+    }
+}
