@@ -20,6 +20,8 @@ const SEGMENT_DURATION: Duration = Duration::from_secs(5 * 60);
 const RESOLUTION: Duration = Duration::from_secs(1);
 /// The limit for all changes. An update of 10,000 tasks takes about 15 MB.
 const BYTES_MAX: usize = 64 << 20;
+/// The size from which the next segment begins early, since only whole segments are removed.
+const SEGMENT_BYTES_MAX: usize = BYTES_MAX / 4;
 
 /// The changes of the cluster state in the last hour, its latest events, and the restarts since the start of the manager.
 #[derive(Debug, Default)]
@@ -115,7 +117,9 @@ impl StateHistory {
 impl State {
     /// Begins a segment if the last one is complete, and removes expired ones.
     fn expire(&mut self, view: &View, now: Timestamp) {
-        if self.segments.back().is_none_or(|last| now.duration_since(last.began_at) >= SEGMENT_DURATION) {
+        if self.segments.back().is_none_or(|last| {
+            now.duration_since(last.began_at) >= SEGMENT_DURATION || last.bytes >= SEGMENT_BYTES_MAX
+        }) {
             self.segments.push_back(Segment {
                 began_at: now,
                 view: view.clone(),
@@ -199,5 +203,19 @@ mod tests {
 
         let first = events(&history, at(0))[0].time / 60_000;
         assert!((134..=140).contains(&first), "{first}");
+    }
+
+    #[test]
+    fn burst_within_one_segment_duration_is_bounded() {
+        let (mut state, view) = (State::default(), View::default());
+        state.expire(&view, at(0));
+
+        for _ in 0..30 {
+            state.segments.back_mut().unwrap().bytes += BYTES_MAX / 10;
+            state.expire(&view, at(0));
+        }
+
+        let bytes: usize = state.segments.iter().map(|segment| segment.bytes).sum();
+        assert!((BYTES_MAX / 2..=BYTES_MAX).contains(&bytes), "{bytes}");
     }
 }
