@@ -76,7 +76,7 @@ impl Observation {
     }
 
     fn last_backup(&self) -> Option<i64> {
-        let managers = self.view.nodes().filter(|node| node.role == Role::Manager);
+        let managers = self.view.managers().filter(|node| node.role == Role::Manager);
         managers.filter_map(|node| self.nodes.reports.get(&node.id)?.host.backups.as_ref()?.newest).max()
     }
 }

@@ -16,7 +16,7 @@ use crate::tracker::Tracker;
 const FETCH_INTERVAL: Duration = Duration::from_millis(500);
 const CONCURRENT_FETCHES: usize = 64;
 /// The pause between two evaluations is this multiple of their duration, within bounds, so that large clusters pay little.
-const PAUSE_FACTOR: u32 = 30;
+const PAUSE_FACTOR: u32 = 60;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 

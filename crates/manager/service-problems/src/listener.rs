@@ -126,7 +126,8 @@ pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
 
 fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<Observed<'a>> {
     let opened = &task.status.listeners.as_ref()?.open;
-    let reported = reports.get(&task.node?).and_then(|report| report.tasks.sockets.get(&task.id.to_string()));
+    let sockets = reports.get(&task.node?).map(|report| &report.tasks.sockets).filter(|all| !all.is_empty());
+    let reported = sockets.and_then(|all| all.get(&task.id.to_string()));
     Some(Observed { task, opened, reported })
 }
 

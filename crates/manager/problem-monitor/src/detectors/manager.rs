@@ -80,8 +80,9 @@ pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry
             Detected::new("manager-unreachable", Severity::Warning, Object::node(node), cause, remedy);
         Some(detected.evidence([redundancy(voters.iter().map(|voter| voter.is_reachable))]).delay(delay))
     };
-    let managers =
-        view.nodes().filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down);
+    let managers = view
+        .managers()
+        .filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down);
     // A drop by the firewall of a node is a problem of its own.
     let is_blocked = |node: &Node| {
         let mut drops = reports.get(&node.id).into_iter().flat_map(|report| &report.network.firewall_drops);

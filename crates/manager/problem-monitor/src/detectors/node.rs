@@ -15,8 +15,8 @@ use crate::reports::{Coverage, validity};
 pub(super) fn problems(view: &View, _reports: &Reports, _now: Timestamp) -> Vec<Detected> {
     let is_down = |node: &Node| node.status.state == NodeState::Down;
     let managers =
-        redundancy(view.nodes().filter(|node| node.role == Role::Manager).map(|node| !is_down(node)));
-    let nodes = view.nodes().filter(|node| is_down(node) && !is_under_maintenance(node));
+        redundancy(view.managers().filter(|node| node.role == Role::Manager).map(|node| !is_down(node)));
+    let nodes = view.down_nodes().filter(|node| !is_under_maintenance(node));
     nodes.map(|node| down(node).evidence((node.role == Role::Manager).then_some(&managers))).collect()
 }
 
