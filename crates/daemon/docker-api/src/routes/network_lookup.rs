@@ -41,7 +41,7 @@ pub(super) async fn is_name_taken(app: &App, name: &str) -> bool {
     if app.engine.networks().iter().any(|network| network.name == name) {
         return true;
     }
-    let Some(control) = app.backend.membership().control else { return false };
+    let Some(control) = app.backend.control() else { return false };
     let view = control.linearizable_view().await.unwrap_or_else(|_| control.view());
     view.network_by_name(name).is_some()
 }
@@ -58,7 +58,7 @@ pub(super) async fn find(app: &App, text: &str, scope: &str) -> Result<FoundNetw
     if !matches!(scope, "" | "swarm") {
         return select(candidates, text);
     }
-    let Some(control) = app.backend.membership().control else {
+    let Some(control) = app.backend.control() else {
         let in_use = app.backend.networks_of_cluster().into_iter();
         candidates
             .extend(in_use.map(|network| Candidate::new(FoundNetwork::Cluster(None, Arc::new(network)))));
@@ -73,7 +73,12 @@ pub(super) async fn find(app: &App, text: &str, scope: &str) -> Result<FoundNetw
     let found = |network: &Arc<model::Network>| {
         FoundNetwork::Cluster(Some(Box::new(view.clone())), Arc::clone(network))
     };
-    candidates.extend(view.networks().map(|network| Candidate::new(found(network))));
+    let by_name = view.network_by_name(text).filter(|network| network.spec.name == text);
+    let by_id = text.parse().ok().and_then(|id| view.network(id));
+    match by_id.or(by_name) {
+        Some(network) => candidates.push(Candidate::new(found(network))),
+        None => candidates.extend(view.networks().map(|network| Candidate::new(found(network)))),
+    }
     match (select(candidates, text), error) {
         (Err(_) | Ok(FoundNetwork::Cluster(..)), Some(error)) => Err(error.into()),
         (result, _) => result,
