@@ -256,11 +256,11 @@ async fn stalled_node_delays_no_other_and_catches_up_with_a_complete_set() {
 
     let mut log_index = 0;
     for round in 0..340 {
-        let mut network = (**cluster.proposer.view().network_by_name("back").unwrap()).clone();
+        let mut network = (**cluster.view().network_by_name("back").unwrap()).clone();
         // The first rounds fill the flow control window.
         let padding = "x".repeat(if round < 60 { 100_000 } else { 0 });
         network.spec.labels.insert("round".into(), format!("{round}{padding}"));
-        log_index = cluster.proposer.propose(vec![Change::Put(network.into())]).await.unwrap();
+        log_index = cluster.control.proposer().propose(vec![Change::Put(network.into())]).await.unwrap();
         while other.next_assignment().await.log_index < log_index {}
     }
 

@@ -79,9 +79,7 @@ fn apply_change(view: &mut View, random_change: &RandomChange) {
             node.number = (*number > 0).then_some(*number);
             node.status.address = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, *number as u8)));
             node.spec.availability = Availability::Active;
-            if *number == 2 {
-                node.description = None;
-            }
+            node.description.take_if(|_| *number == 2);
             (store::Key::Node(node.id), node.into())
         }
         RandomChange::Network { at, is_ingress, has_numbers, attachments: attached_nodes, .. } => {
