@@ -12,7 +12,8 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::latency::{self, Latency};
-use crate::monitored_stream::{KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT_MAX, MonitoredStream};
+use crate::monitored_stream::{KEEP_ALIVE_TIMEOUT_MAX, KeepAlive, MonitoredStream};
+use crate::peer::Peer;
 use crate::tcp;
 use crate::tls::Tls;
 
@@ -20,7 +21,8 @@ use crate::tls::Tls;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The further time for the TCP connection. It is short, since other managers are tried only afterwards.
 const SYN_ROUND_TRIPS: u32 = 4;
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum size of a received frame. With its header, it is the most that rustls writes in one system call.
+const FRAME_BYTES_MAX: u32 = 64 * 1024 - 9;
 /// The HTTP/2 flow control window, the same as on the server.
 const WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// Enough for 100 MB/s within a data center.
@@ -31,45 +33,75 @@ const SMALL_WINDOW_BYTES: u32 = 128 * 1024;
 /// It reconnects after a connection was lost, each time with the current identity. A manager that does not
 /// answer keep-alive pings is detected within four seconds in a LAN.
 pub fn channel(address: &str, tls: &Tls) -> Channel {
-    open(tls.destination(address), tls.client_config(), tls.latency().clone(), WINDOW_BYTES)
+    open(
+        tls.destination(address),
+        tls.client_config(),
+        tls.latency().clone(),
+        WINDOW_BYTES,
+        KeepAlive::CLIENT,
+    )
 }
 
 /// Returns a channel like [`channel`], but with a small flow control window: for responses that may not be
 /// read for a long time, so that less data is buffered here.
 pub fn small_window_channel(address: &str, tls: &Tls) -> Channel {
-    open(tls.destination(address), tls.client_config(), tls.latency().clone(), SMALL_WINDOW_BYTES)
+    open(
+        tls.destination(address),
+        tls.client_config(),
+        tls.latency().clone(),
+        SMALL_WINDOW_BYTES,
+        KeepAlive::CLIENT,
+    )
+}
+
+/// Returns a channel like [`channel`] that sends a ping only after 30 seconds of silence: for sessions that detect the
+/// failure of the manager themselves.
+pub fn long_keep_alive_channel(address: &str, tls: &Tls) -> Channel {
+    open(tls.destination(address), tls.client_config(), tls.latency().clone(), WINDOW_BYTES, KeepAlive::LONG)
 }
 
 /// Returns a channel like [`channel`] to the node with this id, which need not be a manager.
 pub fn node_channel(address: &str, node_id: &str, tls: &Tls) -> Channel {
-    open(address, tls.node_client_config(node_id), tls.latency().clone(), WINDOW_BYTES)
+    open(address, tls.node_client_config(node_id), tls.latency().clone(), WINDOW_BYTES, KeepAlive::CLIENT)
 }
 
 /// Returns a channel with this TLS configuration.
 pub(crate) fn connect_with(address: &str, config: Arc<ClientConfig>) -> Channel {
-    open(address, config, Latency::default(), WINDOW_BYTES)
+    open(address, config, Latency::default(), WINDOW_BYTES, KeepAlive::CLIENT)
 }
 
-fn open(address: &str, config: Arc<ClientConfig>, latency: Latency, window_bytes: u32) -> Channel {
+fn open(
+    address: &str,
+    config: Arc<ClientConfig>,
+    latency: Latency,
+    window_bytes: u32,
+    keep_alive: KeepAlive,
+) -> Channel {
     let address: Arc<str> = address.into();
     let connector = tower::service_fn(move |_: Uri| {
         let (address, config, latency) = (address.clone(), config.clone(), latency.clone());
         async move {
-            let stream = connect(&address, config, latency).await.map(TokioIo::new);
+            let stream = connect(&address, config, latency, keep_alive).await.map(TokioIo::new);
             stream.map_err(|error| io::Error::new(error.kind(), format!("connect to {address}: {error}")))
         }
     });
     // The authority is only a label. The connector has the address, which need not be a valid URI.
     Endpoint::from_static("http://manager.drover")
-        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
+        .http2_keep_alive_interval(keep_alive.interval)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT_MAX)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(window_bytes)
         .initial_connection_window_size(window_bytes)
+        .max_frame_size(FRAME_BYTES_MAX)
         .connect_with_connector_lazy(connector)
 }
 
-async fn connect(address: &str, config: Arc<ClientConfig>, latency: Latency) -> io::Result<MonitoredStream> {
+async fn connect(
+    address: &str,
+    config: Arc<ClientConfig>,
+    latency: Latency,
+    keep_alive: KeepAlive,
+) -> io::Result<MonitoredStream> {
     let start = Instant::now();
     let no_answer = |limit: Duration| {
         io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} s", limit.as_secs()))
@@ -83,5 +115,6 @@ async fn connect(address: &str, config: Arc<ClientConfig>, latency: Latency) -> 
     let name = ServerName::try_from("manager.drover").expect("the name is a valid host name");
     let handshake = TlsConnector::from(config).connect(name, stream);
     let stream = timeout_at(start + limit, handshake).await.map_err(|_| no_answer(limit))??;
-    Ok(MonitoredStream::new(stream.into(), round_trip, latency, KEEP_ALIVE_TIMEOUT))
+    let peer = Peer::of_connection(stream.get_ref().1);
+    Ok(MonitoredStream::new(stream.into(), peer, round_trip, latency, keep_alive))
 }

@@ -15,18 +15,41 @@ use crate::latency::{self, Latency};
 use crate::peer::Peer;
 use crate::tcp::Stream;
 
-/// The silence after which HTTP/2 sends a ping.
-pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// The timeout of HTTP/2 itself, for a peer that sends data but answers no ping.
 pub(crate) const KEEP_ALIVE_TIMEOUT_MAX: Duration = Duration::from_secs(15);
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How one end of a connection monitors the other. Each end sends its own pings, so the two need not agree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeepAlive {
+    /// The silence after which HTTP/2 sends a ping.
+    pub interval: Duration,
+    /// The time for the answer to a ping in a LAN.
+    timeout: Duration,
+    /// The minimum time between measurements of the round-trip time, each of which is a system call.
+    sample_interval: Duration,
+}
+
+impl KeepAlive {
+    pub const CLIENT: Self = Self {
+        interval: Duration::from_secs(2),
+        timeout: Duration::from_secs(2),
+        sample_interval: Duration::from_millis(200),
+    };
+    pub const SERVER: Self = Self { timeout: Duration::from_secs(3), ..Self::CLIENT };
+    /// For connections whose sessions detect failures themselves.
+    pub const LONG: Self = Self {
+        interval: Duration::from_secs(30),
+        timeout: KEEP_ALIVE_TIMEOUT_MAX,
+        sample_interval: Duration::from_secs(5),
+    };
+}
 
 pub(crate) struct MonitoredStream {
-    stream: TlsStream<Box<dyn Stream>>,
+    /// Boxed, because the futures of HTTP/2 reserve room for several copies of their stream.
+    stream: Box<TlsStream<Box<dyn Stream>>>,
     peer: Option<Peer>,
     latency: Latency,
-    /// The time for the answer to a ping in a LAN.
-    ping_timeout: Duration,
+    keep_alive: KeepAlive,
     filter: OutlierFilter,
     next_sample_at: Instant,
     received_at: Instant,
@@ -38,30 +61,25 @@ impl MonitoredStream {
     /// Wraps a connection after its TLS handshake. `first_round_trip` is the measurement from before the handshake.
     pub fn new(
         stream: TlsStream<Box<dyn Stream>>,
+        peer: Option<Peer>,
         first_round_trip: Duration,
         latency: Latency,
-        ping_timeout: Duration,
+        keep_alive: KeepAlive,
     ) -> Self {
-        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let now = Instant::now();
         let mut monitored = Self {
-            peer: certificate.and_then(Peer::of),
-            stream,
+            peer,
+            stream: Box::new(stream),
             latency,
-            ping_timeout,
+            keep_alive,
             filter: OutlierFilter { last: first_round_trip, is_decaying: false },
             next_sample_at: now,
             received_at: now,
             is_awaiting_answer: false,
-            timer: Box::pin(tokio::time::sleep(KEEP_ALIVE_INTERVAL)),
+            timer: Box::pin(tokio::time::sleep(keep_alive.interval)),
         };
         monitored.sample();
         monitored
-    }
-
-    /// Returns the node at the other end, if it has shown a certificate.
-    pub fn peer(&self) -> Option<&Peer> {
-        self.peer.as_ref()
     }
 
     /// Measures, records and returns the round-trip time.
@@ -80,13 +98,13 @@ impl MonitoredStream {
             if self.is_awaiting_answer {
                 return Poll::Ready(());
             }
-            let (now, mut deadline) = (Instant::now(), self.received_at + KEEP_ALIVE_INTERVAL);
+            let (now, mut deadline) = (Instant::now(), self.received_at + self.keep_alive.interval);
             if deadline <= now {
                 // Counted from now: if this process was suspended, it has not sent the ping before.
                 self.is_awaiting_answer = true;
-                let of_peer = self.peer().map(|peer| self.latency.to_node(&peer.node_id));
+                let of_peer = self.peer.as_ref().map(|peer| self.latency.to_node(&peer.node_id));
                 let round_trip = self.sample().max(of_peer.unwrap_or_default());
-                deadline = now + self.ping_timeout + round_trip * Latency::STALL_ROUND_TRIPS;
+                deadline = now + self.keep_alive.timeout + round_trip * Latency::STALL_ROUND_TRIPS;
             }
             self.timer.as_mut().reset(deadline);
         }
@@ -96,10 +114,10 @@ impl MonitoredStream {
         let now = Instant::now();
         self.received_at = now;
         if std::mem::take(&mut self.is_awaiting_answer) {
-            self.timer.as_mut().reset(now + KEEP_ALIVE_INTERVAL);
+            self.timer.as_mut().reset(now + self.keep_alive.interval);
         }
         if now >= self.next_sample_at {
-            self.next_sample_at = now + SAMPLE_INTERVAL;
+            self.next_sample_at = now + self.keep_alive.sample_interval;
             self.sample();
         }
     }

@@ -26,6 +26,11 @@ impl Peer {
         Some(Self { node_id, role, not_after })
     }
 
+    /// Returns the node at the other end of a connection, if it has shown a certificate.
+    pub(crate) fn of_connection(connection: &rustls::CommonState) -> Option<Self> {
+        Self::of(connection.peer_certificates()?.first()?)
+    }
+
     /// Returns whether the certificate has expired.
     pub(crate) fn has_expired(&self) -> bool {
         self.not_after < SystemTime::now()

@@ -3,6 +3,7 @@
 mod rotation;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
@@ -67,6 +68,8 @@ pub struct RootCa {
     certificate_pem: String,
     certificate: CertificateDer<'static>,
     key_pem: Option<String>,
+    /// The parsed key. Parsing costs as much as a signature.
+    key: Option<Arc<KeyPair>>,
 }
 
 impl RootCa {
@@ -85,22 +88,24 @@ impl RootCa {
             certificate_pem: certificate.pem(),
             certificate: certificate.der().clone(),
             key_pem: Some(key.serialize_pem()),
+            key: Some(Arc::new(key)),
         })
     }
 
     /// Reads a root from PEM. Without the key it can verify, but not sign.
     pub fn from_pem(certificate_pem: &str, key_pem: Option<&str>) -> Result<Self, Error> {
         let certificate = certificate::read_pem(certificate_pem)?.remove(0);
-        if let Some(key_pem) = key_pem {
-            let key = KeyPair::from_pem(key_pem).map_err(Error::Key)?;
-            if certificate::public_key(&certificate)? != key.public_key_raw() {
-                return Err(Error::Mismatch);
-            }
+        let key = key_pem.map(KeyPair::from_pem).transpose().map_err(Error::Key)?;
+        if let Some(key) = &key
+            && certificate::public_key(&certificate)? != key.public_key_raw()
+        {
+            return Err(Error::Mismatch);
         }
         Ok(Self {
             certificate_pem: certificate_pem.to_owned(),
             certificate,
             key_pem: key_pem.map(str::to_owned),
+            key: key.map(Arc::new),
         })
     }
 
@@ -159,9 +164,12 @@ impl RootCa {
         Ok((certificate, key))
     }
 
-    fn issuer(&self) -> Result<Issuer<'_, KeyPair>, Error> {
-        let key = KeyPair::from_pem(self.key_pem.as_deref().ok_or(Error::NoKey)?).map_err(Error::Key)?;
-        Issuer::from_ca_cert_der(&self.certificate, key).map_err(Error::Sign)
+    fn key(&self) -> Result<&KeyPair, Error> {
+        self.key.as_deref().ok_or(Error::NoKey)
+    }
+
+    fn issuer(&self) -> Result<Issuer<'_, &KeyPair>, Error> {
+        Issuer::from_ca_cert_der(&self.certificate, self.key()?).map_err(Error::Sign)
     }
 }
 

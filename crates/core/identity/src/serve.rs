@@ -3,9 +3,10 @@
 mod unauthenticated;
 
 use std::future::Future;
-use std::io;
+use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
@@ -14,21 +15,25 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use crate::caller::Caller;
 use crate::latency::{self, Latency};
-use crate::monitored_stream::{KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT_MAX, MonitoredStream};
+use crate::monitored_stream::{KEEP_ALIVE_TIMEOUT_MAX, KeepAlive, MonitoredStream};
 use crate::peer::Peer;
+use crate::role::Role;
 use crate::tcp::{Listener, Stream};
 use crate::tls::Tls;
 use unauthenticated::{Slot, UnauthenticatedConnections};
 
 /// The time limit of a client's handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The number of open connections above which further ones of workers get [`KeepAlive::LONG`]. Heartbeats show whether a
+/// worker has failed, and pings to thousands of them would be most of the work of an idle manager.
+pub(crate) const SHORT_KEEP_ALIVE_CONNECTIONS_MAX: usize = 256;
 /// The age at which a connection is drained: new calls use another connection with the client's current
 /// certificate, and open calls continue. Certificates are valid for an hour at least and renewed when at
 /// least a fifth of that is left, so that none expires while calls still use it.
@@ -67,19 +72,25 @@ pub(crate) async fn serve_with_age_max(
     shutdown: impl Future<Output = ()>,
     connection_age: Duration,
 ) -> Result<(), tonic::transport::Error> {
-    let (connections, incoming) = mpsc::channel(64);
     let (abort, aborted) = watch::channel(false);
-    let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, tls, connections, aborted));
     let (stop, stopped) = watch::channel(false);
-    let server = Server::builder()
-        .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
-        .max_connection_age(connection_age)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(ReceiverStream::new(incoming), wait_until_set(stopped));
+    // The interval of pings is a setting of the HTTP/2 server, so there is one server for each.
+    let [(short, short_server), (long, long_server)] =
+        [KeepAlive::SERVER, KeepAlive::LONG].map(|keep_alive| {
+            let (connections, incoming) = mpsc::channel(64);
+            let server = Server::builder()
+                .http2_keepalive_interval(Some(keep_alive.interval))
+                .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
+                .max_connection_age(connection_age)
+                .initial_stream_window_size(WINDOW_BYTES)
+                .initial_connection_window_size(WINDOW_BYTES)
+                .add_routes(routes.clone())
+                .serve_with_incoming_shutdown(ReceiverStream::new(incoming), wait_until_set(stopped.clone()));
+            (connections, Box::pin(server))
+        });
+    let mut accepting = JoinSet::new();
+    accepting.spawn(accept(listener, tls, Servers { short, long, open: Arc::default() }, aborted));
+    let server = async { tokio::try_join!(short_server, long_server).map(drop) };
     tokio::pin!(server);
     tokio::select! {
         result = &mut server => return result,
@@ -94,17 +105,28 @@ pub(crate) async fn serve_with_age_max(
     server.await
 }
 
+/// The queues of the HTTP/2 servers with the short and the long keep-alive interval.
+#[derive(Clone)]
+struct Servers {
+    short: mpsc::Sender<io::Result<Connection>>,
+    long: mpsc::Sender<io::Result<Connection>>,
+    /// Each open connection holds one reference.
+    open: Arc<()>,
+}
+
+fn keep_alive_for(role: Option<Role>, open_connections: usize) -> KeepAlive {
+    match role {
+        Some(Role::Worker) if open_connections > SHORT_KEEP_ALIVE_CONNECTIONS_MAX => KeepAlive::LONG,
+        Some(Role::Worker | Role::Manager) | None => KeepAlive::SERVER,
+    }
+}
+
 async fn wait_until_set(mut flag: watch::Receiver<bool>) {
     // An error means that the sender was dropped, which ends the wait as well.
     let _ = flag.wait_for(|is_set| *is_set).await;
 }
 
-async fn accept(
-    listener: impl Listener,
-    tls: Tls,
-    connections: mpsc::Sender<io::Result<Connection>>,
-    aborted: watch::Receiver<bool>,
-) {
+async fn accept(listener: impl Listener, tls: Tls, servers: Servers, aborted: watch::Receiver<bool>) {
     let unauthenticated = UnauthenticatedConnections::default();
     let mut handshakes = JoinSet::new();
     loop {
@@ -119,12 +141,13 @@ async fn accept(
             }
         };
         let slot = unauthenticated.acquire(remote.ip()).await;
-        let (tls, connections, aborted) = (tls.clone(), connections.clone(), aborted.clone());
+        let (tls, Servers { short, long, open }, aborted) = (tls.clone(), servers.clone(), aborted.clone());
         handshakes.spawn(async move {
             let limit =
                 HANDSHAKE_TIMEOUT + latency::effective(stream.round_trip()) * Latency::STALL_ROUND_TRIPS;
-            match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, aborted)).await {
-                Ok(Ok(connection)) => {
+            match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, open, aborted)).await {
+                Ok(Ok((connection, keep_alive))) => {
+                    let connections = if keep_alive == KeepAlive::LONG { long } else { short };
                     // The receiver is dropped only together with the server.
                     let _ = connections.send(Ok(connection)).await;
                 }
@@ -140,16 +163,19 @@ async fn handshake(
     stream: Box<dyn Stream>,
     remote: SocketAddr,
     mut slot: Slot,
+    open: Arc<()>,
     aborted: watch::Receiver<bool>,
-) -> io::Result<Connection> {
+) -> io::Result<(Connection, KeepAlive)> {
     let round_trip = stream.round_trip();
     let acceptor = TlsAcceptor::from(tls.server_config());
     let stream = tokio::select! {
         accepted = acceptor.accept(stream) => accepted?,
         () = slot.evicted() => return Err(io::Error::other("closed to make room for another connection")),
     };
-    let stream = MonitoredStream::new(stream.into(), round_trip, tls.latency().clone(), KEEP_ALIVE_TIMEOUT);
-    let peer = stream.peer().cloned();
+    let peer = Peer::of_connection(stream.get_ref().1);
+    let keep_alive = keep_alive_for(peer.as_ref().map(|peer| peer.role), Arc::strong_count(&open) - 1);
+    let stream =
+        MonitoredStream::new(stream.into(), peer.clone(), round_trip, tls.latency().clone(), keep_alive);
     let caller = Caller { remote: Some(remote), peer: peer.clone(), tls: tls.clone() };
     let abort = async move {
         tokio::select! {
@@ -157,7 +183,8 @@ async fn handshake(
             () = until_refused(tls, peer, slot) => {}
         }
     };
-    Ok(Connection { stream, caller, abort: Box::pin(abort) })
+    let abort = Some(AbortOnDropHandle::new(tokio::spawn(abort)));
+    Ok((Connection { stream, caller, abort, _open: open }, keep_alive))
 }
 
 /// Waits until a connection must be closed because of the certificate that it was opened with, or for want of one.
@@ -181,7 +208,9 @@ async fn until_refused(tls: Tls, peer: Option<Peer>, mut slot: Slot) {
 struct Connection {
     stream: MonitoredStream,
     caller: Caller,
-    abort: Pin<Box<dyn Future<Output = ()> + Send>>,
+    /// A task, so that reads do not take the locks of what it waits for. `None` once it has ended.
+    abort: Option<AbortOnDropHandle<()>>,
+    _open: Arc<()>,
 }
 
 impl Connected for Connection {
@@ -195,9 +224,8 @@ impl Connected for Connection {
 impl AsyncRead for Connection {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.abort.as_mut().poll(cx).is_ready() {
-            // A completed future must not be polled again.
-            this.abort = Box::pin(std::future::ready(()));
+        if this.abort.as_mut().is_none_or(|abort| Pin::new(abort).poll(cx).is_ready()) {
+            this.abort = None;
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         Pin::new(&mut this.stream).poll_read(cx, buf)
@@ -209,11 +237,36 @@ impl AsyncWrite for Connection {
         Pin::new(&mut self.get_mut().stream).poll_write(cx, buf)
     }
 
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.get_mut().stream).poll_write_vectored(cx, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_workers_of_a_server_with_many_connections_get_the_long_keep_alive() {
+        assert_eq!(keep_alive_for(Some(Role::Worker), 256), KeepAlive::SERVER);
+        assert_eq!(keep_alive_for(Some(Role::Worker), 257), KeepAlive::LONG);
+        assert_eq!(keep_alive_for(Some(Role::Manager), 257), KeepAlive::SERVER);
+        assert_eq!(keep_alive_for(None, 257), KeepAlive::SERVER);
     }
 }

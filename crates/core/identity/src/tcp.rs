@@ -1,15 +1,19 @@
 //! The connections between nodes, below TLS. A simulation can replace them.
 
+mod socket;
+
 use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use nix::libc;
-use nix::sys::socket::getsockopt;
 use nix::sys::socket::sockopt::GetStruct;
+use nix::sys::socket::{Backlog, getsockopt};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
+
+use socket::Socket;
 
 /// A connection.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
@@ -17,9 +21,10 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
     fn round_trip(&self) -> Duration;
 }
 
-impl Stream for TcpStream {
+impl Stream for Socket {
     fn round_trip(&self) -> Duration {
-        getsockopt(self, TcpInfo).map_or(Duration::ZERO, |[.., micros]| Duration::from_micros(micros.into()))
+        getsockopt(&self.stream, TcpInfo)
+            .map_or(Duration::ZERO, |[.., micros]| Duration::from_micros(micros.into()))
     }
 }
 
@@ -42,7 +47,7 @@ impl Listener for TcpListener {
         let (stream, remote) = ready!(TcpListener::poll_accept(self, context))?;
         // This fails only for a connection that is closed already, which its first read reports.
         let _closed = stream.set_nodelay(true);
-        Poll::Ready(Ok((Box::new(stream), remote)))
+        Poll::Ready(Ok((Box::new(Socket::new(stream)), remote)))
     }
 }
 
@@ -58,7 +63,10 @@ pub async fn listen(address: SocketAddr) -> io::Result<Box<dyn Listener>> {
     if let Some(network) = simulation::NETWORK.get() {
         return network.listen(address);
     }
-    Ok(Box::new(TcpListener::bind(address).await?))
+    let listener = TcpListener::bind(address).await?;
+    // The nodes of a failed manager connect at once, and a dropped SYN costs half of their time limit.
+    nix::sys::socket::listen(&listener, Backlog::MAXALLOWABLE)?;
+    Ok(Box::new(listener))
 }
 
 /// Connects to `HOST:PORT`.
@@ -69,7 +77,7 @@ pub async fn connect(address: &str) -> io::Result<Box<dyn Stream>> {
     }
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    Ok(Box::new(stream))
+    Ok(Box::new(Socket::new(stream)))
 }
 
 /// The replacement of the host's network.

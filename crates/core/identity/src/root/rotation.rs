@@ -3,8 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, DnValue, IsCa, KeyPair, KeyUsagePurpose,
 };
 use rustls_pki_types::CertificateDer;
 use x509_parser::asn1_rs::Tag;
@@ -45,15 +44,14 @@ impl RootCa {
     /// Cross-signs the certificate of the next root and returns it as PEM. With it, nodes that trust only
     /// this root accept certificates of the next one.
     pub fn cross_sign(&self, new_root: &Self, now: SystemTime) -> Result<String, Error> {
-        let key = |root: &Self| KeyPair::from_pem(root.key_pem().ok_or(Error::NoKey)?).map_err(Error::Key);
-        let issuer = Issuer::from_ca_cert_der(&self.certificate, key(self)?).map_err(Error::Sign)?;
+        let issuer = self.issuer()?;
         let mut params = CertificateParams::default();
         params.distinguished_name = subject_of(&new_root.certificate, now)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.not_before = (now - BACKDATE).into();
         params.not_after = (now + ROOT_VALIDITY).into();
-        let cross_signed = params.signed_by(&key(new_root)?, &issuer).map_err(Error::Sign)?;
+        let cross_signed = params.signed_by(new_root.key()?, &issuer).map_err(Error::Sign)?;
         self.check_issuance(new_root, cross_signed.der(), now)?;
         Ok(cross_signed.pem())
     }

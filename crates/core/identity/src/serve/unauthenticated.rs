@@ -19,6 +19,10 @@ const CONNECTIONS_MAX: usize = 512;
 /// The age from which a connection may be evicted. Clients wait for two seconds, some of which they may spend in the
 /// listener's backlog.
 const EVICTION_AGE_MIN: Duration = Duration::from_millis(500);
+/// The same for an address with no more connections than a node opens at once. If those fill the table, the server is
+/// busy with handshakes, and an eviction only adds another one.
+const NODE_EVICTION_AGE_MIN: Duration = Duration::from_secs(2);
+const CONNECTIONS_PER_NODE: usize = 2;
 
 /// The open connections without a client certificate.
 #[derive(Clone, Default)]
@@ -89,8 +93,7 @@ impl State {
         if self.open.len() < CONNECTIONS_MAX {
             return Ok(());
         }
-        let Some((id, since)) = self.candidate() else { return Ok(()) };
-        let evictable_at = since + EVICTION_AGE_MIN;
+        let Some((id, evictable_at)) = self.candidate() else { return Ok(()) };
         if evictable_at > now {
             return Err(evictable_at - now);
         }
@@ -98,10 +101,13 @@ impl State {
         Ok(())
     }
 
-    /// Returns the connection to evict next, and when it was accepted.
+    /// Returns the connection to evict next, and from when it may be evicted.
     fn candidate(&self) -> Option<(u64, Instant)> {
         let id = eviction_candidate(self.open.iter().map(|(id, open)| (*id, open.remote)))?;
-        Some((id, self.open.get(&id)?.since))
+        let candidate = self.open.get(&id)?;
+        let count = self.open.values().filter(|open| open.remote == candidate.remote).count();
+        let age = if count > CONNECTIONS_PER_NODE { EVICTION_AGE_MIN } else { NODE_EVICTION_AGE_MIN };
+        Some((id, candidate.since + age))
     }
 }
 
@@ -172,5 +178,15 @@ mod tests {
         assert!(is_open(&mut slots[1]) && is_open(&mut joining));
         drop((slots, joining));
         assert_eq!(connections.lock().open.len(), 1);
+    }
+
+    #[test]
+    fn handshakes_of_many_nodes_are_not_evicted_while_their_clients_wait() {
+        let (connections, start) = (UnauthenticatedConnections::default(), Instant::now());
+        let hosts = (0..=255).cycle().take(CONNECTIONS_MAX);
+        let _slots: Vec<_> = hosts.map(|host| connections.insert([192, 0, 2, host].into())).collect();
+
+        assert!(connections.lock().make_room(start + EVICTION_AGE_MIN * 3).is_err());
+        assert!(connections.lock().make_room(Instant::now() + NODE_EVICTION_AGE_MIN).is_ok());
     }
 }

@@ -157,3 +157,20 @@ async fn worker_is_accepted_as_a_server_only_with_the_expected_node_id() {
     let error = other.unwrap_err();
     assert!(error.contains("the server is node worker-1 instead of worker-3"), "{error}");
 }
+
+#[tokio::test]
+async fn connections_with_either_keep_alive_are_served_until_shutdown() {
+    let cluster = Cluster::generate();
+    let manager = Manager::start_for_nodes(&cluster).await;
+    let tls = Tls::new(cluster.identity("worker-1", Role::Worker));
+    let client = |_| CaClient::new(long_keep_alive_channel(&manager.address, &tls));
+    let mut clients: Vec<_> = (0..=crate::serve::SHORT_KEEP_ALIVE_CONNECTIONS_MAX).map(client).collect();
+
+    for client in &mut clients {
+        assert_eq!(root_of(client).await.unwrap(), cluster.root.certificate_pem());
+    }
+    manager.stop.send(()).unwrap();
+    manager.serving.await.unwrap().unwrap();
+
+    assert!(root_of(clients.last_mut().unwrap()).await.is_err());
+}
