@@ -95,6 +95,7 @@ impl ContentExchange {
         let session = SessionLoop {
             tls: tls.clone(),
             managers,
+            nodes: nodes.clone(),
             address: SocketAddr::new(advertised, listener.local_addr()?.port()).to_string(),
             providers,
             commands: command_receiver,
@@ -126,6 +127,28 @@ impl Exchange {
             tracing::error!(%error, "other nodes can no longer read image content from this node");
         }
     }
+}
+
+/// Keeps the session of a node that has no content and requests none, for simulated nodes. Never returns.
+pub async fn run_empty_session(
+    tls: Tls,
+    managers: watch::Receiver<Vec<String>>,
+    nodes: watch::Receiver<BTreeSet<String>>,
+) {
+    let (_commands, commands) = mpsc::channel(1);
+    let (images_to_keep, mut ignored) = mpsc::channel(KEEP_CAPACITY);
+    let session = SessionLoop {
+        tls,
+        managers,
+        nodes,
+        address: String::new(),
+        providers: Arc::new([]),
+        commands,
+        disconnected_since: watch::Sender::new(Some(Instant::now())),
+        images_to_keep,
+        requests: Requests::default(),
+    };
+    tokio::join!(session.run(), async { while ignored.recv().await.is_some() {} });
 }
 
 /// Removes the connection on drop.

@@ -13,7 +13,8 @@ mod provider;
 mod request;
 mod server;
 mod session;
+mod timing;
 mod unreachable_nodes;
 
-pub use exchange::{ContentExchange, Exchange, ImageToKeep};
+pub use exchange::{ContentExchange, Exchange, ImageToKeep, run_empty_session};
 pub use provider::ContentProvider;

@@ -1,15 +1,16 @@
 //! The session with the leader: reports the content of this node, and receives the sources of requested content.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::Tls;
+use identity::{Latency, Tls};
 use image::{Digest, Inventory, TaggedImage};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_stream::StreamMap;
 use tokio_stream::wrappers::{ReceiverStream, WatchStream};
+use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 use wire::pb;
 use wire::pb::content_notice::Kind as Notice;
@@ -19,6 +20,7 @@ use wire::pb::content_tracker_client::ContentTrackerClient;
 
 use crate::exchange::ImageToKeep;
 use crate::provider::{self, ContentProvider};
+use crate::timing::Timing;
 
 /// The maximum number of queued messages to the leader.
 const OUTBOX_CAPACITY: usize = 256;
@@ -51,11 +53,13 @@ pub(crate) enum Command {
 pub(crate) struct SessionLoop {
     pub tls: Tls,
     pub managers: watch::Receiver<Vec<String>>,
+    /// The ids of all nodes, whose number determines the [`Timing`].
+    pub nodes: watch::Receiver<BTreeSet<String>>,
     /// The address at which other nodes read the content, as `host:port`.
     pub address: String,
     pub providers: Arc<[Box<dyn ContentProvider>]>,
     pub commands: mpsc::Receiver<Command>,
-    /// The time since which there is no session; `None` if there is one.
+    /// The time since which there is no session; `None` if there is one, or if the next request would open one.
     pub disconnected_since: watch::Sender<Option<Instant>>,
     pub images_to_keep: mpsc::Sender<ImageToKeep>,
     pub requests: Requests,
@@ -71,10 +75,22 @@ pub(crate) struct Requests {
 
 type Outbox = mpsc::Sender<pb::ContentReport>;
 
+/// The connections to managers that have answered during the search for the leader, by address.
+type Channels = BTreeMap<String, Channel>;
+
+/// The last sign of life of the leader, or the unanswered probe after it.
+#[derive(Clone, Copy)]
+enum Liveness {
+    HeardAt(Instant),
+    ProbedAt(Instant),
+}
+
 impl SessionLoop {
     /// Opens one session after the other.
     pub async fn run(mut self) {
         let mut next_manager = 0usize;
+        let mut failures = 0u32;
+        let mut channels = Channels::new();
         let mut leader = None;
         loop {
             let managers = self.managers.borrow().clone();
@@ -82,25 +98,66 @@ impl SessionLoop {
             let known_leader = leader.take();
             let is_redirected = known_leader.is_some();
             if let Some(address) = known_leader.or_else(any_manager) {
-                leader = match self.session(&address).await {
+                leader = match self.session(&address, &mut channels).await {
                     Ok(leader) => leader,
                     Err(status) => {
                         tracing::debug!(manager = %address, %status, "no content session with this manager");
                         None
                     }
                 };
-                self.disconnected_since.send_modify(|since| *since = since.or(Some(Instant::now())));
+                let had_session = self.disconnected_since.borrow().is_none();
+                if had_session {
+                    self.disconnected_since.send_replace(Some(Instant::now()));
+                    failures = 0;
+                    // The lost leader is tried last.
+                    next_manager = managers.iter().position(|it| *it == address).unwrap_or(next_manager);
+                }
             }
             if leader.is_none() || is_redirected {
                 next_manager += 1;
                 tokio::time::sleep(RETRY_BACKOFF).await;
+                self.wait_while_idle(self.timing().reconnect_delay(failures, rand::random())).await;
+                failures = failures.saturating_add(1);
+            }
+        }
+    }
+
+    fn timing(&self) -> Timing {
+        if self.requests.is_waiting() { Timing::SHORTEST } else { Timing::idle(self.nodes.borrow().len()) }
+    }
+
+    /// Waits until the delay has passed, or a request needs the leader.
+    async fn wait_while_idle(&mut self, delay: Duration) {
+        if delay.is_zero() {
+            return;
+        }
+        // This time must not count towards the fallback of a request.
+        self.disconnected_since.send_replace(None);
+        let end = Instant::now() + delay;
+        while !self.requests.is_waiting()
+            && let Ok(Some(command)) = tokio::time::timeout_at(end, self.commands.recv()).await
+        {
+            // The next session starts with the inventory and all open requests.
+            self.requests.start(command);
+        }
+        self.disconnected_since.send_replace(Some(Instant::now()));
+    }
+
+    /// Returns the time of the next probe, or at which the open one has failed.
+    fn deadline(&self, liveness: Liveness) -> Instant {
+        match liveness {
+            Liveness::HeardAt(time) => time + self.timing().probe_interval(),
+            Liveness::ProbedAt(time) => {
+                time + self.timing().probe_timeout()
+                    + self.tls.latency().to_managers() * Latency::STALL_ROUND_TRIPS
             }
         }
     }
 
     /// Opens a session and returns when it has ended, with the address of the leader if it is another manager.
-    async fn session(&mut self, address: &str) -> Result<Option<String>, Status> {
-        let mut client = ContentTrackerClient::new(identity::channel(address, &self.tls));
+    async fn session(&mut self, address: &str, channels: &mut Channels) -> Result<Option<String>, Status> {
+        let channel =
+            channels.remove(address).unwrap_or_else(|| identity::long_keep_alive_channel(address, &self.tls));
         let (outbox, reports) = mpsc::channel(OUTBOX_CAPACITY);
         let mut changes: StreamMap<usize, WatchStream<()>> = self
             .providers
@@ -112,21 +169,36 @@ impl SessionLoop {
         let complete = difference(&Inventory::default(), &reported);
         send(&outbox, Report::Inventory(pb::ContentInventory { address: self.address.clone(), ..complete }))
             .await?;
-        let opened = self.tls.latency().timeout(OPEN_TIMEOUT, client.track(ReceiverStream::new(reports)));
-        let opened = opened.await.map_err(|_| Status::deadline_exceeded("no answer in time"))?;
-        let mut notices: Streaming<pb::ContentNotice> = opened?.into_inner();
+        let (mut notices, first) = self.open(channel.clone(), &outbox, reports).await?;
+        if let Notice::Leader(leader) = first {
+            channels.insert(address.to_owned(), channel);
+            return Ok(Some(leader).filter(|leader| !leader.is_empty()));
+        }
+        channels.clear();
+        self.handle(first);
         for report in self.requests.reports() {
             send(&outbox, report).await?;
         }
         self.disconnected_since.send_replace(None);
         let mut report_at = None;
+        let mut liveness = Liveness::HeardAt(Instant::now());
         loop {
+            let deadline = self.deadline(liveness);
             tokio::select! {
-                notice = notices.message() => match notice?.and_then(|notice| notice.kind) {
-                    Some(Notice::Leader(leader)) => return Ok(Some(leader).filter(|leader| !leader.is_empty())),
-                    Some(notice) => self.handle(notice),
-                    None => return Ok(None),
-                },
+                // An answer that has arrived takes precedence over its deadline.
+                biased;
+                notice = notices.message() => {
+                    let Some(notice) = notice?.and_then(|notice| notice.kind) else { return Ok(None) };
+                    liveness = Liveness::HeardAt(Instant::now());
+                    self.handle(notice);
+                }
+                () = tokio::time::sleep_until(deadline) => {
+                    if let Liveness::ProbedAt(_) = liveness {
+                        return Err(Status::deadline_exceeded("no answer to a probe"));
+                    }
+                    send(&outbox, probe()).await?;
+                    liveness = Liveness::ProbedAt(Instant::now());
+                }
                 command = self.commands.recv() => {
                     let Some(command) = command else { return Ok(None) };
                     if let Command::End { content: Some(digest), .. } = &command {
@@ -147,6 +219,23 @@ impl SessionLoop {
                 }
             }
         }
+    }
+
+    /// Starts the call, and waits for the first notice, which shows whether the manager leads.
+    async fn open(
+        &self,
+        channel: Channel,
+        outbox: &Outbox,
+        reports: mpsc::Receiver<pb::ContentReport>,
+    ) -> Result<(Streaming<pb::ContentNotice>, Notice), Status> {
+        send(outbox, probe()).await?;
+        let opened = self.tls.latency().timeout(OPEN_TIMEOUT, async {
+            let mut client = ContentTrackerClient::new(channel);
+            let mut notices = client.track(ReceiverStream::new(reports)).await?.into_inner();
+            let first = notices.message().await?.and_then(|notice| notice.kind);
+            Ok((notices, first.ok_or_else(|| Status::unavailable("the session has ended"))?))
+        });
+        opened.await.map_err(|_| Status::deadline_exceeded("no answer in time"))?
     }
 
     async fn report_changes(&self, outbox: &Outbox, reported: &mut Inventory) -> Result<(), Status> {
@@ -187,6 +276,12 @@ impl SessionLoop {
 }
 
 impl Requests {
+    /// Returns `true` if a caller waits for an answer.
+    fn is_waiting(&self) -> bool {
+        self.content.values().any(|(_, source)| !source.is_closed())
+            || self.images.values().any(|(_, image)| !image.is_closed())
+    }
+
     /// Records a command, and returns its message; `None` stands for the inventory.
     fn start(&mut self, command: Command) -> Option<Report> {
         Some(match command {
@@ -218,6 +313,11 @@ impl Requests {
         };
         content.chain(self.images.iter().map(query)).collect()
     }
+}
+
+/// Returns a query that leaders of all versions answer. No other query has its id, 0.
+fn probe() -> Report {
+    Report::Query(pb::ImageNameQuery::default())
 }
 
 async fn wait_until(time: Option<Instant>) {

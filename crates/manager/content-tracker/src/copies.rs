@@ -28,6 +28,8 @@ pub(crate) struct AnnouncedCopies {
     /// The view of the last update.
     view: View,
     by_service: BTreeMap<ServiceId, BTreeSet<ImageCopy>>,
+    /// The nodes that were told to keep anything. Others connect without a pass over all services.
+    nodes: BTreeSet<NodeId>,
 }
 
 /// The services whose copies are planned.
@@ -55,12 +57,15 @@ impl AnnouncedCopies {
             added.extend(copies.difference(&announced).cloned());
             self.by_service.extend((!copies.is_empty()).then_some((id, copies)));
         }
+        self.nodes.extend(added.iter().map(|copy| copy.node));
         added
     }
 
     /// Lets the copies of a node be announced again.
     pub(crate) fn remove_node(&mut self, node: NodeId) {
-        self.by_service.values_mut().for_each(|copies| copies.retain(|copy| copy.node != node));
+        if self.nodes.remove(&node) {
+            self.by_service.values_mut().for_each(|copies| copies.retain(|copy| copy.node != node));
+        }
     }
 }
 
@@ -92,13 +97,23 @@ fn copies_of(view: &View, tracker: &Tracker, owner: &str, image: &str) -> Vec<Im
     };
     let holders: Vec<NodeId> = tracker.holders(digest).take(COPIES).collect();
     let Some(holder) = holders.first().and_then(|node| view.node(*node)) else { return Vec::new() };
-    let mut candidates: Vec<NodeId> = tracker.nodes().filter(|node| !holders.contains(node)).collect();
-    candidates.retain(|node| view.node(*node).is_some_and(|node| can_keep(node, holder)));
-    // The same node each time, and another one for each image.
-    candidates.sort_by_key(|node| Digest::of(&[digest.as_bytes(), &node.bits().to_be_bytes()].concat()));
-    let missing = COPIES - holders.len();
-    let nodes = holders.into_iter().chain(candidates.into_iter().take(missing));
+    let second = if holders.len() < COPIES { second_node(view, tracker, holder, digest) } else { None };
+    let nodes = holders.into_iter().chain(second);
     nodes.map(|node| ImageCopy { node, owner: owner.to_owned(), image: image.to_owned() }).collect()
+}
+
+/// Chooses the node for the second copy by its XOR distance to the digest: the same node each time, and another one for
+/// each image.
+fn second_node(view: &View, tracker: &Tracker, holder: &Node, digest: Digest) -> Option<NodeId> {
+    let key = u128::from_be_bytes(*digest.as_bytes().first_chunk()?);
+    tracker.nodes().filter(|node| *node != holder.id).fold(None, |nearest: Option<NodeId>, node| {
+        let is_nearer = nearest.is_none_or(|nearest| node.bits() ^ key < nearest.bits() ^ key);
+        if is_nearer && view.node(node).is_some_and(|node| can_keep(node, holder)) {
+            Some(node)
+        } else {
+            nearest
+        }
+    })
 }
 
 /// Returns the digest of an image if no external registry has it.

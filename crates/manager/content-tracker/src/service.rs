@@ -9,6 +9,7 @@ use consensus::Proposer;
 use futures_util::{Stream, StreamExt};
 use image_reference::Digest;
 use model::{NodeId, NodeState};
+use store::{Key, View};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request as Call, Response, Status, Streaming};
@@ -29,6 +30,10 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which nodes that have not reported to a new leader do not delay requests any more. Those of earlier
 /// versions never report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The further time for each node above [`SMALL_CLUSTER_NODES`], in which nodes notice the loss of a leader and reconnect:
+/// the sum of the times per node in `timing.rs` of `content-exchange`.
+const REPORT_TIMEOUT_PER_NODE: Duration = Duration::from_millis(8);
+const SMALL_CLUSTER_NODES: usize = 100;
 /// The interval after which nodes are told again which images to keep.
 const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -49,12 +54,19 @@ struct Leadership {
     last_session: u64,
     announced: AnnouncedCopies,
     announced_at: Instant,
+    /// A ready node that has not reported. While that is so, the others need no check.
+    awaited: Option<NodeId>,
+    /// The view of the last periodic check.
+    checked_view: View,
+    /// Nodes or their content have changed since the copies of all services were planned.
+    are_copies_stale: bool,
 }
 
 struct Session {
     number: u64,
     address: String,
-    outbox: mpsc::Sender<pb::ContentNotice>,
+    /// Boxed, because even an empty queue has room for 32 messages.
+    outbox: mpsc::Sender<Box<Notice>>,
 }
 
 impl ContentTracker {
@@ -98,7 +110,7 @@ impl ContentTracker {
         leadership
     }
 
-    fn connect(&self, node: NodeId, outbox: &mpsc::Sender<pb::ContentNotice>) -> Option<u64> {
+    fn connect(&self, node: NodeId, outbox: &mpsc::Sender<Box<Notice>>) -> Option<u64> {
         let mut leadership = self.lock_current();
         let leadership = leadership.as_mut()?;
         leadership.last_session += 1;
@@ -108,6 +120,7 @@ impl ContentTracker {
         leadership.sessions.insert(node, session);
         // The node may have restarted before it had the images.
         leadership.announced.remove_node(node);
+        leadership.are_copies_stale = true;
         leadership.send(answers);
         Some(number)
     }
@@ -144,6 +157,9 @@ impl Leadership {
             last_session: 0,
             announced: AnnouncedCopies::default(),
             announced_at: now,
+            awaited: None,
+            checked_view: View::default(),
+            are_copies_stale: true,
         }
     }
 
@@ -152,6 +168,7 @@ impl Leadership {
     }
 
     fn apply(&mut self, node: NodeId, report: Report) -> Result<(), Status> {
+        self.are_copies_stale |= matches!(report, Report::Inventory(_) | Report::End(_));
         let answers = match report {
             Report::Inventory(inventory) => {
                 if let Some(session) = self.sessions.get_mut(&node).filter(|_| !inventory.address.is_empty())
@@ -191,27 +208,57 @@ impl Leadership {
     /// Queues a message. A node whose queue is full loses its session, and reports its content again.
     fn notify(&mut self, node: NodeId, notice: Notice) {
         let Some(session) = self.sessions.get(&node) else { return };
-        if session.outbox.try_send(pb::ContentNotice { kind: Some(notice) }).is_err() {
+        if session.outbox.try_send(Box::new(notice)).is_err() {
             self.disconnect(node);
         }
     }
 
     fn disconnect(&mut self, node: NodeId) {
-        self.sessions.remove(&node);
+        self.are_copies_stale |= self.sessions.remove(&node).is_some();
         let answers = self.tracker.disconnect(node);
         self.send(answers);
     }
 
-    /// Ends the wait for reports of nodes, and announces images to keep.
-    fn check(&mut self, view: &store::View, scope: Scope) {
-        let ready = view.nodes().filter(|node| node.status.state == NodeState::Ready).map(|node| node.id);
-        if self.tracker.has_all(ready) || self.since.elapsed() >= REPORT_TIMEOUT {
+    /// Ends the wait for the reports of nodes when all have reported, or had the time for it.
+    fn check_reports(&mut self, view: &View) {
+        let is_awaited =
+            |id: &NodeId| !self.tracker.is_connected(*id) && state_of(view, *id) == Some(NodeState::Ready);
+        self.awaited = self.awaited.filter(is_awaited).or_else(|| view.node_ids().find(is_awaited));
+        let further_nodes = view.node_count().saturating_sub(SMALL_CLUSTER_NODES) as u32;
+        let timeout = REPORT_TIMEOUT + REPORT_TIMEOUT_PER_NODE * further_nodes;
+        if self.awaited.is_none() || self.since.elapsed() >= timeout {
             let answers = self.tracker.set_complete();
             self.send(answers);
+        }
+    }
+
+    /// Ends the sessions of nodes that have gone down, whose connections may take longer to time out.
+    fn check_nodes(&mut self, view: &View) {
+        let previous = std::mem::replace(&mut self.checked_view, view.clone());
+        for difference in store::named_object_differences(&previous, view) {
+            let Key::Node(id) = difference.key() else { continue };
+            self.are_copies_stale = true;
+            let was_up = state_of(&previous, id).is_some_and(|state| state != NodeState::Down);
+            if was_up && state_of(view, id) == Some(NodeState::Down) {
+                self.disconnect(id);
+            }
+        }
+    }
+
+    /// Follows the state of nodes, and announces images to keep.
+    fn check(&mut self, view: &View, mut scope: Scope) {
+        if !self.tracker.is_complete() {
+            self.check_reports(view);
         }
         if self.announced_at.elapsed() >= COPIES_INTERVAL {
             self.announced = AnnouncedCopies::default();
             self.announced_at = Instant::now();
+        }
+        if let Scope::All = scope {
+            self.check_nodes(view);
+            if !std::mem::take(&mut self.are_copies_stale) {
+                scope = Scope::Written;
+            }
         }
         for ImageCopy { node, owner, image } in self.announced.update(view, &self.tracker, scope) {
             self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
@@ -240,12 +287,17 @@ impl content_tracker_server::ContentTracker for ContentTracker {
             Some(session) => drop(tokio::spawn(self.clone().receive(node, session, call.into_inner()))),
             None => {
                 let leader = self.proposer.status().leader.map(|leader| leader.address).unwrap_or_default();
-                let notice = pb::ContentNotice { kind: Some(Notice::Leader(leader)) };
+                let notice = Box::new(Notice::Leader(leader));
                 outbox.try_send(notice).map_err(|_| Status::internal("a new queue has room"))?;
             }
         }
-        Ok(Response::new(Box::pin(ReceiverStream::new(notices).map(Ok))))
+        let notices = ReceiverStream::new(notices).map(|notice| pb::ContentNotice { kind: Some(*notice) });
+        Ok(Response::new(Box::pin(notices.map(Ok))))
     }
+}
+
+fn state_of(view: &View, node: NodeId) -> Option<NodeState> {
+    view.node(node).map(|node| node.status.state)
 }
 
 fn digest(bytes: &[u8]) -> Result<Digest, Status> {
@@ -277,4 +329,24 @@ fn content_request(request: pb::ContentRequest) -> Result<Request, Status> {
     let pb::ContentRequest { id, digest: bytes, has_registry, failed_nodes } = request;
     let failed_nodes = failed_nodes.iter().filter_map(|node| node.parse().ok()).collect();
     Ok(Request { id, digest: digest(&bytes)?, has_registry, failed_nodes })
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::notation;
+
+    use super::*;
+
+    #[test]
+    fn node_is_disconnected_when_it_goes_down_and_can_return_before_it_is_ready() {
+        let (mut leadership, node) = (Leadership::new(1), NodeId::from_bits(notation::id_bits("a")));
+
+        let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
+            leadership.tracker.connect(node);
+            leadership.check(&notation::parse(cluster), Scope::All);
+            leadership.tracker.is_connected(node)
+        });
+
+        assert_eq!(is_connected, [true, false, true]);
+    }
 }

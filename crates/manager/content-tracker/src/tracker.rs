@@ -9,8 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use image_reference::Digest;
 use model::NodeId;
 
-/// The number of nodes that read the same content from a node at the same time.
-const READERS_MAX: usize = 2;
+use crate::holders::Holders;
 
 /// An image with a tag on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,21 +78,24 @@ struct Inventory {
 
 #[derive(Debug, Default)]
 struct Content {
-    holders: BTreeSet<NodeId>,
+    holders: Holders,
     /// The digest has had a tag, and is thus the id of an image.
     is_image_id: bool,
-    /// In the order of their arrival.
-    requests: Vec<OpenRequest>,
+    requests: BTreeMap<(NodeId, u64), RequestState>,
+    /// The requests without a source, by the numbers of their arrival.
+    waiting: BTreeMap<u64, (NodeId, Request)>,
+    /// The number of requests whose source is the registry.
+    downloads: usize,
+    /// The most failed nodes that a request has named.
+    failed_nodes_max: usize,
     /// A node could not download the content. The others try it at the same time, not one after the other.
     has_download_failed: bool,
 }
 
 #[derive(Debug)]
-struct OpenRequest {
-    node: NodeId,
-    request: Request,
-    /// `None` while the request waits.
-    source: Option<Source>,
+enum RequestState {
+    Waiting { arrival: u64 },
+    Answered(Source),
 }
 
 impl Tracker {
@@ -110,20 +112,29 @@ impl Tracker {
         for name in &inventory.names {
             self.remove_name(node, name);
         }
-        let open = self.requests.range((node, 0)..=(node, u64::MAX)).map(|(_, digest)| *digest);
-        let affected: BTreeSet<Digest> = open.chain(inventory.digests).collect();
-        self.requests.retain(|(requester, _), _| *requester != node);
+        let mut affected = inventory.digests;
         for digest in &affected {
-            let Some(content) = self.contents.get_mut(digest) else { continue };
-            content.holders.remove(&node);
-            content.requests.retain(|open| open.node != node);
+            if let Some(content) = self.contents.get_mut(digest) {
+                content.holders.remove(node);
+            }
+        }
+        while let Some((&(_, id), &digest)) = self.requests.range((node, 0)..=(node, u64::MAX)).next() {
+            self.requests.remove(&(node, id));
+            affected.insert(digest);
+            if let Some(content) = self.contents.get_mut(&digest) {
+                content.remove_request(node, id);
+            }
         }
         affected.into_iter().flat_map(|digest| self.assign(digest)).collect()
     }
 
-    /// Returns `true` if these nodes are connected.
-    pub fn has_all(&self, mut nodes: impl Iterator<Item = NodeId>) -> bool {
-        nodes.all(|node| self.nodes.contains_key(&node))
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        self.nodes.contains_key(&node)
+    }
+
+    /// Returns `true` if the wait for the reports of nodes has ended.
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
     }
 
     /// Records that all nodes have reported their content, or had enough time for it.
@@ -138,19 +149,19 @@ impl Tracker {
     /// Applies a difference to the content of a node.
     pub fn update(&mut self, node: NodeId, change: InventoryChange) -> Vec<Answer> {
         let Some(inventory) = self.nodes.get_mut(&node) else { return Vec::new() };
+        inventory.digests.extend(&change.added);
         for (_, tagged) in &change.tagged {
-            if change.added.contains(&tagged.image) || inventory.digests.contains(&tagged.image) {
+            if inventory.digests.contains(&tagged.image) {
                 self.contents.entry(tagged.image).or_default().is_image_id = true;
             }
         }
         for digest in &change.added {
-            inventory.digests.insert(*digest);
             self.contents.entry(*digest).or_default().holders.insert(node);
         }
         for digest in &change.removed {
             inventory.digests.remove(digest);
             if let Some(content) = self.contents.get_mut(digest) {
-                content.holders.remove(&node);
+                content.holders.remove(node);
             }
         }
         inventory.names.extend(change.tagged.iter().map(|(name, _)| name.clone()));
@@ -171,20 +182,22 @@ impl Tracker {
         if !self.nodes.contains_key(&node) {
             return Vec::new();
         }
-        let digest = request.digest;
-        self.requests.insert((node, request.id), digest);
-        let requests = &mut self.contents.entry(digest).or_default().requests;
-        requests.retain(|open| (open.node, open.request.id) != (node, request.id));
-        requests.push(OpenRequest { node, request, source: None });
-        self.assign(digest)
+        let (id, digest) = (request.id, request.digest);
+        let is_for_other_content = self.requests.get(&(node, id)).is_some_and(|former| *former != digest);
+        let mut answers = if is_for_other_content { self.end_request(node, id, false) } else { Vec::new() };
+        self.requests.insert((node, id), digest);
+        let content = self.contents.entry(digest).or_default();
+        let has_freed_source = content.remove_request(node, id).is_some();
+        let arrival = content.add_request(node, request);
+        answers.extend(content.assign(if has_freed_source { 0 } else { arrival }, self.is_complete));
+        answers
     }
 
     /// Ends a request. If it is complete, the node has the content.
     pub fn end_request(&mut self, node: NodeId, id: u64, is_complete: bool) -> Vec<Answer> {
         let Some(digest) = self.requests.remove(&(node, id)) else { return Vec::new() };
         let Some(content) = self.contents.get_mut(&digest) else { return Vec::new() };
-        let ended = content.requests.extract_if(.., |open| (open.node, open.request.id) == (node, id));
-        let was_downloading = ended.last().is_some_and(|open| open.source == Some(Source::Registry));
+        let was_downloading = content.remove_request(node, id) == Some(Source::Registry);
         content.has_download_failed |= was_downloading && !is_complete;
         if is_complete && let Some(inventory) = self.nodes.get_mut(&node) {
             content.holders.insert(node);
@@ -206,7 +219,7 @@ impl Tracker {
 
     /// Returns the nodes that have this content.
     pub fn holders(&self, digest: Digest) -> impl Iterator<Item = NodeId> {
-        self.contents.get(&digest).into_iter().flat_map(|content| content.holders.iter().copied())
+        self.contents.get(&digest).into_iter().flat_map(|content| content.holders.by_id())
     }
 
     /// Returns the connected nodes.
@@ -226,17 +239,8 @@ impl Tracker {
     /// Chooses sources for the waiting requests for a digest.
     fn assign(&mut self, digest: Digest) -> Vec<Answer> {
         let Some(content) = self.contents.get_mut(&digest) else { return Vec::new() };
-        let mut answers = Vec::new();
-        for index in 0..content.requests.len() {
-            if content.requests[index].source.is_some() {
-                continue;
-            }
-            let Some(source) = content.choose(&content.requests[index], self.is_complete) else { continue };
-            let open = &mut content.requests[index];
-            open.source = Some(source.clone());
-            answers.push(Answer { node: open.node, request_id: open.request.id, source });
-        }
-        if content.holders.is_empty() && content.requests.is_empty() {
+        let answers = content.assign(0, self.is_complete);
+        if content.holders.count() == 0 && content.requests.is_empty() {
             self.contents.remove(&digest);
         }
         answers
@@ -244,21 +248,67 @@ impl Tracker {
 }
 
 impl Content {
-    /// Returns the source for a request, or `None` if it has to wait.
-    fn choose(&self, open: &OpenRequest, is_complete: bool) -> Option<Source> {
-        let usable = |holder: &&NodeId| **holder != open.node && !open.request.failed_nodes.contains(*holder);
-        let readers = |holder: NodeId| {
-            self.requests.iter().filter(|open| open.source == Some(Source::Node(holder))).count()
+    /// Queues a request, and returns the number of its arrival.
+    fn add_request(&mut self, node: NodeId, request: Request) -> u64 {
+        let arrival = self.waiting.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.failed_nodes_max = self.failed_nodes_max.max(request.failed_nodes.len());
+        self.requests.insert((node, request.id), RequestState::Waiting { arrival });
+        self.waiting.insert(arrival, (node, request));
+        arrival
+    }
+
+    /// Removes a request, and returns its source if it had one.
+    fn remove_request(&mut self, node: NodeId, id: u64) -> Option<Source> {
+        let source = match self.requests.remove(&(node, id))? {
+            RequestState::Answered(source) => source,
+            RequestState::Waiting { arrival } => {
+                self.waiting.remove(&arrival);
+                return None;
+            }
         };
-        let least_loaded = self.holders.iter().filter(usable).map(|holder| (readers(*holder), *holder)).min();
-        if let Some((readers, holder)) = least_loaded {
-            return (readers < READERS_MAX).then_some(Source::Node(holder));
+        match source {
+            Source::Node(holder) => self.holders.remove_reader(holder),
+            Source::Registry => self.downloads -= 1,
+            Source::Missing => {}
         }
-        let is_downloaded = self.requests.iter().any(|open| open.source == Some(Source::Registry));
-        if !is_complete || (is_downloaded && !self.has_download_failed) {
-            return None;
+        Some(source)
+    }
+
+    /// Chooses sources for the waiting requests, from the arrival `next` on.
+    fn assign(&mut self, mut next: u64, is_complete: bool) -> Vec<Answer> {
+        let mut answers = Vec::new();
+        while !self.must_all_wait(is_complete)
+            && let Some((&arrival, &(node, ref request))) = self.waiting.range(next..).next()
+        {
+            next = arrival + 1;
+            let holder = self
+                .holders
+                .by_load()
+                .find(|holder| *holder != node && !request.failed_nodes.contains(holder));
+            let source = match holder {
+                Some(holder) if self.holders.add_reader(holder) => Source::Node(holder),
+                Some(_busy) => continue,
+                None if self.expects_holder(is_complete) => continue,
+                None if request.has_registry => Source::Registry,
+                None => Source::Missing,
+            };
+            self.downloads += usize::from(source == Source::Registry);
+            self.requests.insert((node, request.id), RequestState::Answered(source.clone()));
+            answers.push(Answer { node, request_id: request.id, source });
+            self.waiting.remove(&arrival);
         }
-        Some(if open.request.has_registry { Source::Registry } else { Source::Missing })
+        answers
+    }
+
+    /// Returns `true` if a further node may soon report the content.
+    fn expects_holder(&self, is_complete: bool) -> bool {
+        !is_complete || (self.downloads > 0 && !self.has_download_failed)
+    }
+
+    /// Returns `true` if no request can get a source, whichever holders it excludes: its own node, and the failed ones.
+    fn must_all_wait(&self, is_complete: bool) -> bool {
+        self.holders.are_all_busy()
+            && (self.expects_holder(is_complete) || self.holders.count() > self.failed_nodes_max + 1)
     }
 }
 
@@ -380,5 +430,21 @@ mod tests {
         tracker.update(node(2), InventoryChange { untagged, ..InventoryChange::default() });
         assert_eq!(tracker.find_image("shop:1"), None);
         assert_eq!(tracker.images.len() + tracker.contents.len(), 0);
+    }
+
+    #[test]
+    fn layer_reaches_5000_nodes_in_nine_rounds() {
+        let mut tracker = tracker(5000);
+        let mut transfers: Vec<_> =
+            (1..=5000).flat_map(|number| tracker.request(node(number), request(1, &[]))).collect();
+        let mut rounds = Vec::new();
+
+        while !transfers.is_empty() {
+            rounds.push(transfers.len());
+            transfers = transfers.iter().flat_map(|it| tracker.end_request(it.node, 1, true)).collect();
+        }
+
+        assert_eq!(rounds, [1, 2, 6, 18, 54, 162, 486, 1458, 2813]);
+        assert!(tracker.holders(layer()).eq((1..=5000).map(node)));
     }
 }

@@ -1,0 +1,67 @@
+//! When a node probes the leader, and when it reconnects. The times of idle nodes grow with the cluster, so that the
+//! leader's load does not. A new leader waits for the sum of the times per node (`content-tracker`).
+
+use std::time::Duration;
+
+/// The size up to which a cluster has the shortest times.
+const SMALL_CLUSTER_NODES: usize = 100;
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL_PER_NODE: Duration = Duration::from_millis(4);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT_PER_NODE: Duration = Duration::from_millis(1);
+const RECONNECT_DELAY_PER_NODE: Duration = Duration::from_millis(3);
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Timing {
+    further_nodes: u32,
+}
+
+impl Timing {
+    /// The times of a node that waits for an answer.
+    pub const SHORTEST: Self = Self { further_nodes: 0 };
+
+    /// Returns the times of an idle node in a cluster of this size.
+    pub fn idle(nodes: usize) -> Self {
+        Self { further_nodes: nodes.saturating_sub(SMALL_CLUSTER_NODES) as u32 }
+    }
+
+    /// Returns the silence after which the leader is probed.
+    pub fn probe_interval(self) -> Duration {
+        PROBE_INTERVAL + PROBE_INTERVAL_PER_NODE * self.further_nodes
+    }
+
+    /// Returns the time for the answer to a probe in a LAN.
+    pub fn probe_timeout(self) -> Duration {
+        PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.further_nodes
+    }
+
+    /// Returns the delay after the loss of a session and `failures` attempts to open the next; `random` is in [0, 1).
+    ///
+    /// The first delay spreads the nodes, and leaves the first quarter of the time to their dispatcher sessions.
+    pub fn reconnect_delay(self, failures: u32, random: f64) -> Duration {
+        let divisor = match failures {
+            1 => 8,
+            2 => 4,
+            3 => 2,
+            _ => 1,
+        };
+        (RECONNECT_DELAY_PER_NODE * self.further_nodes / divisor).mul_f64(0.25 + 0.75 * random)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_grow_only_in_large_clusters() {
+        for (nodes, expected) in [(0, [2, 2, 0, 0]), (100, [2, 2, 0, 0]), (5000, [21, 6, 3, 14])] {
+            let timing = Timing::idle(nodes);
+
+            let [earliest, latest] = [0.0, 0.999].map(|random| timing.reconnect_delay(0, random));
+            let times = [timing.probe_interval(), timing.probe_timeout(), earliest, latest];
+
+            assert_eq!(times.map(|time| time.as_secs()), expected, "{nodes} nodes");
+        }
+    }
+}
