@@ -18,6 +18,7 @@ use crate::provider::ContentProvider;
 use crate::request::NodeRequest;
 use crate::server::ContentServer;
 use crate::session::{Command, Requests, SessionLoop};
+use crate::timing::Timing;
 use crate::unreachable_nodes::UnreachableNodes;
 
 /// The maximum number of commands that wait for the session.
@@ -42,6 +43,7 @@ pub(crate) struct Connection {
     /// The time since which the leader cannot be asked; `None` if it can.
     pub disconnected_since: watch::Receiver<Option<Instant>>,
     last_request: Arc<AtomicU64>,
+    nodes: watch::Receiver<BTreeSet<String>>,
     pub unreachable_nodes: UnreachableNodes,
 }
 
@@ -89,6 +91,7 @@ impl ContentExchange {
             commands,
             disconnected_since: disconnected_since.subscribe(),
             last_request: Arc::default(),
+            nodes: nodes.clone(),
             unreachable_nodes: UnreachableNodes::default(),
         };
         self.set_connection(Some(connection));
@@ -189,7 +192,8 @@ impl Peers for ContentExchange {
 
     async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
         let connection = self.connection()?;
-        connection.tls.latency().timeout(QUERY_TIMEOUT, connection.find_image(name.to_string())).await.ok()?
+        let limit = QUERY_TIMEOUT + Timing::idle(connection.nodes.borrow().len()).query_delay_max();
+        connection.tls.latency().timeout(limit, connection.find_image(name.to_string())).await.ok()?
     }
 
     /// Without a leader it returns at once: the next session starts with a report.

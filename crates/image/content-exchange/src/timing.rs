@@ -10,6 +10,8 @@ const PROBE_INTERVAL_PER_NODE: Duration = Duration::from_millis(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT_PER_NODE: Duration = Duration::from_millis(1);
 const RECONNECT_DELAY_PER_NODE: Duration = Duration::from_millis(3);
+/// The wait of a new leader beside the times per node, with the interval of its checks.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timing {
@@ -33,6 +35,12 @@ impl Timing {
     /// Returns the time for the answer to a probe in a LAN.
     pub fn probe_timeout(self) -> Duration {
         PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.further_nodes
+    }
+
+    /// Returns the time for which a new leader may keep a query, while it waits for the reports of nodes.
+    pub fn query_delay_max(self) -> Duration {
+        let per_node = PROBE_INTERVAL_PER_NODE + PROBE_TIMEOUT_PER_NODE + RECONNECT_DELAY_PER_NODE;
+        if self.further_nodes == 0 { Duration::ZERO } else { REPORT_TIMEOUT + per_node * self.further_nodes }
     }
 
     /// Returns the delay after the loss of a session and `failures` attempts to open the next; `random` is in [0, 1).

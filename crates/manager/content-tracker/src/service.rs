@@ -25,6 +25,8 @@ use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Trac
 const OUTBOX_CAPACITY: usize = 4096;
 /// The maximum size of a message: the inventory of 200,000 digests.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// Longer than the name of any image.
+const NAME_BYTES_MAX: usize = 1024;
 /// The interval in which leadership and the copies of images are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which nodes that have not reported to a new leader do not delay requests any more. Those of earlier
@@ -56,6 +58,8 @@ struct Leadership {
     announced_at: Instant,
     /// A ready node that has not reported. While that is so, the others need no check.
     awaited: Option<NodeId>,
+    /// Nodes take long to report, so that queries for tags wait for all of them.
+    is_large_cluster: bool,
     /// The view of the last periodic check.
     checked_view: View,
     /// Nodes or their content have changed since the copies of all services were planned.
@@ -67,6 +71,7 @@ struct Session {
     address: String,
     /// Boxed, because even an empty queue has room for 32 messages.
     outbox: mpsc::Sender<Box<Notice>>,
+    waiting_queries: Vec<pb::ImageNameQuery>,
 }
 
 impl ContentTracker {
@@ -116,7 +121,8 @@ impl ContentTracker {
         leadership.last_session += 1;
         let number = leadership.last_session;
         let answers = leadership.tracker.connect(node);
-        let session = Session { number, address: String::new(), outbox: outbox.clone() };
+        let session =
+            Session { waiting_queries: Vec::new(), number, address: String::new(), outbox: outbox.clone() };
         leadership.sessions.insert(node, session);
         // The node may have restarted before it had the images.
         leadership.announced.remove_node(node);
@@ -158,6 +164,7 @@ impl Leadership {
             announced: AnnouncedCopies::default(),
             announced_at: now,
             awaited: None,
+            is_large_cluster: false,
             checked_view: View::default(),
             are_copies_stale: true,
         }
@@ -181,13 +188,29 @@ impl Leadership {
             Report::End(pb::RequestEnd { id, is_complete }) => {
                 self.tracker.end_request(node, id, is_complete)
             }
-            Report::Query(pb::ImageNameQuery { id, name }) => {
-                self.notify(node, Notice::Answer(name_answer(id, self.tracker.find_image(&name))));
+            Report::Query(query) => {
+                self.answer_query(node, query);
                 Vec::new()
             }
         };
         self.send(answers);
         Ok(())
+    }
+
+    /// Answers a query, or keeps it while the node with the newest image may not have reported. One without a name is a probe.
+    fn answer_query(&mut self, node: NodeId, query: pb::ImageNameQuery) {
+        let may_wait = self.is_large_cluster
+            && !self.tracker.is_complete()
+            && (1..=NAME_BYTES_MAX).contains(&query.name.len());
+        match self.sessions.get_mut(&node).filter(|_| may_wait) {
+            Some(session) if session.waiting_queries.len() < OUTBOX_CAPACITY => {
+                session.waiting_queries.push(query)
+            }
+            Some(_) => self.disconnect(node),
+            None => {
+                self.notify(node, Notice::Answer(name_answer(query.id, self.tracker.find_image(&query.name))))
+            }
+        }
     }
 
     fn send(&mut self, answers: Vec<Answer>) {
@@ -226,9 +249,15 @@ impl Leadership {
         self.awaited = self.awaited.filter(is_awaited).or_else(|| view.node_ids().find(is_awaited));
         let further_nodes = view.node_count().saturating_sub(SMALL_CLUSTER_NODES) as u32;
         let timeout = REPORT_TIMEOUT + REPORT_TIMEOUT_PER_NODE * further_nodes;
+        self.is_large_cluster = further_nodes > 0;
         if self.awaited.is_none() || self.since.elapsed() >= timeout {
             let answers = self.tracker.set_complete();
             self.send(answers);
+            let sessions = self.sessions.iter_mut();
+            let queries: Vec<_> = sessions
+                .flat_map(|(node, it)| it.waiting_queries.drain(..).map(|query| (*node, query)))
+                .collect();
+            queries.into_iter().for_each(|(node, query)| self.answer_query(node, query));
         }
     }
 
@@ -336,6 +365,26 @@ mod tests {
     use testkit::notation;
 
     use super::*;
+
+    #[test]
+    fn new_leader_of_a_large_cluster_resolves_tags_only_after_all_reports() {
+        let view = notation::parse(&(0..1000).map(|number| format!("node n{number}\n")).collect::<String>());
+        let (mut leadership, node) = (Leadership::new(1), view.node_ids().next().unwrap());
+        let (outbox, notices) = mpsc::channel(2);
+        leadership
+            .sessions
+            .insert(node, Session { number: 1, address: String::new(), outbox, waiting_queries: Vec::new() });
+        leadership.check_reports(&view);
+
+        for name in ["shop:1", ""] {
+            leadership.answer_query(node, pb::ImageNameQuery { id: 1, name: name.into() });
+        }
+        assert_eq!(notices.len(), 1, "only the probe is answered");
+
+        view.node_ids().for_each(|node| _ = leadership.tracker.connect(node));
+        leadership.check_reports(&view);
+        assert_eq!(notices.len(), 2);
+    }
 
     #[test]
     fn node_is_disconnected_when_it_goes_down_and_can_return_before_it_is_ready() {
