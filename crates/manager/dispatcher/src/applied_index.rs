@@ -112,7 +112,8 @@ impl AppliedIndexes {
 
     /// Recomputes the own report and the cluster-wide log index.
     fn recompute(&self, reports: &BTreeMap<String, ManagerReport>, view: store::View) {
-        let (nodes, log_index) = self.progress().summary();
+        let down = view.down_nodes().map(|node| node.id).collect();
+        let (nodes, log_index) = self.progress().summary(&down);
         let report = ManagerReport { log_index, nodes: nodes.into() };
         self.own_report.send_if_modified(|own_report| {
             let differs = *own_report != report;

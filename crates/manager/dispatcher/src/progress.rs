@@ -1,6 +1,6 @@
 //! Tracks which assignments the nodes of this manager's sessions have applied. Pure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::NodeId;
 
@@ -69,13 +69,15 @@ impl Progress {
 
     /// Returns the ordered nodes, and the log index up to which all of them have applied the changes that concern them. If a
     /// node has two sessions, one of them is stale and has not been closed yet, so the later log index counts.
-    pub fn summary(&self) -> (Vec<NodeId>, u64) {
+    /// Nodes that are down are left out, since their connections may take long to time out.
+    pub fn summary(&self, down: &BTreeSet<NodeId>) -> (Vec<NodeId>, u64) {
         let applied_index = |session: &SessionProgress| match session.unacknowledged.front() {
             Some((_, before)) => *before,
             None if session.is_subscribed => self.sent_index,
             None => 0,
         };
-        let sessions: Vec<_> = self.sessions.iter().map(|(id, it)| (id.node, applied_index(it))).collect();
+        let live = self.sessions.iter().filter(|(id, _)| !down.contains(&id.node));
+        let sessions: Vec<_> = live.map(|(id, it)| (id.node, applied_index(it))).collect();
         let nodes = || sessions.chunk_by(|a, b| a.0 == b.0).filter_map(|of_node| of_node.iter().max());
         (nodes().map(|(node, _)| *node).collect(), nodes().map(|(_, index)| *index).min().unwrap_or_default())
     }
@@ -92,27 +94,31 @@ mod tests {
         let mut progress = Progress::default();
         let id = progress.open(NODES[0]);
         progress.all_sent(5);
-        assert_eq!(progress.summary().1, 0);
+        assert_eq!(progress.summary(&[].into()).1, 0);
         progress.assignment_sent(id, 5);
-        assert_eq!(progress.summary().1, 0, "nothing is known of a node before it has applied its first set");
+        assert_eq!(
+            progress.summary(&[].into()).1,
+            0,
+            "nothing is known of a node before it has applied its first set"
+        );
         progress.applied(id, 5);
-        assert_eq!(progress.summary().1, 5);
+        assert_eq!(progress.summary(&[].into()).1, 5);
 
         progress.all_sent(8);
-        assert_eq!(progress.summary().1, 8, "nothing of it concerned the node");
+        assert_eq!(progress.summary(&[].into()).1, 8, "nothing of it concerned the node");
         for log_index in [9, 12] {
             progress.assignment_sent(id, log_index);
             progress.all_sent(log_index + 2);
         }
-        assert_eq!(progress.summary().1, 8);
+        assert_eq!(progress.summary(&[].into()).1, 8);
         progress.applied(id, 9);
-        assert_eq!(progress.summary().1, 11);
+        assert_eq!(progress.summary(&[].into()).1, 11);
         progress.applied(id, 12);
-        assert_eq!(progress.summary().1, 14);
+        assert_eq!(progress.summary(&[].into()).1, 14);
 
         progress.unsubscribed(id);
         progress.all_sent(20);
-        assert_eq!(progress.summary().1, 0, "it has missed changes");
+        assert_eq!(progress.summary(&[].into()).1, 0, "it has missed changes");
     }
 
     #[test]
@@ -124,7 +130,7 @@ mod tests {
 
         progress.assignment_sent(id, 5);
 
-        assert_eq!(progress.summary().1, 5);
+        assert_eq!(progress.summary(&[].into()).1, 5);
     }
 
     #[test]
@@ -135,8 +141,9 @@ mod tests {
         [stale, current, other].into_iter().for_each(|id| progress.assignment_sent(id, 9));
 
         progress.applied(current, 9);
-        assert_eq!(progress.summary(), (NODES.to_vec(), 0));
+        assert_eq!(progress.summary(&[].into()), (NODES.to_vec(), 0));
+        assert_eq!(progress.summary(&[NODES[1]].into()), (vec![NODES[0]], 9));
         progress.close(other);
-        assert_eq!(progress.summary(), (vec![NODES[0]], 9));
+        assert_eq!(progress.summary(&[].into()), (vec![NODES[0]], 9));
     }
 }
