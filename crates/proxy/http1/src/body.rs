@@ -87,6 +87,28 @@ impl Body {
         }
     }
 
+    /// Appends the content among `bytes` to `data`, and the last chunk with its fields to `trailer_section`, in the
+    /// form of a [`Head`](crate::Head). Returns the number of bytes that belong to the body.
+    pub fn decode(
+        &mut self,
+        bytes: &[u8],
+        data: &mut Vec<u8>,
+        trailer_section: &mut Vec<u8>,
+    ) -> Result<usize, ChunkError> {
+        let Framing::Chunked(chunks, _) = &mut self.0 else {
+            let length = bytes.len().min(usize::try_from(self.verbatim_bytes()).unwrap_or(usize::MAX));
+            self.advance(length as u64);
+            data.extend_from_slice(&bytes[..length]);
+            return Ok(length);
+        };
+        let progress = chunks.decode(bytes, |part| match part {
+            ChunkPart::Data(bytes) => data.extend_from_slice(bytes),
+            ChunkPart::Trailer(bytes) => trailer_section.extend_from_slice(bytes),
+            ChunkPart::Begin(_) | ChunkPart::End => {}
+        })?;
+        Ok(progress.bytes)
+    }
+
     /// Advances the body by bytes that were read. Those that cannot be forwarded unchanged are rewritten to `out`.
     pub fn consume(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Result<Consumed, ChunkError> {
         match &mut self.0 {

@@ -183,7 +183,9 @@ pub(crate) fn has_bare_lf(head: &[u8]) -> bool {
     pairs.fold(*first == b'\n', |found, (before, byte)| found | (*byte == b'\n') & (*before != b'\r'))
 }
 
-pub(crate) fn write_field(name: &str, value: &[u8], out: &mut Vec<u8>) {
+/// Writes the line of a field. Its name and value must be valid.
+#[inline]
+pub fn write_field(name: &str, value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(name.as_bytes());
     out.extend_from_slice(b": ");
     out.extend_from_slice(value);

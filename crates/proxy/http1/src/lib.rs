@@ -24,10 +24,13 @@ mod response;
 pub use body::{Body, Chunking, Consumed};
 pub use chunked::ChunkError;
 pub use error::{RequestError, ResponseError};
+pub use fields::write_field;
 pub use forwarded::{ClientInfo, ProxyRole, is_proxy_field};
 pub use head::Head;
 pub use request::{Request, Version, is_valid_host, read_request};
-pub use response::{Response, ResponseContext, read_response};
+pub use response::{ForwardedFields, Response, ResponseContext, parse_response, read_response};
 
 /// The limit of header fields; browsers send some thirty.
 pub const FIELDS_MAX: usize = 256;
+/// The limit of a response head.
+pub const RESPONSE_HEAD_BYTES_MAX: usize = 64 * 1024;

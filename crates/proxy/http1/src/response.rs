@@ -57,6 +57,18 @@ pub fn read_response(
     reply: &ResponseContext,
     out: &mut Vec<u8>,
 ) -> Result<Option<Response>, ResponseError> {
+    let parsed =
+        parse_response(input, reply, |response, reason, fields| write_head(response, reason, fields, out))?;
+    Ok(parsed.map(|(response, ())| response))
+}
+
+/// Parses the head of a response, and passes it to `convert` with its reason phrase and fields. Returns `None` if the
+/// head is incomplete.
+pub fn parse_response<T>(
+    input: &[u8],
+    reply: &ResponseContext,
+    convert: impl FnOnce(&Response, &str, ForwardedFields<'_>) -> T,
+) -> Result<Option<(Response, T)>, ResponseError> {
     let mut headers = [const { MaybeUninit::uninit() }; FIELDS_MAX];
     let mut parsed = httparse::Response::new(&mut []);
     let mut parse = httparse::ParserConfig::default();
@@ -78,13 +90,18 @@ pub fn read_response(
     let info = HeaderInfo::of(headers, &kinds)?;
     check_status(status, reply)?;
     let body = info.body(status, reply);
-    let is_final = status >= 200;
     let keeps_client =
         reply.keeps_alive && !body.is_close_delimited() && !info.needs_close_delimiter(reply, body);
     let options = info.options;
     let keeps_alive = if minor == 0 { options.keep_alive } else { !options.close };
     let keeps_alive = keeps_alive && !body.is_close_delimited();
+    let response = Response { head_bytes, status, body, keeps_alive, keeps_client };
+    let fields = ForwardedFields { headers, kinds: &kinds, options, status, version: reply.version };
+    Ok(Some((response, convert(&response, parsed.reason.unwrap_or_default(), fields))))
+}
 
+fn write_head(response: &Response, reason: &str, fields: ForwardedFields<'_>, out: &mut Vec<u8>) {
+    let (status, is_final) = (response.status, response.status >= 200);
     out.extend_from_slice(b"HTTP/1.1 ");
     out.extend_from_slice(&[
         48 + (status / 100) as u8,
@@ -92,16 +109,67 @@ pub fn read_response(
         48 + (status % 10) as u8,
     ]);
     out.push(b' ');
-    out.extend_from_slice(parsed.reason.unwrap_or_default().as_bytes());
+    out.extend_from_slice(reason.as_bytes());
     out.extend_from_slice(b"\r\n");
-    info.write(headers, &kinds, status, reply, out);
-    if is_final && !keeps_client {
+    fields.iter().for_each(|(name, value)| write_field(name, value, out));
+    if fields.names_protocols() {
+        out.extend_from_slice(b"Connection: upgrade\r\n");
+    }
+    if is_final && !response.keeps_client {
         out.extend_from_slice(b"Connection: close\r\n");
-    } else if is_final && reply.version == Version::Http10 {
+    } else if is_final && fields.version == Version::Http10 {
         out.extend_from_slice(b"Connection: keep-alive\r\n");
     }
     out.extend_from_slice(b"\r\n");
-    Ok(Some(Response { head_bytes, status, body, keeps_alive, keeps_client }))
+}
+
+/// The fields of a response that its client gets.
+#[derive(Clone, Copy)]
+pub struct ForwardedFields<'h> {
+    headers: &'h [Header<'h>],
+    kinds: &'h HeaderKinds,
+    options: ConnectionOptions,
+    status: u16,
+    /// The client's version.
+    version: Version,
+}
+
+impl ForwardedFields<'_> {
+    /// Returns the names and values, which are slices of the input.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        let forwarded = self.kinds.with(self.headers).filter(|(kind, header)| self.includes(*kind, header));
+        forwarded.map(|(_, header)| (header.name, header.value))
+    }
+
+    /// Returns an upper bound of their number.
+    pub fn count_max(&self) -> usize {
+        self.headers.len()
+    }
+
+    /// Returns `true` for "Switching Protocols" and "Upgrade Required" (RFC 9110 §7.8).
+    fn names_protocols(&self) -> bool {
+        self.status == 101 || self.status == 426
+    }
+
+    fn includes(&self, kind: HeaderKind, header: &Header<'_>) -> bool {
+        // Interim responses and those without content have no length (RFC 9110 §8.6, RFC 9112 §6.1).
+        let has_end = self.status >= 200 && self.status != 204;
+        match kind {
+            HeaderKind::Connection | HeaderKind::HopByHop | HeaderKind::Te => false,
+            HeaderKind::Upgrade => self.names_protocols(),
+            HeaderKind::TransferEncoding => has_end && self.version == Version::Http11,
+            HeaderKind::ContentLength => has_end,
+            HeaderKind::Host
+            | HeaderKind::Expect
+            | HeaderKind::Forwarded
+            | HeaderKind::ForwardedFor
+            | HeaderKind::ForwardedHost
+            | HeaderKind::ForwardedProto
+            | HeaderKind::EndToEnd => {
+                !(self.options.names_fields && is_connection_option(header.name, self.headers))
+            }
+        }
+    }
 }
 
 fn check_status(status: u16, reply: &ResponseContext) -> Result<(), ResponseError> {
@@ -163,44 +231,6 @@ impl HeaderInfo {
             BodyLength { is_chunked: true, .. } => Body::chunked(chunking),
             BodyLength { bytes: Some(bytes), .. } => Body::of_length(bytes),
             BodyLength { bytes: None, .. } => Body::until_close(),
-        }
-    }
-
-    /// Writes the fields to forward.
-    fn write(
-        &self,
-        headers: &[Header<'_>],
-        kinds: &HeaderKinds,
-        status: u16,
-        reply: &ResponseContext,
-        out: &mut Vec<u8>,
-    ) {
-        // Interim responses and those without content have no length (RFC 9110 §8.6, RFC 9112 §6.1).
-        let has_end = status >= 200 && status != 204;
-        // "Switching Protocols" and "Upgrade Required" (RFC 9110 §7.8).
-        let names_protocols = status == 101 || status == 426;
-        for (kind, header) in kinds.with(headers) {
-            let is_forwarded = match kind {
-                HeaderKind::Connection | HeaderKind::HopByHop | HeaderKind::Te => false,
-                HeaderKind::Upgrade => names_protocols,
-                HeaderKind::TransferEncoding => has_end && reply.version == Version::Http11,
-                HeaderKind::ContentLength => has_end,
-                HeaderKind::Host
-                | HeaderKind::Expect
-                | HeaderKind::Forwarded
-                | HeaderKind::ForwardedFor
-                | HeaderKind::ForwardedHost
-                | HeaderKind::ForwardedProto
-                | HeaderKind::EndToEnd => {
-                    !(self.options.names_fields && is_connection_option(header.name, headers))
-                }
-            };
-            if is_forwarded {
-                write_field(header.name, header.value, out);
-            }
-        }
-        if names_protocols {
-            out.extend_from_slice(b"Connection: upgrade\r\n");
         }
     }
 

@@ -17,7 +17,7 @@ use crate::port::Namespace;
 /// request that meets a closed one is retried, so that the limit need not be below all of these.
 const AGE_MAX: Duration = Duration::from_secs(30);
 /// The limit for requests that must not be retried: below the keep-alive timeout of any common server.
-pub(super) const AGE_MAX_WITHOUT_RETRY: Duration = Duration::from_secs(1);
+const AGE_MAX_WITHOUT_RETRY: Duration = Duration::from_secs(1);
 /// The capacity of a worker's pool; further connections are closed after their request.
 const CONNECTIONS_MAX: usize = 4096;
 
@@ -63,6 +63,13 @@ pub(crate) fn take(namespace: Namespace, member: &PoolMember, repeat: Retry) -> 
             }
         }
         None
+    })
+}
+
+/// Returns `true` if the pool has a connection to a backend.
+pub(crate) fn has_idle(namespace: Namespace, member: &PoolMember) -> bool {
+    POOL.with_borrow(|idle| {
+        idle.members.get(&(namespace, member.id)).is_some_and(|it| !it.streams.is_empty())
     })
 }
 
@@ -125,4 +132,28 @@ pub(crate) fn clear() {
 /// This takes a system call only if epoll reported an event.
 fn is_open(stream: &TcpStream) -> bool {
     matches!(stream.try_read(&mut [0]), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Backend;
+
+    #[tokio::test]
+    async fn request_that_cannot_be_repeated_needs_a_connection_used_just_before() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let member =
+            load_balancer::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default());
+        put(Namespace::Worker, &member, TcpStream::connect(address).await.unwrap());
+        let since = coarse_timer::now();
+
+        while since.elapsed() <= AGE_MAX_WITHOUT_RETRY {
+            tokio::time::sleep(coarse_timer::TICK).await;
+            coarse_timer::tick();
+        }
+
+        assert!(take(Namespace::Worker, &member, Retry::Forbidden).is_none());
+        assert!(take(Namespace::Worker, &member, Retry::Allowed).is_some());
+    }
 }

@@ -1,13 +1,13 @@
 //! Clients that speak HTTP/2: many concurrent requests on one connection, each balanced on its own.
 //!
-//! Clients are served by hyper. Backends are sent HTTP/2 if they support it, so that gRPC works, and HTTP/1.1
-//! otherwise.
+//! The task of a connection also runs its requests, so that the responses that are ready go out in one write. Backends
+//! are sent HTTP/2 if they support it, so that gRPC works, and HTTP/1.1 otherwise.
 //!
 //! Neither side is sent PING frames: gRPC servers close connections that have more than one in five minutes, and a
 //! client's acknowledgement may wait behind a long download. TCP keepalive detects peers that have vanished.
 
-mod active_requests;
 mod auth_transport;
+mod backend_body;
 mod backend_connection;
 mod client_pool;
 mod fields;
@@ -15,27 +15,34 @@ mod forward;
 mod pending_request;
 mod prefixed_io;
 mod request_body;
+mod responder;
 mod response_body;
 mod sender;
 mod stream_timer;
 mod version_probe;
-mod watched_body;
 
 pub(super) use client_pool::{clear, clear_namespace, trim};
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use coarse_timer::Timer;
-use hyper::server::conn::http2;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use h2::server::{Builder, Connection};
+use tokio::task::unconstrained;
 
 use super::client::ClientConnection;
 use crate::port::Port;
+use crate::timeouts::UNLIMITED;
 use crate::worker_state::WorkerState;
-use active_requests::ActiveRequests;
+use fields::ForwardedCache;
+use forward::{Origin, forward};
 use prefixed_io::PrefixedIo;
+use responder::Responder;
 
 /// The limit of concurrent requests on one connection (`SETTINGS_MAX_CONCURRENT_STREAMS`).
 const STREAMS_MAX: u32 = 1024;
@@ -45,6 +52,10 @@ const FIELDS_BYTES_MAX: u32 = 32 * 1024;
 /// a client; its other uploads wait once 64 of them are not read by their backends.
 const WINDOW_BYTES: u32 = 256 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 64 * WINDOW_BYTES;
+/// The amount of unsent data at which a response is no longer read from its backend.
+const SEND_BUFFER_BYTES: usize = 400 * 1024;
+/// The number of streams with protocol errors after which a connection is closed.
+const STREAM_ERRORS_MAX: usize = 1024;
 
 /// Serves a client that has sent the HTTP/2 preface, until its connection ends.
 pub(super) async fn serve(
@@ -53,37 +64,68 @@ pub(super) async fn serve(
     state: &Arc<WorkerState>,
     timer: &mut Timer,
 ) {
-    let caller = client.parser.caller;
-    let count = ActiveRequests::default();
-    let io = TokioIo::new(PrefixedIo::new(std::mem::take(&mut client.parser.buffered), &mut client.stream));
-    // Boxed, since hyper and tokio would copy the large future several times on its way into a task.
-    let service = service_fn(|request| {
-        Box::pin(forward::forward(request, caller, port.clone(), state.clone(), count.begin()))
-    });
-    let connection = http2::Builder::new(TokioExecutor::new())
+    let origin = Origin { caller: client.parser.caller, port, state };
+    timer.set_idle(state.timeouts.of(port).idle);
+    let Some(mut connection) = handshake(client, timer).await else { return };
+    let (draining, port_closing) = (pin!(state.drain_started()), pin!(port.closing()));
+    let mut closing = futures_util::future::select(draining, port_closing).fuse();
+    let (mut requests, mut forwarded) = (FuturesUnordered::new(), ForwardedCache::default());
+    let (mut is_idle, mut has_expired) = (true, false);
+    poll_fn(|context| {
+        if closing.poll_unpin(context).is_ready() {
+            connection.graceful_shutdown();
+        }
+        loop {
+            poll_requests(&mut requests, context);
+            let count = requests.len();
+            while let Poll::Ready(accepted) = connection.poll_accept(context) {
+                // Errors concern the client alone.
+                let Some(Ok((request, respond))) = accepted else { return Poll::Ready(()) };
+                requests.push(forward(request, Responder(respond), &origin, &mut forwarded));
+            }
+            if is_idle != requests.is_empty() {
+                is_idle = requests.is_empty();
+                match (is_idle, has_expired) {
+                    (false, _) => timer.set_work(UNLIMITED),
+                    (true, false) => timer.set_idle(state.timeouts.of(port).idle),
+                    (true, true) => timer.set_idle(state.timeouts.of(port).head),
+                }
+            }
+            if requests.len() > count {
+                continue;
+            }
+            ready!(timer.poll(context));
+            // Requests that cross the GOAWAY are served, but some clients never respond to it.
+            if std::mem::replace(&mut has_expired, true) {
+                return Poll::Ready(());
+            }
+            connection.graceful_shutdown();
+            timer.set_idle(state.timeouts.of(port).head);
+        }
+    })
+    .await;
+}
+
+async fn handshake<'c>(
+    client: &'c mut ClientConnection,
+    timer: &mut Timer,
+) -> Option<Connection<PrefixedIo<'c>, Bytes>> {
+    let handshake = Builder::new()
         .max_concurrent_streams(STREAMS_MAX)
         .max_header_list_size(FIELDS_BYTES_MAX)
-        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .auto_date_header(false)
-        .serve_connection(io, service);
-    let mut connection = pin!(connection);
-    let (draining, port_closing) = (pin!(state.drain_started()), pin!(port.closing()));
-    let closing = futures_util::future::select(draining, port_closing);
-    // Errors concern the client alone.
+        .max_send_buffer_size(SEND_BUFFER_BYTES)
+        .max_local_error_reset_streams(Some(STREAM_ERRORS_MAX))
+        .handshake(PrefixedIo::new(std::mem::take(&mut client.parser.buffered), &mut client.stream));
     tokio::select! {
-        _ = connection.as_mut() => {}
-        () = count.idle(timer, || state.timeouts.of(port).idle) => {
-            connection.as_mut().graceful_shutdown();
-            // Requests that crossed the GOAWAY are served, but some clients never respond to it.
-            tokio::select! {
-                _ = connection => {}
-                () = count.idle(timer, || state.timeouts.of(port).head) => {}
-            }
-        }
-        _ = closing => {
-            connection.as_mut().graceful_shutdown();
-            let _ = connection.await;
-        }
+        connection = handshake => connection.ok(),
+        () = poll_fn(|context| timer.poll(context)) => None,
     }
+}
+
+/// Polls the requests that were woken. Each limits its own work per poll; with tokio's budget of the task, a hundred
+/// of them would leave nothing for the connection.
+fn poll_requests(requests: &mut FuturesUnordered<impl Future<Output = ()>>, context: &mut Context<'_>) {
+    while let Poll::Ready(Some(())) = unconstrained(requests.next()).poll_unpin(context) {}
 }

@@ -14,9 +14,6 @@ use crate::client_stream::ClientStream;
 use crate::port::Port;
 use crate::read_buffer::{self, ReadBudget};
 
-/// The limit of a response head.
-pub(super) const HEAD_BYTES_MAX: usize = 64 * 1024;
-
 /// Bodies up to this size are copied behind their head: one plain write costs less than a vectored one.
 const COALESCED_BYTES_MAX: usize = 8 * 1024;
 
@@ -206,13 +203,13 @@ impl ResponseStream {
             let read = read_response(bytes, &reply.context, &mut self.out);
             let Some(response) = read.map_err(|ResponseError(reason)| Fault::Bad(reason))? else {
                 self.out.truncate(before);
-                if bytes.len() > HEAD_BYTES_MAX {
+                if bytes.len() > http1::RESPONSE_HEAD_BYTES_MAX {
                     return Err(Fault::Bad("header too long"));
                 }
                 self.rest = bytes.to_vec();
                 return Ok(());
             };
-            if response.head_bytes > HEAD_BYTES_MAX {
+            if response.head_bytes > http1::RESPONSE_HEAD_BYTES_MAX {
                 self.out.truncate(before);
                 return Err(Fault::Bad("header too long"));
             }

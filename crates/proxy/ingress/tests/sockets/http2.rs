@@ -146,6 +146,28 @@ fn many_requests_at_once_share_few_connections() {
 }
 
 #[test]
+fn long_bodies_pass_whole_on_one_connection_to_an_http1_backend() {
+    let ingress = start();
+    let (address, connections) = serve(false, |request: Request<Incoming>| async {
+        Response::new(Full::from(request.into_body().collect().await.unwrap().to_bytes()))
+    });
+    let port = publish(&ingress, &[address]);
+
+    wait(async {
+        let mut client = client(port).await;
+        let body = "0123456789".repeat(500_000);
+        let request = Request::post("http://h/").body(Full::from(body.clone())).unwrap();
+        assert!(ask(&mut client, request).await.2 == body);
+        for _ in 0..2 {
+            assert_eq!(ask(&mut client, get("/")).await.0, StatusCode::OK);
+        }
+    });
+
+    // One connection to detect the version, and one for the requests.
+    assert_eq!(connections.load(Ordering::Relaxed), 2);
+}
+
+#[test]
 fn bodies_and_trailers_pass_whole() {
     let ingress = start();
     // As in gRPC, where the status is in the trailers.

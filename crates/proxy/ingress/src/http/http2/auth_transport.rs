@@ -28,7 +28,8 @@ impl AuthTransport for WorkerState {
         (parts.method, parts.uri, parts.headers) =
             (method, target.parse().map_err(AuthError::transport)?, fields);
         let host = authority.parse().map_err(AuthError::transport)?;
-        let request = PendingRequest::new(parts, host, None, Attempts::new(Unit::Request));
+        let mut attempts = Attempts::new(Unit::Request);
+        let request = PendingRequest::new(&parts, &host, None, &mut attempts);
         let timer = StreamTimer::start(self.timeouts);
         let served = request.serve(&upstream, self, &timer, self.timeouts.client_stall).await;
         let (response, _backend) = served.map_err(|_| AuthError::NoReplica { name: name.clone() })?;

@@ -13,17 +13,18 @@ use bytes::Bytes;
 use coarse_timer::Tick;
 use h2::client::SendRequest;
 use h2::{Reason, RecvStream, SendStream};
+use http::Response;
 use http::request::Parts;
-use http::{Request, Response};
+use http::uri::Authority;
 use hyper::body::{Body, Frame};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::request_body::RequestBody;
+use super::fields::http2_request;
+use super::request_body::{RequestBody, poll_frame};
 use super::sender::SendError;
-use crate::http::response_stream::HEAD_BYTES_MAX;
 
 /// The limit of concurrent requests on one connection, if the backend allows as many.
 const STREAMS_MAX: usize = 1024;
@@ -58,7 +59,7 @@ impl Http2Connection {
             .initial_max_send_streams(0)
             .initial_window_size(WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .max_header_list_size(HEAD_BYTES_MAX as u32)
+            .max_header_list_size(http1::RESPONSE_HEAD_BYTES_MAX as u32)
             .enable_push(false)
             .handshake(stream)
             .await
@@ -109,11 +110,12 @@ impl StreamPermit {
     /// Sends a request, and waits for the head of its response. The body stays with the caller if that fails.
     pub(super) async fn send(
         self,
-        parts: Parts,
-        body: &mut Option<RequestBody>,
+        parts: &Parts,
+        host: &Authority,
+        body: &mut Option<Box<RequestBody>>,
     ) -> Result<Response<Download>, SendError> {
         let StreamPermit { mut sender, stream } = self;
-        let sent = sender.send_request(Request::from_parts(parts, ()), body.is_none());
+        let sent = sender.send_request(http2_request(parts, host), body.is_none());
         let (mut response, send_stream) = sent.map_err(|_| SendError::Refused)?;
         let is_first = response.stream_id().as_u32() == 1;
         let mut upload = body.is_some().then_some(Upload { send_stream, data: None });
@@ -207,15 +209,7 @@ impl Body for Download {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        let stream = &mut self.receive_stream;
-        let Some(data) = ready!(stream.poll_data(context)?) else {
-            return stream
-                .poll_trailers(context)
-                .map_ok(|fields| fields.map(Frame::trailers))
-                .map(Result::transpose);
-        };
-        stream.flow_control().release_capacity(data.len())?;
-        Poll::Ready(Some(Ok(Frame::data(data))))
+        poll_frame(&mut self.receive_stream, context)
     }
 
     fn is_end_stream(&self) -> bool {

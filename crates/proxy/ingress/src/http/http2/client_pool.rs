@@ -1,4 +1,5 @@
-//! The pool of connections to backends for requests of HTTP/2 clients, one per worker thread.
+//! The pool of HTTP/2 connections to backends, one per worker thread. HTTP/1 connections are in the pool that HTTP/1
+//! clients use.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -9,13 +10,12 @@ use load_balancer::{HttpVersion, PoolMember};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::backend_connection::Http2Connection;
-use super::sender::{Http1Connection, Sender};
-use crate::http::connection_pool::{AGE_MAX_WITHOUT_RETRY, Retry};
-use crate::http::early_expiry::EarlyExpiry;
+use super::sender::Sender;
+use crate::http::connection_pool::{self, Retry};
 use crate::port::Namespace;
 use crate::virtual_ip;
 
-/// The limit of the idle time of a connection, except for the first one of HTTP/2.
+/// The limit of the idle time of a connection, except for the first one.
 const AGE_MAX: Duration = Duration::from_secs(30);
 /// The time for which a backend that has not answered the version probe is presumed to speak HTTP/1.
 const PRESUMPTION_TIME: Duration = Duration::from_secs(1);
@@ -29,9 +29,6 @@ struct Senders {
     member: Arc<PoolMember>,
     /// HTTP/2 connections; a further one is opened when all are at the backend's limit of streams.
     shared: Vec<Http2Connection>,
-    /// HTTP/1 connections; the most recently used one is last.
-    idle: Vec<(Http1Connection, Instant)>,
-    expiry: EarlyExpiry,
     /// Held while connecting, unless the backend speaks HTTP/1: others may share the new connection.
     connect_lock: Arc<Mutex<LastConnect>>,
     /// The time at which the backend last closed a version probe without an answer.
@@ -54,20 +51,16 @@ pub(super) fn take(
     retry: Retry,
     http_version: HttpVersion,
 ) -> Option<Sender> {
-    let age_max = if retry == Retry::Allowed { AGE_MAX } else { AGE_MAX_WITHOUT_RETRY };
-    SENDERS.with_borrow_mut(|senders| {
-        let senders = senders.get_mut(&(namespace, member.id))?;
-        if http_version == HttpVersion::Http2 {
-            return senders.shared.iter_mut().find_map(Http2Connection::reserve).map(Sender::Http2);
-        }
-        // The most recently used one is last; older ones stay for requests that may be repeated.
-        while let Some((sender, _)) = senders.idle.pop_if(|(_, since)| since.elapsed() < age_max) {
-            if sender.is_ready() {
-                return Some(Sender::Http1(sender));
-            }
-        }
-        None
-    })
+    let key = (namespace, member.id);
+    if http_version == HttpVersion::Http2 {
+        return SENDERS.with_borrow_mut(|senders| {
+            senders.get_mut(&key)?.shared.iter_mut().find_map(Http2Connection::reserve).map(Sender::Http2)
+        });
+    }
+    // Connections of HTTP/1 clients must not replace the probe: the backend may speak both versions.
+    let is_probed = member.http_version().is_some()
+        || SENDERS.with_borrow(|senders| senders.get(&key).is_some_and(|it| it.probe_failed_at.is_some()));
+    is_probed.then(|| connection_pool::take(namespace, member, retry))?.map(Sender::Http1)
 }
 
 /// Adds an HTTP/2 connection to the pool.
@@ -75,34 +68,6 @@ pub(super) fn share(namespace: Namespace, member: &Arc<PoolMember>, connection: 
     keep(namespace, member, |senders| {
         senders.shared.retain_mut(Http2Connection::is_open);
         senders.shared.push(connection);
-    });
-}
-
-/// Returns an HTTP/1 connection to the pool, once its response has ended.
-pub(super) fn put_back(namespace: Namespace, member: Arc<PoolMember>, mut sender: Http1Connection) {
-    let key = (namespace, member.id);
-    let put = move |sender| {
-        keep(namespace, &member, |senders| {
-            senders.idle.push((sender, Instant::now()));
-            senders.expiry.restart(&member, move || close_idle(key));
-        })
-    };
-    // A short response has ended already, and needs no task.
-    if sender.is_ready() {
-        return put(sender);
-    }
-    tokio::spawn(async move {
-        if sender.ready().await.is_ok() {
-            put(sender);
-        }
-    });
-}
-
-fn close_idle(key: (Namespace, u64)) {
-    SENDERS.with_borrow_mut(|senders| {
-        if let Some(senders) = senders.get_mut(&key) {
-            senders.idle.clear();
-        }
     });
 }
 
@@ -118,12 +83,9 @@ pub(super) fn has_probe_failed(namespace: Namespace, member: &PoolMember) -> boo
 
 impl Senders {
     fn new(member: &Arc<PoolMember>) -> Senders {
-        let (shared, idle) = (Vec::new(), Vec::new());
         Senders {
             member: member.clone(),
-            shared,
-            idle,
-            expiry: EarlyExpiry::default(),
+            shared: Vec::new(),
             connect_lock: Arc::default(),
             probe_failed_at: None,
         }
@@ -161,12 +123,13 @@ fn keep(namespace: Namespace, member: &Arc<PoolMember>, keep: impl FnOnce(&mut S
 /// Closes expired connections and those to draining backends. Active requests go on.
 pub(crate) fn trim() {
     SENDERS.with_borrow_mut(|senders| {
-        senders.retain(|_, senders| {
+        senders.retain(|(namespace, _), senders| {
             senders.shared.retain_mut(Http2Connection::is_open);
             while senders.shared.len() > 1 && senders.shared.pop_if(|last| last.is_idle(AGE_MAX)).is_some() {}
-            senders.idle.retain(|(sender, since)| sender.is_ready() && since.elapsed() < AGE_MAX);
+            let uses_http1 =
+                senders.probe_failed_at.is_some() && connection_pool::has_idle(*namespace, &senders.member);
             let is_used = Arc::strong_count(&senders.connect_lock) > 1 || senders.has_probe_failed();
-            let is_empty = senders.shared.is_empty() && senders.idle.is_empty() && !is_used;
+            let is_empty = senders.shared.is_empty() && !uses_http1 && !is_used;
             !senders.member.is_draining() && !is_empty
         });
     });
@@ -181,30 +144,4 @@ pub(crate) fn clear_namespace(namespace: Namespace) {
 /// Closes all idle connections.
 pub(crate) fn clear() {
     SENDERS.take();
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::net::TcpStream;
-
-    use super::*;
-    use crate::Backend;
-
-    #[tokio::test]
-    async fn request_that_cannot_be_repeated_needs_a_connection_used_just_before() {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let member =
-            load_balancer::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default());
-        let stream = TcpStream::connect(address).await.unwrap();
-        let sender = Sender::handshake(Namespace::Worker, &member, stream, HttpVersion::Http1).await.unwrap();
-        let Sender::Http1(mut sender) = sender else { panic!("an HTTP/1 connection") };
-        sender.ready().await.unwrap();
-        let since = Instant::now().checked_sub(Duration::from_secs(5)).unwrap();
-
-        keep(Namespace::Worker, &member, |senders| senders.idle.push((sender, since)));
-
-        assert!(take(Namespace::Worker, &member, Retry::Forbidden, HttpVersion::Http1).is_none());
-        assert!(take(Namespace::Worker, &member, Retry::Allowed, HttpVersion::Http1).is_some());
-    }
 }

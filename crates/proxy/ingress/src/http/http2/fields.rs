@@ -1,17 +1,22 @@
-//! Conversion of header fields between HTTP/1.1 and HTTP/2. Pure.
+//! The header fields of the requests of HTTP/2 clients, and of their responses. Pure.
 
 use http::header::{
-    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, FORWARDED, HOST, HeaderMap, HeaderName, HeaderValue,
-    TE, TRANSFER_ENCODING, UPGRADE,
+    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, Entry, FORWARDED, HOST, HeaderMap, HeaderName, HeaderValue, TE,
+    TRANSFER_ENCODING, UPGRADE,
 };
 use http::request::Parts;
 use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{Uri, Version};
+use http::{Request, Uri, Version};
 use http1::{ClientInfo, ProxyRole};
-use load_balancer::HttpVersion;
 
-const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
-const PROXY_CONNECTION: HeaderName = HeaderName::from_static("proxy-connection");
+static HOP_BY_HOP: [HeaderName; 6] = [
+    CONNECTION,
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+    TE,
+    TRANSFER_ENCODING,
+    UPGRADE,
+];
 const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
@@ -31,62 +36,68 @@ pub(super) fn is_grpc(parts: &Parts) -> bool {
     matches!(content_type.strip_prefix(b"application/grpc"), Some([] | [b'+' | b';', ..]))
 }
 
-/// Removes the fields of the client's connection, and adds `Forwarded` and `X-Forwarded-*` as for HTTP/1.
-pub(super) fn add_forwarded(parts: &mut Parts, caller: &ClientInfo, host: &Authority) {
-    let headers = &mut parts.headers;
-    headers.remove(HOST);
-    remove_hop_by_hop(headers);
-    if caller.role == ProxyRole::BehindProxy {
+/// The values of `Forwarded` and `X-Forwarded-*` for the last request of a connection; the next one mostly has the same.
+#[derive(Default)]
+pub(super) struct ForwardedCache(Option<ForwardedValues>);
+
+struct ForwardedValues {
+    caller: ClientInfo,
+    host: HeaderValue,
+    port: HeaderValue,
+    address: HeaderValue,
+    element: HeaderValue,
+}
+
+impl ForwardedValues {
+    fn new(caller: ClientInfo, host: &[u8]) -> ForwardedValues {
+        let (mut address, mut element) = (Vec::new(), Vec::new());
+        caller.write_address(&mut address);
+        caller.write_element(host, &mut element);
+        let [host, port, address, element] =
+            [host, caller.role.port(host), &address, &element].map(|value| {
+                HeaderValue::from_bytes(value).expect("hosts and addresses have no control characters")
+            });
+        ForwardedValues { caller, host, port, address, element }
+    }
+}
+
+impl ForwardedCache {
+    /// Removes `Host`, and adds `Forwarded` and `X-Forwarded-*` as for HTTP/1. h2 refuses requests with hop-by-hop fields.
+    pub(super) fn add(&mut self, headers: &mut HeaderMap, caller: ClientInfo, host: &Authority) {
+        headers.remove(HOST);
+        if caller.role == ProxyRole::BehindProxy {
+            return;
+        }
+        let host = host.as_str().as_bytes();
+        self.0.take_if(|values| values.caller != caller || values.host != host);
+        let values = self.0.get_or_insert_with(|| ForwardedValues::new(caller, host));
+        if caller.role.is_edge() {
+            router::Fields::retain(headers, |name| !http1::is_proxy_field(name));
+            headers.insert(REAL_IP, values.address.clone());
+            headers.insert(FORWARDED_PORT, values.port.clone());
+        }
+        append(headers, FORWARDED_FOR, &values.address);
+        append(headers, FORWARDED, &values.element);
+        headers.entry(FORWARDED_PROTO).or_insert(HeaderValue::from_static(caller.role.scheme()));
+        headers.entry(FORWARDED_HOST).or_insert_with(|| values.host.clone());
+    }
+}
+
+/// Returns the request for a backend that speaks HTTP/2.
+pub(super) fn http2_request(parts: &Parts, host: &Authority) -> Request<()> {
+    let path = parts.uri.path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
+    let mut uri = http::uri::Parts::default();
+    (uri.scheme, uri.authority, uri.path_and_query) = (Some(Scheme::HTTP), Some(host.clone()), Some(path));
+    let mut parts = parts.clone();
+    (parts.version, parts.uri) = (Version::HTTP_2, Uri::from_parts(uri).unwrap_or_default());
+    Request::from_parts(parts, ())
+}
+
+/// Removes the hop-by-hop fields of a response (RFC 9110 §7.6.1).
+pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    if !headers.keys().any(|name| HOP_BY_HOP.contains(name)) {
         return;
     }
-    let (mut address, mut element) = (Vec::new(), Vec::new());
-    caller.write_address(&mut address);
-    caller.write_element(host.as_str().as_bytes(), &mut element);
-    if caller.role.is_edge() {
-        let forged: Vec<HeaderName> =
-            headers.keys().filter(|name| http1::is_proxy_field(name.as_str())).cloned().collect();
-        forged.into_iter().for_each(|name| drop(headers.remove(name)));
-        append(headers, REAL_IP, &address);
-        if let Ok(port) = HeaderValue::from_bytes(caller.role.port(host.as_str().as_bytes())) {
-            headers.insert(FORWARDED_PORT, port);
-        }
-    }
-    append(headers, FORWARDED_FOR, &address);
-    append(headers, FORWARDED, &element);
-    headers.entry(FORWARDED_PROTO).or_insert(HeaderValue::from_static(caller.role.scheme()));
-    if let Ok(host) = HeaderValue::from_str(host.as_str()) {
-        headers.entry(FORWARDED_HOST).or_insert(host);
-    }
-}
-
-/// Converts a request to the given version.
-pub(super) fn convert(parts: &mut Parts, host: &Authority, http_version: HttpVersion) {
-    let path = parts.uri.path_and_query().cloned().unwrap_or(PathAndQuery::from_static("/"));
-    match http_version {
-        HttpVersion::Http2 => {
-            parts.version = Version::HTTP_2;
-            let mut uri = http::uri::Parts::default();
-            (uri.scheme, uri.authority, uri.path_and_query) =
-                (Some(Scheme::HTTP), Some(host.clone()), Some(path));
-            parts.uri = Uri::from_parts(uri).unwrap_or_default();
-        }
-        HttpVersion::Http1 => {
-            parts.version = Version::HTTP_11;
-            parts.uri = Uri::from(path);
-            // Its only valid value in HTTP/2 is `trailers`.
-            if parts.headers.contains_key(TE) {
-                parts.headers.insert(CONNECTION, HeaderValue::from_static("te"));
-            }
-            if let Ok(host) = HeaderValue::from_str(host.as_str()) {
-                parts.headers.insert(HOST, host);
-            }
-            join_cookies(&mut parts.headers);
-        }
-    }
-}
-
-/// Removes hop-by-hop fields (RFC 9110 §7.6.1).
-pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap) {
     let named: Vec<HeaderName> = headers
         .get_all(CONNECTION)
         .iter()
@@ -94,30 +105,23 @@ pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap) {
         .filter_map(|name| HeaderName::from_bytes(name.trim_ascii()).ok())
         .filter(|name| *name != CONTENT_LENGTH)
         .collect();
-    for name in named {
-        headers.remove(name);
-    }
-    for name in [CONNECTION, KEEP_ALIVE, PROXY_CONNECTION, TRANSFER_ENCODING, UPGRADE] {
+    for name in named.iter().chain(&HOP_BY_HOP) {
         headers.remove(name);
     }
 }
 
 /// Appends an item to a list, and joins repeated fields into one.
-fn append(headers: &mut HeaderMap, name: HeaderName, item: &[u8]) {
-    let values = headers.get_all(&name).iter().map(HeaderValue::as_bytes);
-    let all: Vec<&[u8]> = values.chain([item]).collect();
-    if let Ok(value) = HeaderValue::from_bytes(&all.join(b", ".as_slice())) {
-        headers.insert(name, value);
-    }
-}
-
-/// Joins `Cookie` fields, which HTTP/2 may split and HTTP/1 may not (RFC 9113 §8.2.3).
-fn join_cookies(headers: &mut HeaderMap) {
-    let all: Vec<&[u8]> = headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if all.len() > 1
-        && let Ok(value) = HeaderValue::from_bytes(&all.join(b"; ".as_slice()))
-    {
-        headers.insert(COOKIE, value);
+fn append(headers: &mut HeaderMap, name: HeaderName, item: &HeaderValue) {
+    match headers.entry(name) {
+        Entry::Vacant(entry) => {
+            entry.insert(item.clone());
+        }
+        Entry::Occupied(mut entry) => {
+            let all: Vec<&[u8]> = entry.iter().chain([item]).map(HeaderValue::as_bytes).collect();
+            if let Ok(value) = HeaderValue::from_bytes(&all.join(b", ".as_slice())) {
+                entry.insert(value);
+            }
+        }
     }
 }
 
@@ -133,49 +137,41 @@ mod tests {
         request.body(()).unwrap().into_parts().0
     }
 
-    fn check(fields: &[(&str, &str)], http_version: HttpVersion, uri: &str, expected: &[(&str, &str)]) {
-        let mut parts = request(fields);
-        let host = host(&parts).unwrap();
-        add_forwarded(
-            &mut parts,
-            &ClientInfo { client: "[fd00::1]:5".parse().unwrap(), role: ProxyRole::Intermediate },
-            &host,
-        );
-        convert(&mut parts, &host, http_version);
-        let mut seen: Vec<_> =
-            parts.headers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
-        seen.sort_unstable();
-        assert_eq!((parts.uri.to_string().as_str(), seen.as_slice()), (uri, expected));
-    }
-
     #[test]
-    fn request_gets_forwarded_headers_for_each_http_version() {
-        check(
-            &[("te", "trailers"), ("cookie", "a=1"), ("cookie", "b=2"), ("x-forwarded-for", "1.1.1.1")],
-            HttpVersion::Http1,
-            "/a?b",
-            &[
-                ("connection", "te"),
-                ("cookie", "a=1; b=2"),
-                ("forwarded", "for=\"[fd00::1]\";host=\"shop:80\";proto=http"),
-                ("host", "shop:80"),
-                ("te", "trailers"),
-                ("x-forwarded-for", "1.1.1.1, fd00::1"),
-                ("x-forwarded-host", "shop:80"),
-                ("x-forwarded-proto", "http"),
-            ],
-        );
-        check(
-            &[("te", "trailers"), ("x-forwarded-proto", "https"), ("host", "other")],
-            HttpVersion::Http2,
-            "http://shop:80/a?b",
-            &[
-                ("forwarded", "for=\"[fd00::1]\";host=\"shop:80\";proto=http"),
-                ("te", "trailers"),
-                ("x-forwarded-for", "fd00::1"),
-                ("x-forwarded-host", "shop:80"),
-                ("x-forwarded-proto", "https"),
-            ],
+    fn each_request_of_a_connection_gets_the_forwarded_fields_of_its_host_and_role() {
+        let mut cache = ForwardedCache::default();
+        let mut add = |role, host| {
+            let fields = [("x-forwarded-for", "1.1.1.1"), ("x-forwarded-proto", "wss"), ("host", "other")];
+            let mut headers = request(&fields).headers;
+            let caller = ClientInfo { client: "[fd00::1]:5".parse().unwrap(), role };
+            cache.add(&mut headers, caller, &Authority::from_static(host));
+            let mut lines: Vec<_> =
+                headers.iter().map(|(name, value)| format!("{name}: {}", value.to_str().unwrap())).collect();
+            lines.sort_unstable();
+            lines
+        };
+
+        for host in ["shop:80", "shop:80", "blog"] {
+            assert_eq!(
+                add(ProxyRole::Intermediate, host),
+                [
+                    &format!("forwarded: for=\"[fd00::1]\";host=\"{host}\";proto=http"),
+                    "x-forwarded-for: 1.1.1.1, fd00::1",
+                    &format!("x-forwarded-host: {host}"),
+                    "x-forwarded-proto: wss",
+                ]
+            );
+        }
+        assert_eq!(
+            add(ProxyRole::EdgeHttps, "blog"),
+            [
+                "forwarded: for=\"[fd00::1]\";host=\"blog\";proto=https",
+                "x-forwarded-for: fd00::1",
+                "x-forwarded-host: blog",
+                "x-forwarded-port: 443",
+                "x-forwarded-proto: https",
+                "x-real-ip: fd00::1",
+            ]
         );
     }
 

@@ -1,17 +1,19 @@
 //! An HTTP/2 request until the head of its response: selection of a backend, and retries.
 
 use std::future::poll_fn;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderName, HeaderValue, Response};
 use load_balancer::{Attempts, BackendGuard, HttpVersion, PickError, PoolMember, Rejection, ResponseClass};
 
+use super::backend_body::BackendBody;
 use super::client_pool::{self, LastConnect};
-use super::fields::{convert, is_grpc};
+use super::fields::is_grpc;
 use super::request_body::RequestBody;
-use super::response_body::BackendBody;
 use super::sender::{SendError, Sender};
 use super::stream_timer::StreamTimer;
 use super::version_probe::detect_http_version;
@@ -39,11 +41,11 @@ pub(super) enum Failure {
 }
 
 /// A request that has not been answered yet.
-pub(super) struct PendingRequest {
-    parts: Parts,
-    host: Authority,
-    body: Option<RequestBody>,
-    attempts: Attempts,
+pub(super) struct PendingRequest<'r> {
+    parts: &'r Parts,
+    host: &'r Authority,
+    body: Option<Box<RequestBody>>,
+    attempts: &'r mut Attempts,
 }
 
 /// A connection to the backend that serves a request.
@@ -54,13 +56,13 @@ struct BackendConnection {
     is_reused: bool,
 }
 
-impl PendingRequest {
+impl<'r> PendingRequest<'r> {
     pub(super) fn new(
-        parts: Parts,
-        host: Authority,
-        body: Option<RequestBody>,
-        attempts: Attempts,
-    ) -> PendingRequest {
+        parts: &'r Parts,
+        host: &'r Authority,
+        body: Option<Box<RequestBody>>,
+        attempts: &'r mut Attempts,
+    ) -> PendingRequest<'r> {
         PendingRequest { parts, host, body, attempts }
     }
 
@@ -93,7 +95,6 @@ impl PendingRequest {
                 continue;
             };
             self.limit_upload_pauses(&counted, client_stall);
-            // Pinned here, since an async function keeps two copies of a future that it is given.
             let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port))).await;
             let error = match sent {
                 Some(Ok(response)) => {
@@ -109,9 +110,10 @@ impl PendingRequest {
             } else {
                 ProxyError::BackendClosed
             };
-            let can_repeat = self.body.as_mut().map_or(!has_body, RequestBody::rewind);
+            let can_repeat = self.body.as_deref_mut().map_or(!has_body, RequestBody::rewind);
             match error {
                 SendError::Reset(reason) => return Err(record_reset(counted, reason)),
+                SendError::Invalid(reason) => return Err(record_invalid(counted, reason)),
                 SendError::Cancelled => return Err(Failure::Cancelled),
                 SendError::Closed if !(can_repeat && self.retry_delivered(counted.member())) => {
                     counted.record_failure(ejection_time);
@@ -140,12 +142,12 @@ impl PendingRequest {
     /// Keeps a stalled upload from holding a permit. Streams of gRPC pause between their messages.
     fn limit_upload_pauses(&mut self, counted: &BackendGuard, limit: Duration) {
         if let Some(body) = &mut self.body {
-            let is_limited = counted.has_permit() && !is_grpc(&self.parts);
+            let is_limited = counted.has_permit() && !is_grpc(self.parts);
             body.limit_pauses(is_limited.then_some(limit));
         }
     }
 
-    /// Returns a backend that was not tried. If the client resets its stream, hyper drops the future, which leaves the
+    /// Returns a backend that was not tried. If the client resets its stream, the future is dropped, which leaves the
     /// queue.
     async fn next_backend(&mut self, port: &Port, timer: &StreamTimer) -> Result<BackendGuard, Rejection> {
         match self.attempts.next_backend(&port.upstream) {
@@ -164,17 +166,21 @@ impl PendingRequest {
         counted: &BackendGuard,
         port: &Port,
     ) -> Result<Response<BackendBody>, SendError> {
-        let mut parts = self.parts.clone();
-        convert(&mut parts, &self.host, sender.http_version());
-        let can_repeat = parts.method.is_idempotent() && self.body.is_none();
-        let sending = std::pin::pin!(sender.send(port.namespace(), counted.member(), parts, &mut self.body));
+        let can_repeat = self.parts.method.is_idempotent() && self.body.is_none();
+        let sending = std::pin::pin!(sender.send(
+            port.namespace(),
+            counted.member(),
+            self.parts,
+            self.host,
+            &mut self.body
+        ));
         let can_retry = || can_repeat && self.attempts.can_retry_delivered(counted.member());
         unless_lost(sending, counted.member(), port, can_retry).await.unwrap_or(Err(SendError::Closed))
     }
 
     /// Returns the version for a backend that has not answered a version probe.
     fn presumed_version(&self) -> HttpVersion {
-        if is_grpc(&self.parts) { HttpVersion::Http2 } else { HttpVersion::Http1 }
+        if is_grpc(self.parts) { HttpVersion::Http2 } else { HttpVersion::Http1 }
     }
 
     /// Returns the version for a backend; `None` if it has to be probed.
@@ -237,8 +243,7 @@ impl PendingRequest {
     ) -> Option<BackendConnection> {
         let mut probed = None;
         loop {
-            let connecting =
-                connect_with_failover(port, counted, &mut self.attempts, None, &state.connect_policy);
+            let connecting = connect_with_failover(port, counted, self.attempts, None, &state.connect_policy);
             let stream;
             (counted, stream) = connecting.await.ok()?;
             shorten_keepalive(&stream);
@@ -281,6 +286,11 @@ fn record_reset(mut counted: BackendGuard, reason: h2::Reason) -> Failure {
     Failure::Reset(reason)
 }
 
+fn record_invalid(mut counted: BackendGuard, reason: &'static str) -> Failure {
+    counted.record_response(ResponseClass::Error);
+    Failure::Local(ProxyError::BadResponse(reason))
+}
+
 fn classify(response: &Response<BackendBody>) -> ResponseClass {
     static GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
     ResponseClass::of(
@@ -290,16 +300,15 @@ fn classify(response: &Response<BackendBody>) -> ResponseClass {
 }
 
 /// Runs a future. Returns `None` if the node of its backend goes down first.
-async fn unless_lost<T>(
-    future: impl Future<Output = T>,
+fn unless_lost<T>(
+    mut future: impl Future<Output = T> + Unpin,
     member: &PoolMember,
     port: &Port,
     can_retry: impl Fn() -> bool,
-) -> Option<T> {
+) -> impl Future<Output = Option<T>> {
     let mut watch = LostBackendWatch::start();
-    tokio::select! {
-        biased;
-        output = future => Some(output),
-        () = poll_fn(|context| watch.poll(member, port, &can_retry, context)) => None,
-    }
+    poll_fn(move |context| match future.poll_unpin(context) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending => watch.poll(member, port, &can_retry, context).map(|()| None),
+    })
 }

@@ -1,16 +1,16 @@
 //! The body of an HTTP/2 request, with a buffer for retries.
 
-use std::error::Error;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use coarse_timer::Timer;
-use http_body_util::BodyExt;
-use hyper::body::{Body, Frame, Incoming};
+use h2::RecvStream;
+use hyper::body::{Body, Frame};
 
 use super::stream_timer::StreamTimer;
 
@@ -23,7 +23,7 @@ const FRAME_BYTES_MIN: usize = 256;
 /// The body of a request. It can be read again as long as it is short.
 pub(super) struct RequestBody {
     /// `None` once the limit is exceeded.
-    client: Option<Incoming>,
+    client: Option<RecvStream>,
     timer: StreamTimer,
     /// All frames that were read from the client, as long as the body `is_replayable`.
     frames: Vec<Frame<Bytes>>,
@@ -63,7 +63,7 @@ impl BodyLimit {
 }
 
 impl RequestBody {
-    pub(super) fn new(client: Incoming, timer: StreamTimer, limit: Option<BodyLimit>) -> RequestBody {
+    pub(super) fn new(client: RecvStream, timer: StreamTimer, limit: Option<BodyLimit>) -> RequestBody {
         RequestBody {
             client: Some(client),
             timer,
@@ -112,14 +112,28 @@ impl RequestBody {
 
 /// Reads the rest of a refused body for a moment, like the lingering close of HTTP/1. Dropping it would reset the stream,
 /// and curl before version 8 then reports that instead of the response.
-pub(super) fn discard(mut body: Incoming) {
+pub(super) fn discard(mut body: RecvStream) {
     const TIMEOUT: Duration = Duration::from_secs(2);
     if !body.is_end_stream() {
-        tokio::spawn(tokio::time::timeout(
-            TIMEOUT,
-            async move { while let Some(Ok(_)) = body.frame().await {} },
-        ));
+        tokio::spawn(tokio::time::timeout(TIMEOUT, async move {
+            while let Some(Ok(_)) = poll_fn(|context| poll_frame(&mut body, context)).await {}
+        }));
     }
+}
+
+/// Returns the next frame of a stream, and reopens the flow-control window by its size.
+pub(super) fn poll_frame(
+    stream: &mut RecvStream,
+    context: &mut Context<'_>,
+) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+    let Some(data) = ready!(stream.poll_data(context)?) else {
+        return stream
+            .poll_trailers(context)
+            .map_ok(|fields| fields.map(Frame::trailers))
+            .map(Result::transpose);
+    };
+    stream.flow_control().release_capacity(data.len())?;
+    Poll::Ready(Some(Ok(Frame::data(data))))
 }
 
 /// Copies a frame; its data is shared.
@@ -132,7 +146,7 @@ fn copy(frame: &Frame<Bytes>) -> Frame<Bytes> {
 
 impl Body for RequestBody {
     type Data = Bytes;
-    type Error = Box<dyn Error + Send + Sync>;
+    type Error = h2::Error;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
@@ -143,17 +157,17 @@ impl Body for RequestBody {
             return Poll::Ready(Some(Ok(frame)));
         }
         let client = self.client.as_mut().ok_or_else(|| h2::Error::from(h2::Reason::CANCEL))?;
-        let polled = Pin::new(client).poll_frame(context);
+        let polled = poll_frame(client, context);
         self.timer.set_waits_for_upload(polled.is_pending());
         let Poll::Ready(polled) = polled else {
-            return self.poll_pause(context).map(|()| Some(Err(h2::Error::from(h2::Reason::CANCEL).into())));
+            return self.poll_pause(context).map(|()| Some(Err(h2::Reason::CANCEL.into())));
         };
         self.pause = None;
         self.timer.restart();
         let Some(frame) = polled.transpose()? else { return Poll::Ready(None) };
         if let Some(Err(error)) = self.limit.as_mut().map(|limit| limit.consume(&frame)) {
             self.client.take().into_iter().for_each(discard);
-            return Poll::Ready(Some(Err(error.into())));
+            return Poll::Ready(Some(Err(error)));
         }
         if self.is_replayable {
             self.keep(&frame);
@@ -162,6 +176,6 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.next == self.frames.len() && self.client.as_ref().is_some_and(Body::is_end_stream)
+        self.next == self.frames.len() && self.client.as_ref().is_some_and(RecvStream::is_end_stream)
     }
 }

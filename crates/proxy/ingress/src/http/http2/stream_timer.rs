@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use coarse_timer::Timer;
+use futures_util::FutureExt;
 
 use crate::http::Timeouts;
 use crate::timeouts::UNLIMITED;
@@ -72,12 +73,14 @@ impl StreamTimer {
     }
 
     /// Runs a future. Returns `None` if the timer expires first.
-    pub(super) async fn limit<T>(&self, future: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            output = future => Some(output),
-            () = poll_fn(|context| self.poll(context)) => None,
-        }
+    pub(super) fn limit<T>(
+        &self,
+        mut future: impl Future<Output = T> + Unpin,
+    ) -> impl Future<Output = Option<T>> {
+        poll_fn(move |context| match future.poll_unpin(context) {
+            Poll::Ready(output) => Poll::Ready(Some(output)),
+            Poll::Pending => self.poll(context).map(|()| None),
+        })
     }
 
     fn state(&self) -> Option<MutexGuard<'_, State>> {
