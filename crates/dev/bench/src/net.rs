@@ -58,6 +58,8 @@ enum Part {
     Ingress,
     /// Routes with TLS
     Https,
+    /// Only the HTTP/2 load of `https`
+    Http2,
     /// One route and 5,000
     Routes,
     /// With daemons: the time until HTTPS works, and the cost of client addresses
@@ -82,6 +84,7 @@ type Measure = fn(&NetEnvironment) -> Result<()>;
 const PARTS: &[(Part, Measure)] = &[
     (Part::Ingress, ingress::measure),
     (Part::Https, ingress::measure_https),
+    (Part::Http2, ingress::measure_http2),
     (Part::Routes, ingress::measure_routes),
     (Part::Idle, idle::measure),
     (Part::Vip, virtual_ip::measure),
@@ -118,7 +121,8 @@ impl NetEnvironment {
 
 pub fn run(arguments: &Arguments) -> Result<()> {
     let rounds = if arguments.quick { 2 } else { arguments.rounds.max(1) };
-    let is_selected = |part: &Part| arguments.only.is_empty() || arguments.only.contains(part);
+    let is_selected =
+        |part: &Part| arguments.only.is_empty() && *part != Part::Http2 || arguments.only.contains(part);
     let environment_in = |dir: &Path| NetEnvironment {
         programs: dir.to_owned(),
         work_dir: dir.join(WORK_DIR),

@@ -13,9 +13,10 @@ const KEEP_ALIVE: Load =
 const CONNECTION_PER_REQUEST: Load =
     Load { title: "a connection per request", client: Client::ConnectionPerRequest, ..KEEP_ALIVE };
 const LARGE_BODIES: Load = Load { title: "1 MiB bodies", path: LARGE, connections: 16, ..KEEP_ALIVE };
+const HTTP2: Load = Load { title: "HTTP/2", client: Client::Http2, connections: 8, ..KEEP_ALIVE };
 const TLS_LOADS: [Load; 5] = [
     Load { client: Client::TlsKeepAlive, ..KEEP_ALIVE },
-    Load { title: "HTTP/2", client: Client::Http2, connections: 8, ..KEEP_ALIVE },
+    HTTP2,
     Load { title: "full handshakes", client: Client::FullHandshakes, ..KEEP_ALIVE },
     Load { title: "resumed handshakes", client: Client::ResumedHandshakes, ..KEEP_ALIVE },
     Load { client: Client::TlsKeepAlive, ..LARGE_BODIES },
@@ -43,6 +44,11 @@ pub fn measure(environment: &NetEnvironment) -> Result<()> {
 pub fn measure_https(environment: &NetEnvironment) -> Result<()> {
     println!("\nHTTPS: the same hosts, TLS 1.3 with ECDSA; h2load, and a client with rustls for handshakes");
     compare(environment, &DataPath::TLS, &TLS_LOADS)
+}
+
+/// Measures those with TLS under the HTTP/2 load alone.
+pub fn measure_http2(environment: &NetEnvironment) -> Result<()> {
+    compare(environment, &DataPath::TLS, &[HTTP2])
 }
 
 /// Measures the cost of choosing among routes.
