@@ -51,6 +51,7 @@ bench: root packages-bench ## Compare with Docker, etcd, HAProxy, nginx and Cadd
 	@$(CARGO) xtask bench net
 	@$(CARGO) xtask bench spike
 	@$(CARGO) xtask bench cluster
+	@$(CARGO) xtask bench scale
 	@$(CARGO) xtask bench distribution
 	@$(CARGO) xtask bench remote
 	@$(CARGO) xtask bench monitoring

@@ -5,17 +5,16 @@
 //! nodes: agents that hold real sessions with the manager, but start no containers, since a thousand containers would
 //! load this machine and distort the measurement.
 
-use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
 use crate::lab_hosts::LabHosts;
+use crate::memory::process_cpu_time;
 use crate::report;
 use crate::simulated_nodes::{self, ProgramArguments, Programs};
 use xtask::demo::{require_root, wait_for};
-use xtask::program;
 
 /// The scale of the benchmark.
 #[derive(Debug, clap::Args)]
@@ -40,8 +39,6 @@ const CLIENTS: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the workers' idle CPU time is measured.
 const IDLE_TIME: Duration = Duration::from_secs(3);
-/// `/proc/PID/stat` counts CPU time in ticks of 10 ms.
-const TICK_MS: f64 = 10.0;
 
 /// Runs the benchmark.
 pub fn run(arguments: &Arguments) -> Result<()> {
@@ -141,18 +138,7 @@ impl Lab {
 
     /// Returns the CPU time that the workers' daemons have used, in milliseconds.
     fn cpu_time_ms(&self) -> Result<f64> {
-        let hosts = program::output(&mut self.hosts.cluster.lab_command("ps"))?;
-        // Columns: name, address, state, process id.
-        let workers = hosts.lines().filter(|line| line.starts_with('w'));
-        let one = |line: &str| {
-            let pid = line.split_whitespace().nth(3).context("`lab ps` prints no process id")?;
-            let stat =
-                fs::read_to_string(format!("/proc/{pid}/stat")).context("read the CPU time of a daemon")?;
-            // The name in brackets may contain anything. After it come the state and ten numbers, then `utime` and
-            // `stime`.
-            let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
-            Ok(times.filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() * TICK_MS)
-        };
-        workers.map(one).sum()
+        let time = |host| process_cpu_time(self.hosts.daemon_pid(host)?);
+        Ok(self.hosts.workers().map(time).sum::<Result<Duration>>()?.as_secs_f64() * 1e3)
     }
 }

@@ -4,6 +4,7 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::side::ADDRESS;
@@ -107,13 +108,13 @@ impl EngineClient {
     /// Returns the tasks of a service.
     pub fn tasks(&mut self, service: &str) -> Result<Vec<Value>> {
         let body =
-            self.request("GET", &format!("/tasks?filters={}", service_filter(service)), &Body::Empty)?;
+            self.request("GET", &format!("/tasks?filters={}", filter("service", service)), &Body::Empty)?;
         serde_json::from_slice(&body).context("the response is not a list of tasks")
     }
 
     /// Returns the number of running tasks of a service.
     pub fn count_running_tasks(&mut self, id: &str) -> Result<usize> {
-        self.count_running(&service_filter(id))
+        self.count_running(&filter("service", id))
     }
 
     /// Returns the number of running tasks of a stack.
@@ -133,6 +134,15 @@ impl EngineClient {
             bail!("a task failed: {reason}");
         }
         Ok(tasks.iter().filter(|task| task["Status"]["State"] == "running").count())
+    }
+
+    pub fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T> {
+        let body = self.request("GET", path, &Body::Empty)?;
+        serde_json::from_slice(&body).with_context(|| format!("read the response to GET {path}"))
+    }
+
+    pub fn post(&mut self, path: &str, body: &Value) -> Result<Value> {
+        self.request_json("POST", path, &Body::Json(&body.to_string()))
     }
 
     fn request_json(&mut self, method: &str, path: &str, body: &Body<'_>) -> Result<Value> {
@@ -157,9 +167,9 @@ impl EngineClient {
     }
 }
 
-/// Returns `{"service":["SERVICE"]}` for a query.
-fn service_filter(service: &str) -> String {
-    format!("%7B%22service%22%3A%5B%22{service}%22%5D%7D")
+/// Returns `{"KEY":["VALUE"]}` for a query.
+pub fn filter(key: &str, value: &str) -> String {
+    format!("%7B%22{key}%22%3A%5B%22{value}%22%5D%7D")
 }
 
 fn string_field(value: &Value, key: &str) -> Result<String> {

@@ -47,6 +47,18 @@ impl LabHosts {
         Path::new("/var/lib/drover-lab").join(self.cluster.name())
     }
 
+    /// Returns the path of a file in the directory of a host.
+    pub fn host_file(&self, host: &str, name: &str) -> PathBuf {
+        self.directory().join("hosts").join(host).join(name)
+    }
+
+    pub fn daemon_pid(&self, host: &str) -> Result<u32> {
+        let path = self.host_file(host, "daemon.pid");
+        let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+        let pid = text.split(' ').next().and_then(|pid| pid.parse().ok());
+        pid.with_context(|| format!("{} has no process id", path.display()))
+    }
+
     /// Runs a `drover` command on a host, and returns its output.
     pub fn run_on(&self, host: &str, args: &[&str]) -> Result<String> {
         program::output(&mut self.cluster.command_on(host, args))

@@ -23,6 +23,7 @@ mod raft;
 mod remote;
 mod report;
 mod routes;
+mod scale;
 mod scaling;
 mod side;
 mod simulated_nodes;
@@ -70,6 +71,8 @@ enum Bench {
     Spike(spike::Arguments),
     /// Measure how fast a new replica becomes known to all nodes of a large cluster
     Cluster(cluster::Arguments),
+    /// Measure three managers with up to 5,000 simulated nodes and 100,000 tasks
+    Scale(scale::Arguments),
     /// The time to add a routed service to a cluster with 10 and with 5,000
     Routes(routes::Arguments),
     /// Start a large image on five nodes, each for itself and as a cluster
@@ -138,6 +141,7 @@ fn main() -> Result<()> {
         Bench::Net(arguments) => net::run(&arguments),
         Bench::Spike(arguments) => spike::run(&arguments),
         Bench::Cluster(arguments) => cluster::run(&arguments),
+        Bench::Scale(arguments) => scale::run(&arguments),
         Bench::Routes(arguments) => routes::run(&arguments),
         Bench::Distribution(arguments) => distribution::run(&arguments),
         Bench::Remote(arguments) => remote::run(&arguments),

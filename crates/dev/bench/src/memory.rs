@@ -1,6 +1,7 @@
 //! Memory and CPU time of processes.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -91,6 +92,15 @@ fn pid_namespace(pid: u32) -> Option<std::path::PathBuf> {
 /// Returns the proportional set size of a process and its descendants, in bytes.
 pub fn process_tree_pss(pid: u32) -> u64 {
     process_memory(pid).pss + children(pid).into_iter().map(process_tree_pss).sum::<u64>()
+}
+
+/// Returns the CPU time of a process, including its threads that have ended.
+pub fn process_cpu_time(pid: u32) -> Result<Duration> {
+    const TICK: Duration = Duration::from_millis(10);
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("read the CPU time of a process")?;
+    // The name in brackets may contain anything. After it come the state and ten numbers, then `utime` and `stime`.
+    let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
+    Ok(TICK * times.filter_map(|ticks| ticks.parse::<u32>().ok()).sum::<u32>())
 }
 
 /// Returns the CPU time of a process and its descendants over all threads, in microseconds.

@@ -32,6 +32,11 @@ pub struct Programs {
 impl ProgramArguments {
     /// Returns the programs, and builds those that are not given.
     pub fn build(&self) -> Result<Programs> {
+        self.build_with(&["--package", "agent", "--example", "simulated_nodes"])
+    }
+
+    /// Returns the programs like [`Self::build`], with the simulator that these flags of cargo select.
+    pub fn build_with(&self, simulator_target: &[&str]) -> Result<Programs> {
         let absolute_path =
             |path: &PathBuf| fs::canonicalize(path).with_context(|| format!("find {}", path.display()));
         let drover = match &self.drover {
@@ -40,7 +45,7 @@ impl ProgramArguments {
         };
         let simulator = match &self.simulator {
             Some(path) => absolute_path(path)?,
-            None => dist::build(self.quick, &["--package", "agent", "--example", "simulated_nodes"])?,
+            None => dist::build(self.quick, simulator_target)?,
         };
         Ok(Programs { drover, simulator })
     }

@@ -1,0 +1,133 @@
+//! The dispatcher sessions of a node, with the timeouts and the backoff of `agent`.
+
+use std::convert::Infallible;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use identity::Tls;
+use model::Timestamp;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
+use tonic::transport::Channel;
+use tower::ServiceExt;
+use wire::pb::agent_message::Kind;
+use wire::{framing, pb};
+
+use crate::frames::FrameReader;
+use crate::node::SharedNode;
+
+const OUTBOX_CAPACITY: usize = 256;
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// A shorter session counts as a failure.
+const STABLE_AFTER: Duration = Duration::from_secs(5);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(4);
+
+struct Session<'a> {
+    node: &'a SharedNode,
+    outbox: mpsc::Sender<Bytes>,
+    incoming: Body,
+    reader: FrameReader,
+}
+
+/// Opens one session after the other, first with the first manager, and then in an order that depends on the node's id.
+pub async fn run(node: &SharedNode, tls: &Tls, hello: &pb::Hello, mut managers: Vec<String>) {
+    let others = &mut managers[1..];
+    others
+        .rotate_left(tls.identity().node_id().bytes().map(usize::from).sum::<usize>() % others.len().max(1));
+    let mut failures = 0;
+    for manager in managers.iter().cycle() {
+        failures += 1;
+        let (start, channel) = (Instant::now(), identity::channel(manager, tls));
+        let opened = tls.latency().timeout(OPEN_TIMEOUT, Session::open(node, &channel, hello)).await;
+        if let Ok(Ok((session, heartbeat_period))) = opened {
+            let Err(_ended) = session.exchange_messages(heartbeat_period).await;
+            if start.elapsed() >= STABLE_AFTER {
+                failures = 0;
+            }
+        }
+        drop(channel);
+        node.lock().end_session();
+        // All managers are tried once before the backoff starts.
+        let rounds = failures / managers.len();
+        if failures == 0 || rounds > 0 {
+            tokio::time::sleep(backoff(rounds)).await;
+        }
+    }
+}
+
+/// Returns the delay after consecutive failures, with jitter.
+pub fn backoff(failures: usize) -> Duration {
+    let delay = BACKOFF_MIN * (1 << failures.saturating_sub(1).min(10));
+    delay.min(BACKOFF_MAX).mul_f64(rand::random_range(0.5..1.0))
+}
+
+impl<'a> Session<'a> {
+    /// Returns a session once the manager has welcomed the node, and its heartbeat period.
+    async fn open(node: &'a SharedNode, channel: &Channel, hello: &pb::Hello) -> Result<(Self, Duration)> {
+        let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
+        outbox.try_send(frame(Kind::Hello(hello.clone())))?;
+        let frames = ReceiverStream::new(outgoing).map(|bytes| Ok::<_, Infallible>(Frame::data(bytes)));
+        let request = http::Request::post("/drover.v1.Dispatcher/Session")
+            .version(http::Version::HTTP_2)
+            .header("content-type", "application/grpc")
+            .header("te", "trailers")
+            .body(Body::new(StreamBody::new(frames)))?;
+        let incoming = channel.clone().oneshot(request).await?.into_body();
+        let mut session = Self { node, outbox, incoming, reader: FrameReader::default() };
+        loop {
+            session.receive().await?;
+            if let Some(period) = node.lock().heartbeat_period {
+                return Ok((session, period));
+            }
+        }
+    }
+
+    async fn exchange_messages(mut self, heartbeat_period: Duration) -> Result<Infallible> {
+        let mut heartbeats = tokio::time::interval(heartbeat_period);
+        loop {
+            tokio::select! {
+                received = self.receive() => received?,
+                due = heartbeats.tick() => self.send_heartbeat(due),
+            }
+            let (mut node, now) = (self.node.lock(), now());
+            while let Ok(slot) = self.outbox.try_reserve()
+                && let Some(message) = node.next_message(now)
+            {
+                slot.send(frame(message));
+            }
+        }
+    }
+
+    /// Handles the next chunk of the response. It is cancel safe.
+    async fn receive(&mut self) -> Result<()> {
+        let frame = self.incoming.frame().await.transpose()?;
+        let chunk = frame.and_then(|frame| frame.into_data().ok()).context("the session has ended")?;
+        let mut node = self.node.lock();
+        self.reader.read(&chunk, |message| node.receive(message, now())).inspect_err(|error| {
+            eprintln!("node {} has received an invalid message: {error:#}", node.id);
+            node.counters.invalid_messages += 1;
+        })
+    }
+
+    fn send_heartbeat(&self, due: Instant) {
+        // Queued messages count as heartbeats as well.
+        let _full = self.outbox.try_send(frame(Kind::Heartbeat(pb::Heartbeat { report_digest: Some(0) })));
+        let delay_max = &mut self.node.lock().counters.heartbeat_delay_max;
+        *delay_max = due.elapsed().max(*delay_max);
+    }
+}
+
+fn frame(kind: Kind) -> Bytes {
+    framing::frame(&pb::AgentMessage { kind: Some(kind) })
+}
+
+fn now() -> Timestamp {
+    Timestamp(0).plus(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
