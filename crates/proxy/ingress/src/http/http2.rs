@@ -20,6 +20,7 @@ mod response_body;
 mod sender;
 mod stream_timer;
 mod version_probe;
+mod write_batch;
 
 pub(super) use client_pool::{clear, clear_namespace, trim};
 
@@ -43,6 +44,7 @@ use fields::ForwardedCache;
 use forward::{Origin, forward};
 use prefixed_io::PrefixedIo;
 use responder::Responder;
+use write_batch::WriteBatch;
 
 /// The limit of concurrent requests on one connection (`SETTINGS_MAX_CONCURRENT_STREAMS`).
 const STREAMS_MAX: u32 = 1024;
@@ -70,14 +72,17 @@ pub(super) async fn serve(
     let (draining, port_closing) = (pin!(state.drain_started()), pin!(port.closing()));
     let mut closing = futures_util::future::select(draining, port_closing).fuse();
     let (mut requests, mut forwarded) = (FuturesUnordered::new(), ForwardedCache::default());
+    let mut batch = WriteBatch::default();
     let (mut is_idle, mut has_expired) = (true, false);
     poll_fn(|context| {
         if closing.poll_unpin(context).is_ready() {
             connection.graceful_shutdown();
         }
         loop {
+            let before = requests.len();
             poll_requests(&mut requests, context);
             let count = requests.len();
+            ready!(batch.poll(before - count, count, context));
             while let Poll::Ready(accepted) = connection.poll_accept(context) {
                 // Errors concern the client alone.
                 let Some(Ok((request, respond))) = accepted else { return Poll::Ready(()) };
