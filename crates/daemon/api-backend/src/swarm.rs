@@ -1,6 +1,7 @@
 //! Cluster membership of this host.
 
 use async_trait::async_trait;
+use control::Control;
 use engine_json as json;
 pub use membership::{LocalState, Membership, RestoreRequest};
 use model::NodeId;
@@ -13,6 +14,11 @@ use crate::error::ApiError;
 pub trait Swarm: Send + Sync + 'static {
     /// Returns the current membership.
     fn membership(&self) -> Membership;
+
+    /// Returns the operations on the cluster, if the host is a manager.
+    fn control(&self) -> Option<Control> {
+        self.membership().control
+    }
 
     /// Initializes a cluster with this host as its first manager.
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError>;

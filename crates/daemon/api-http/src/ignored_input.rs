@@ -11,7 +11,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use api_backend::{ApiError, Status};
 use axum::body::Body;
 use axum::extract::Request;
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use engine_json::ApiVersion;
 use http::header;
@@ -70,16 +69,18 @@ impl IgnoredInput {
     }
 }
 
-/// Middleware that adds the warnings to a successful response.
-pub async fn report(mut request: Request, next: Next) -> Response {
-    let query = Query::from_uri(request.uri()).unwrap_or_default();
-    let set_parameters = query.names().filter(|name| !UNSET_VALUES.contains(&query.text(name)));
+/// Handles a request, and adds the warnings to a successful response.
+pub async fn report(mut request: Request, handle: impl AsyncFnOnce(Request) -> Response) -> Response {
     let input = IgnoredInput::default();
-    input.lock().unread_parameters = set_parameters.map(str::to_owned).collect();
+    if request.uri().query().is_some() {
+        let query = Query::from_uri(request.uri()).unwrap_or_default();
+        let set_parameters = query.names().filter(|name| !UNSET_VALUES.contains(&query.text(name)));
+        input.lock().unread_parameters = set_parameters.map(str::to_owned).collect();
+    }
     request.extensions_mut().insert(input.clone());
     let (method, uri) = (request.method().clone(), request.uri().clone());
 
-    let mut response = next.run(request).await;
+    let mut response = handle(request).await;
 
     if response.status().is_client_error() || response.status().is_server_error() {
         return response;

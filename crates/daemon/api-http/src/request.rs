@@ -62,10 +62,10 @@ impl App {
 
     /// Returns the operations of the cluster, or an error that says why this host does not have them.
     pub fn control(&self) -> Result<Control, ApiError> {
-        let membership = self.backend.membership();
-        if let Some(control) = membership.control {
+        if let Some(control) = self.backend.control() {
             return Ok(control.with_principal(self.principal.clone()));
         }
+        let membership = self.backend.membership();
         let message = match membership.state {
             LocalState::Inactive => {
                 "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again."

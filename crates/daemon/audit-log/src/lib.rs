@@ -6,6 +6,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
@@ -127,16 +128,19 @@ impl AuditLog {
     }
 }
 
-fn truncate(record: &AuditRecord) -> AuditRecord {
+fn truncate(record: &AuditRecord) -> Cow<'_, AuditRecord> {
     let AuditRecord { time, user, source, action, object, name, status, error, log_index } = record;
+    let texts = [user, source, action, object, name];
+    if texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX) && error.len() <= ERROR_BYTES_MAX {
+        return Cow::Borrowed(record);
+    }
     let cut = |text: &str, bytes_max: usize| match text.len() > bytes_max {
         true => format!("{}…", &text[..text.floor_char_boundary(bytes_max)]),
         false => text.to_owned(),
     };
-    let [user, source, action, object, name] =
-        [user, source, action, object, name].map(|text| cut(text, TEXT_BYTES_MAX));
+    let [user, source, action, object, name] = texts.map(|text| cut(text, TEXT_BYTES_MAX));
     let error = cut(error, ERROR_BYTES_MAX);
-    AuditRecord {
+    Cow::Owned(AuditRecord {
         time: *time,
         user,
         source,
@@ -146,7 +150,7 @@ fn truncate(record: &AuditRecord) -> AuditRecord {
         status: *status,
         error,
         log_index: *log_index,
-    }
+    })
 }
 
 fn read_lines(path: &Path) -> io::Result<Vec<Line<AuditRecord>>> {

@@ -205,7 +205,7 @@ pub(crate) async fn record(
     }
     let kind = record.action.split(' ').next().unwrap_or_default();
     if CLUSTER_KINDS.contains(&kind) && response.status().is_success() {
-        record.log_index = backend.membership().control.map(|control| control.view().index());
+        record.log_index = backend.control().map(|control| control.view().index());
     }
     let has_progress = response.status() == StatusCode::OK
         && route.is_some_and(|route| PROGRESS_ROUTES.contains(&route.pattern));
@@ -246,7 +246,7 @@ fn progress_error(lines: &[u8]) -> Option<String> {
 
 /// Returns the name of an object of the cluster with this id, which says nothing once the object is removed.
 fn find_name(backend: &dyn Backend, action: &str, id: &str) -> Option<String> {
-    let view = || backend.membership().control.map(|control| control.view());
+    let view = || backend.control().map(|control| control.view());
     match action.split(' ').next()? {
         "service" => id.parse().ok().and_then(|id| Some(view()?.service(id)?.spec.name.clone())),
         "secret" | "config" => id.parse().ok().and_then(|id| Some(view()?.secret(id)?.spec.name.clone())),

@@ -98,7 +98,7 @@ impl Forwarder {
         }
         if self.access == Access::Cluster
             && (request.method(), request.uri().path()) == (&Method::POST, "/images/prune")
-            && let Some(control) = self.backend.membership().control
+            && let Some(control) = self.backend.control()
         {
             return Ok(Box::pin(self.prune_images(control.view(), request.into_parts().0)).await);
         }
@@ -154,7 +154,7 @@ impl Forwarder {
     async fn locate(&self, method: &Method, name: &str) -> Result<Option<Location>, ApiError> {
         let is_unknown = |error: engine::Error| error.kind() == ErrorKind::NotFound;
         let is_local = !self.engine.container_id(name).is_err_and(is_unknown);
-        let Some(control) = self.backend.membership().control else { return Ok(None) };
+        let Some(control) = self.backend.control() else { return Ok(None) };
         let view = control.view();
         match self.access {
             Access::Cluster => match find_container(&view, name).filter(|_| !is_local) {
@@ -174,7 +174,7 @@ impl Forwarder {
 
     async fn send(&self, node: NodeId, mut request: Request) -> Result<Response, ApiError> {
         if let Some(Version(version)) = request.extensions().get().copied() {
-            let control = self.backend.membership().control;
+            let control = self.backend.control();
             let format = control.and_then(|control| control.view().node(node)?.format_version());
             let version = version.min(latest_version(format));
             let path = format!("/v{version}{}", request.uri().path());
@@ -222,7 +222,7 @@ impl Forwarder {
 
     /// Adds the name of the node to an error.
     fn explain(&self, error: ApiError, node: NodeId) -> ApiError {
-        let view = self.backend.membership().control.map(|control| control.view());
+        let view = self.backend.control().map(|control| control.view());
         let name = view.and_then(|view| view.node(node).map(|node| node.name()));
         let name = name.unwrap_or_else(|| node.to_string());
         ApiError::new(Status::Unavailable, format!("the container is on node {name}: {}", error.message))

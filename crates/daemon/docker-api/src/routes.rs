@@ -59,7 +59,10 @@ mod volume_move;
 mod watch;
 mod web_ui;
 
-use axum::{Router, middleware};
+use axum::Router;
+use axum::extract::Request;
+use axum::response::Response;
+use tower::ServiceExt;
 
 use crate::ApiError;
 use crate::ignored_input;
@@ -74,7 +77,16 @@ pub(crate) use web_ui::ClientRole;
 pub(crate) fn router(app: App) -> (Router, RouteTable) {
     let (router, table) = all().into_parts();
     let router = router.fallback(unsupported::unknown).method_not_allowed_fallback(unsupported::unknown);
-    (router.layer(middleware::from_fn(ignored_input::report)).with_state(app), table)
+    (router.with_state(app), table)
+}
+
+/// Passes a request to its handler. Ignored input is reported here, because a layer of the router would clone and box
+/// the handler several times per request.
+pub(crate) async fn dispatch(router: &Router, request: Request) -> Response {
+    let router = router.clone();
+    let handle =
+        async move |request: Request| router.oneshot(request).await.unwrap_or_else(|never| match never {});
+    ignored_input::report(request, handle).await
 }
 
 #[cfg(test)]

@@ -23,7 +23,6 @@ use model::UserRole;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tower::ServiceExt;
 
 use crate::ApiError;
 use crate::access::Access;
@@ -186,7 +185,7 @@ impl Api {
             },
             None => request,
         };
-        self.router.clone().oneshot(request).await.unwrap_or_else(|never| match never {})
+        routes::dispatch(&self.router, request).await
     }
 }
 
@@ -233,8 +232,7 @@ async fn accept(listener: &mut Listener) -> std::io::Result<Accepted> {
 
 async fn serve_connection(accepted: Accepted, api: Arc<Api>) {
     let principal = accepted.client.principal().cloned();
-    let Some((principal, control)) = principal.and_then(|it| Some((it, api.backend.membership().control?)))
-    else {
+    let Some((principal, control)) = principal.and_then(|it| Some((it, api.backend.control()?))) else {
         return serve_requests(accepted, api).await;
     };
     tokio::select! {
@@ -289,6 +287,9 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
 /// Returns `true` if the rest of a request has to be read before the response, after which the connection would be closed
 /// under a client that is still writing.
 fn needs_drain(body: &SharedBody, response: &Response) -> bool {
+    if body.is_end_stream() {
+        return false;
+    }
     let status = response.status();
     if status.is_client_error() || status.is_server_error() {
         return true;
@@ -334,14 +335,14 @@ fn strip_version(request: &mut Request) -> Result<(), ApiError> {
     let Some((version, rest)) = split_version(path) else { return Ok(()) };
     let version = version.parse::<ApiVersion>().and_then(ApiVersion::served);
     let version = version.map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let path = format!("/{rest}");
+    let path = ["/", rest].concat();
     request.extensions_mut().insert(Version(version));
     set_path(request, &path)
 }
 
 fn set_path(request: &mut Request, path: &str) -> Result<(), ApiError> {
     let query = request.uri().query().map(|query| format!("?{query}")).unwrap_or_default();
-    let uri: Uri = format!("{path}{query}").parse().map_err(|_| ApiError::bad_request("invalid path"))?;
+    let uri = Uri::try_from([path, &query].concat()).map_err(|_| ApiError::bad_request("invalid path"))?;
     *request.uri_mut() = uri;
     Ok(())
 }

@@ -187,6 +187,16 @@ impl Member {
         }
     }
 
+    /// Returns [`Membership::control`] without the cost of the other fields.
+    pub fn control(&self) -> Option<control::Control> {
+        match &*self.status.lock().expect("no holder of this lock panics") {
+            MemberStatus::Stopped { .. } => None,
+            MemberStatus::Running { manager_status, .. } => {
+                manager_status.borrow().handle.as_ref().map(|handle| handle.control.clone())
+            }
+        }
+    }
+
     /// Returns the recent changes of the cluster state, which only managers record.
     pub fn state_history(&self) -> &Arc<cluster_monitoring::StateHistory> {
         &self.resources.state_history

@@ -29,7 +29,8 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// clones.
 #[derive(Clone)]
 pub struct NodeClient {
-    http: Client<Connector, Body>,
+    /// Shared, because it is large, and each request to the API clones it.
+    http: Arc<Client<Connector, Body>>,
     connector: Connector,
 }
 
@@ -44,7 +45,7 @@ impl NodeClient {
         let connector = Connector(Arc::new(dispatcher));
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT).http1_title_case_headers(true);
-        Self { http: builder.build(connector.clone()), connector }
+        Self { http: Arc::new(builder.build(connector.clone())), connector }
     }
 
     /// Returns the timeout of a call, which is longer than in a LAN if the cluster has distant nodes.

@@ -15,6 +15,10 @@ impl Swarm for Daemon {
         self.member.membership()
     }
 
+    fn control(&self) -> Option<control::Control> {
+        self.member.control()
+    }
+
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError> {
         Ok(self.member.init(request).await?)
     }

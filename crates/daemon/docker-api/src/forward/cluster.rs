@@ -15,7 +15,6 @@ use http_body_util::BodyExt;
 use model::{Node, NodeId, NodeState};
 use serde_json::Value;
 use store::View;
-use tower::ServiceExt;
 
 use super::lists::List;
 use super::location::Location;
@@ -55,7 +54,7 @@ impl GetRequest {
 impl Forwarder {
     /// Responds to a request for a list or events of all nodes. Returns `None` for others.
     pub(super) async fn ask_all_nodes(&self, request: &GetRequest) -> Option<Response> {
-        let view = self.backend.membership().control?.view();
+        let view = self.backend.control()?.view();
         match request.uri.path() {
             "/events" => Some(self.events(&view, request).await),
             "/containers/json" => {
@@ -131,7 +130,7 @@ impl Forwarder {
     /// Sends a request without a body to a node, which may be this one.
     pub(super) async fn ask(&self, node: NodeId, request: Request) -> Result<Response, ApiError> {
         if self.backend.membership().node == Some(node) {
-            return Ok(self.router.clone().oneshot(request).await.unwrap_or_else(|never| match never {}));
+            return Ok(crate::routes::dispatch(&self.router, request).await);
         }
         self.send(node, request).await
     }
@@ -196,8 +195,7 @@ impl Forwarder {
             is_success.then(|| events_of_node(response.into_body().into_data_stream(), false))
         };
         let remote = join_all(others.map(|node| remote(node))).await;
-        let local =
-            self.router.clone().oneshot(request.to_request()).await.unwrap_or_else(|never| match never {});
+        let local = crate::routes::dispatch(&self.router, request.to_request()).await;
         if !local.status().is_success() {
             return local;
         }

@@ -14,7 +14,7 @@ pub(super) fn subscribe(
     since: Option<json::Time>,
 ) -> (Vec<Arc<json::Event>>, impl Stream<Item = Arc<json::Event>> + use<>) {
     let (log, now) = (backend.cluster_events(), json::Time::now().into());
-    if let Some(control) = backend.membership().control {
+    if let Some(control) = backend.control() {
         // Changes that the client made before this request are past events, even if they are not recorded yet.
         log.advance_to(&control.view(), now);
     }

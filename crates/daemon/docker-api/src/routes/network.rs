@@ -151,7 +151,7 @@ async fn prune(app: App, query: Query) -> RouteResult {
     let filters = query.filters(&["until", "label", "label!"])?;
     let until = engine::parse_until(&filters)?;
     let mut networks_deleted = app.engine.prune_networks(filters.clone()).await?;
-    if let Some(control) = app.backend.membership().control {
+    if let Some(control) = app.backend.control() {
         let is_selected = |network: &model::Network| {
             until.is_none_or(|until| json::Time::from(network.meta.created_at) <= until)
                 && filters.has_labels("label", &network.spec.labels)
@@ -197,9 +197,7 @@ async fn resolve_network(
             reject_service_container(app, container, &network.spec.name).await?;
             Ok(of_cluster(&network))
         }
-        Err(error) if error.status == Status::NotFound && app.backend.membership().control.is_none() => {
-            Ok(network)
-        }
+        Err(error) if error.status == Status::NotFound && app.backend.control().is_none() => Ok(network),
         Err(error) => Err(error),
     }
 }

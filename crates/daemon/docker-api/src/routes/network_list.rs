@@ -46,7 +46,7 @@ async fn with_usage(app: &App, wants_local: bool) -> Result<Vec<(json::NetworkIn
         let is_used = has_containers(&network.id);
         networks.push((network, is_used));
     }
-    let view = match app.backend.membership().control {
+    let view = match app.backend.control() {
         Some(control) => match control.linearizable_view().await {
             Err(error) if error.kind != control::ErrorKind::Unavailable || !wants_local => {
                 return Err(error.into());

@@ -43,7 +43,7 @@ impl Api {
         principal: &Principal,
         route: Option<&MatchedRoute<'_>>,
     ) -> Result<(View, User), ApiError> {
-        let control = self.backend.membership().control.ok_or(authorization::Denied::UnknownUser)?;
+        let control = self.backend.control().ok_or(authorization::Denied::UnknownUser)?;
         // Clients begin with two attempts of this request, and report no error of it.
         let is_ping = route.is_some_and(|route| route.pattern == "/_ping");
         let view = if is_ping { Ok(control.view()) } else { control.linearizable_view().await };
@@ -64,7 +64,7 @@ impl Api {
     ) -> Option<Response> {
         route.filter(|route| route.pattern == "/drover/problems")?;
         let list = self.backend.problems().wait_for_lost_quorum().await;
-        principal.find(&self.backend.membership().control?.view()).ok()?;
+        principal.find(&self.backend.control()?.view()).ok()?;
         Some(crate::respond::ok(&list.only_quorum()))
     }
 
