@@ -1,6 +1,6 @@
 //! Seccomp filters: the default profile and custom profiles, compiled into BPF programs.
 //!
-//! A filter merges system calls into ranges. The default one has about 440 instructions for 64-bit and 32-bit programs
+//! A filter merges system calls into ranges. The default one has about 300 instructions for 64-bit and 32-bit programs
 //! together, where a comparison per call takes over a thousand for each. That matters each time a container starts,
 //! since the kernel verifies and compiles the program when it is loaded.
 //!

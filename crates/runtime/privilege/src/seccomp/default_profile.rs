@@ -1,6 +1,6 @@
 //! The default profile, which restricts the same system calls as Docker's.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use super::SocketRestriction;
 use super::allowed_calls::allowed;
@@ -18,7 +18,8 @@ const SYS_SOCKET: u64 = 1;
 
 /// Returns the default profile for a container with these capabilities.
 pub(super) fn policy(capabilities: CapabilitySet, sockets: SocketRestriction) -> Policy<'static> {
-    let mut policy = Policy { default: RET_EPERM, calls: BTreeMap::new(), includes_32_bit: true };
+    let calls = HashMap::with_capacity(allowed(capabilities).count());
+    let mut policy = Policy { default: RET_EPERM, calls, includes_32_bit: true };
     allowed(capabilities).chain(["socket", "socketcall"]).for_each(|name| policy.add(name, ALLOW));
     if !capabilities.contains("SYS_ADMIN") {
         // Seccomp cannot inspect the flags of clone3. `ENOSYS` makes the C library fall back to clone, whose flags it
@@ -104,7 +105,7 @@ mod tests {
     fn program_is_short_enough_to_load_fast() {
         for architecture in [&AMD64, &ARM64] {
             let length = filter(default(), architecture).len();
-            assert!(length < 500, "{length}");
+            assert!(length < 350, "{length}");
         }
     }
 

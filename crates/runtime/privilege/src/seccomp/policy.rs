@@ -1,6 +1,6 @@
 //! The actions of a profile for system calls by name, for any architecture.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use super::names;
 
@@ -24,7 +24,7 @@ const MULTIPLEXERS: &[(&str, u64, &[&str])] =
 pub(super) struct Policy<'a> {
     /// The action for system calls without one of their own.
     pub default: u32,
-    pub calls: BTreeMap<&'a str, SyscallActions>,
+    pub calls: HashMap<&'a str, SyscallActions>,
     /// Applies the actions to 32-bit programs too; otherwise all their calls are refused.
     pub includes_32_bit: bool,
 }

@@ -3,7 +3,7 @@
 //! A profile with 360 system calls takes 2 ms in an unoptimized build on a busy machine, so compiled filters are not
 //! cached.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use libc::sock_filter;
 use serde::Deserialize;
@@ -117,7 +117,7 @@ pub(super) fn compile(text: &str, context: RuleContext) -> Result<Vec<sock_filte
     let errno = profile.default_errno_ret;
     let default = action(&profile.default_action, errno)?;
     let includes_32_bit = includes_32_bit(&profile, context.architecture);
-    let mut policy = Policy { default, calls: BTreeMap::new(), includes_32_bit };
+    let mut policy = Policy { default, calls: HashMap::new(), includes_32_bit };
     for rule in profile.syscalls.iter().flatten() {
         if applies(rule, context)? {
             add_rule(rule, errno, &mut policy)?;

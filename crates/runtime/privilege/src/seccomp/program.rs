@@ -15,6 +15,8 @@ pub(super) const ARGS_OFFSET: u32 = 16;
 
 /// On x86-64, system calls of the x32 ABI have this bit set (`__X32_SYSCALL_BIT`).
 const X32_SYSCALL_BIT: u32 = 0x4000_0000;
+/// The number of ranges that one comparison skips. When the kernel loads a filter, it runs it for each system call.
+const RANGES_PER_GROUP: usize = 12;
 
 /// Compiles a policy. System calls of interfaces that it does not cover are refused.
 pub(super) fn compile(mut policy: Policy<'_>, architecture: &Architecture) -> Vec<sock_filter> {
@@ -48,8 +50,8 @@ fn compile_abi(policy: &Policy<'_>, abi: &Abi) -> Vec<sock_filter> {
         if is_newer && !is_permissive(policy.default) { RET_ENOSYS } else { policy.default }
     };
     let actions = calls.iter().map(|(number, call)| (*number, call.unconditional.unwrap_or(policy.default)));
-    for (end, action) in ranges(actions, unlisted) {
-        program.extend([jump(BPF_JGE, end, 1, 0), ret(action)]);
+    for group in ranges(actions, unlisted).chunks(RANGES_PER_GROUP) {
+        append_ranges(&mut program, group);
     }
     program.push(ret(unlisted(u32::MAX)));
     program
@@ -67,6 +69,23 @@ fn ranges(calls: impl Iterator<Item = (u32, u32)>, unlisted: impl Fn(u32) -> u32
         }
     }
     ranges
+}
+
+/// Appends instructions that return the action of the accumulator's range, or fall through if it is above all ranges.
+/// Ranges with the same action share their return instruction.
+fn append_ranges(program: &mut Vec<sock_filter>, ranges: &[(u32, u32)]) {
+    let Some((&(group_end, last_action), others)) = ranges.split_last() else { return };
+    let (mut actions, mut comparisons) = (vec![last_action], Vec::new());
+    for (index, &(end, action)) in others.iter().enumerate() {
+        let position = actions.iter().position(|known| *known == action).unwrap_or_else(|| {
+            actions.push(action);
+            actions.len() - 1
+        });
+        comparisons.push(jump(BPF_JGE, end, 0, (others.len() - 1 - index + position) as u8));
+    }
+    program.push(jump(BPF_JGE, group_end, (comparisons.len() + actions.len()) as u8, 0));
+    program.extend(comparisons);
+    program.extend(actions.into_iter().map(ret));
 }
 
 /// Appends instructions that run `body` if the accumulator has this value; `body` must return on every path.
@@ -181,4 +200,26 @@ fn ret(action: u32) -> sock_filter {
 
 fn instruction(code: u32, k: u32, jt: u8, jf: u8) -> sock_filter {
     sock_filter { code: code as u16, jt, jf, k }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::Call;
+    use super::*;
+
+    #[test]
+    fn each_number_gets_the_action_of_its_range() {
+        for (count, actions) in (0..40).flat_map(|count| [2, 3, 40].map(|actions| (count, actions))) {
+            let ranges: Vec<_> = (0..count).map(|range| (2 * range + 2, range % actions)).collect();
+            let mut program = vec![load(NR_OFFSET)];
+
+            ranges.chunks(RANGES_PER_GROUP).for_each(|group| append_ranges(&mut program, group));
+            program.push(ret(RET_ENOSYS));
+
+            for number in 0..100 {
+                let expected = if number < 2 * count { number / 2 % actions } else { RET_ENOSYS };
+                assert_eq!(Call::new(number.into()).verdict(&program), expected, "{number} in {ranges:?}");
+            }
+        }
+    }
 }
