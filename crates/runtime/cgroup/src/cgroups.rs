@@ -3,7 +3,7 @@
 //! Everything works on paths and the kernel's files, so the process that created the cgroups need not exist any more.
 
 use std::fs;
-use std::io::{self, Read};
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -51,8 +51,8 @@ const MANAGED_CONTROLLERS: &[&str] = &[
 /// The pause before the removal of a busy cgroup is retried.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The size of `mountinfo` on a host with about a hundred mounts.
-const TABLE_BYTES: usize = 16 * 1024;
+/// The size of a read from `mountinfo`: about ten mounts.
+const READ_BYTES: usize = 1024;
 
 /// The cgroups of one container.
 #[derive(Clone, Debug)]
@@ -64,10 +64,17 @@ pub struct Cgroups {
 impl Hierarchies {
     /// Reads the hierarchies from the mount table.
     pub fn read() -> io::Result<Hierarchies> {
-        // A table of the usual size is read with one call.
-        let mut table = String::with_capacity(TABLE_BYTES);
-        fs::File::open("/proc/self/mountinfo")?.read_to_string(&mut table)?;
-        Ok(Hierarchies(hierarchies(&table)))
+        // Each container adds a mount, and the kernel formats only what is read: stop after the last hierarchy.
+        let count = fs::read_to_string("/proc/self/cgroup").map_or(usize::MAX, |list| list.lines().count());
+        let mounts = BufReader::with_capacity(READ_BYTES, fs::File::open("/proc/self/mountinfo")?);
+        let mut found = Vec::new();
+        for line in mounts.lines() {
+            add_hierarchies(&mut found, &line?);
+            if found.len() == count {
+                break;
+            }
+        }
+        Ok(Hierarchies(found))
     }
 
     /// Returns `true` if the host has cgroup version 2 only.
@@ -249,10 +256,9 @@ fn remove_tree(dir: &Path) -> io::Result<()> {
     fs::remove_dir(dir)
 }
 
-/// Parses the cgroup hierarchies in `mountinfo`; of several mounts of a hierarchy the first counts.
-fn hierarchies(table: &str) -> Vec<Hierarchy> {
-    let mut hierarchies: Vec<Hierarchy> = Vec::new();
-    for line in table.lines() {
+/// Adds the cgroup hierarchies in lines of `mountinfo`; of several mounts of a hierarchy the first counts.
+fn add_hierarchies(hierarchies: &mut Vec<Hierarchy>, table: &str) {
+    for line in table.lines().filter(|line| line.contains(" - cgroup")) {
         let Some((mount_fields, filesystem_fields)) = line.split_once(" - ") else { continue };
         let mount_fields: Vec<&str> = mount_fields.split(' ').collect();
         let filesystem_fields: Vec<&str> = filesystem_fields.split(' ').collect();
@@ -273,7 +279,6 @@ fn hierarchies(table: &str) -> Vec<Hierarchy> {
             hierarchies.push(Hierarchy { mount: PathBuf::from(*mount), controllers });
         }
     }
-    hierarchies
 }
 
 /// Parses the `oom_kill` counter, which has the same name in both versions.
@@ -287,6 +292,12 @@ fn oom_kills(text: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn hierarchies(table: &str) -> Vec<Hierarchy> {
+        let mut found = Vec::new();
+        add_hierarchies(&mut found, table);
+        found
+    }
 
     #[test]
     fn hierarchies_of_both_versions_are_found_once() {

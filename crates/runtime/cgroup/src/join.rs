@@ -38,18 +38,18 @@ impl JoinableCgroups {
         let mut version_1 = Vec::new();
         let mut version_2 = None;
         for cgroup in cgroups.version_1() {
-            create_cgroup(cgroup.dir)?;
+            let path = cgroup.dir.join("cgroup.procs");
+            // The cgroup exists already if it is mounted into the container.
+            let file = open(&path).or_else(|_| create_cgroup(cgroup.dir).and_then(|()| open(&path)))?;
             for controller in cgroup.controllers {
                 match controller.as_str() {
                     "cpuset" => ["cpuset.cpus", "cpuset.mems"]
                         .iter()
-                        .try_for_each(|name| inherit_cpuset(&cgroup, name))?,
+                        .try_for_each(|name| inherit_cpuset(cgroup.mount, cgroup.dir, name).map(drop))?,
                     "devices" => limit_devices(cgroup.dir, devices)?,
                     _ => {}
                 }
             }
-            let path = cgroup.dir.join("cgroup.procs");
-            let file = open(&path)?;
             version_1.push((path, file));
         }
         if let Some(cgroup) = cgroups.version_2() {
@@ -101,8 +101,13 @@ fn enable_controllers(cgroup: &Cgroup<'_>, resources: &Resources) -> Result<(), 
     let ancestors = parent.ancestors().take_while(|dir| dir.starts_with(cgroup.mount)).collect::<Vec<_>>();
     for dir in ancestors.into_iter().rev() {
         let read = |name: &str| fs::read_to_string(dir.join(name)).unwrap_or_default();
-        let (available, enabled) = (read("cgroup.controllers"), read("cgroup.subtree_control"));
+        let available = read("cgroup.controllers");
         let contains = |list: &str, name: &str| list.split_whitespace().any(|entry| entry == name);
+        if !CONTROLLERS.iter().any(|name| contains(&available, name)) {
+            // The descendants have none either.
+            break;
+        }
+        let enabled = read("cgroup.subtree_control");
         for name in CONTROLLERS.iter().filter(|name| contains(&available, name) && !contains(&enabled, name))
         {
             // If the controller is missing, setting the limit that needs it fails with its own error.
@@ -128,22 +133,14 @@ fn limit_devices(dir: &Path, devices: &DevicePolicy) -> Result<(), Error> {
 }
 
 /// Copies the parent's value if a cpuset has none: a cgroup without CPUs or memory nodes accepts no process.
-fn inherit_cpuset(cgroup: &Cgroup<'_>, name: &str) -> Result<(), Error> {
-    let read = |dir: &Path| {
-        let path = dir.join(name);
-        fs::read_to_string(&path).map_err(Error::file("read", &path))
-    };
-    if !read(cgroup.dir)?.trim().is_empty() {
-        return Ok(());
-    }
-    let ancestors = cgroup.dir.ancestors().take_while(|dir| *dir != cgroup.mount).collect::<Vec<_>>();
-    for dir in ancestors.into_iter().rev() {
-        if read(dir)?.trim().is_empty() {
-            let parent = read(dir.parent().unwrap_or(cgroup.mount))?;
-            write(&dir.join(name), parent.trim())?;
-        }
-    }
-    Ok(())
+/// Returns the value.
+fn inherit_cpuset(mount: &Path, dir: &Path, name: &str) -> Result<String, Error> {
+    let path = dir.join(name);
+    let own = fs::read_to_string(&path).map_err(Error::file("read", &path))?;
+    let Some(parent) = dir.parent().filter(|_| dir != mount && own.trim().is_empty()) else { return Ok(own) };
+    let inherited = inherit_cpuset(mount, parent, name)?;
+    write(&path, inherited.trim())?;
+    Ok(inherited)
 }
 
 pub(crate) fn create_cgroup(dir: &Path) -> Result<(), Error> {

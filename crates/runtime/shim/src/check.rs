@@ -1,6 +1,7 @@
 //! Validation of a spec before anything is created, with Docker's error messages where it has one.
 
 use cgroup::DeviceRule;
+use privilege::Seccomp;
 use privilege::apparmor::{self, is_confining};
 use privilege::capability::{CapabilitySet, check_capability_names};
 
@@ -42,7 +43,10 @@ pub fn check(spec: &Spec) -> Result<(), InvalidSpec> {
     }
     let capabilities =
         CapabilitySet::for_container(&spec.capabilities_add, &spec.capabilities_drop, spec.privileged)?;
-    spec.seccomp_filter(capabilities)?;
+    // Only a custom profile can fail to compile.
+    if let Seccomp::Profile(_) = spec.seccomp {
+        spec.seccomp_filter(capabilities)?;
+    }
     Ok(())
 }
 

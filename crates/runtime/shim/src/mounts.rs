@@ -7,20 +7,21 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
 use cgroup::{Cgroup, Cgroups};
+use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::CloneFlags;
+use nix::sys::stat::{Mode, mkdirat};
 use nix::unistd::symlinkat;
 
-use crate::detached_mount::{Depth, DetachedMount, flags};
+use crate::detached_mount::{Depth, DetachedMount, flags, set_attributes};
 use crate::error::SetupError;
 use crate::kernel::open_in_root;
 use crate::namespaces::{has_own_cgroup_namespace, run_in_namespace};
 use crate::prepared_mount::{self, MountpointType, PreparedMount};
-use crate::rootfs::make_dir;
+use crate::rootfs::{fd_path, make_dir};
 use crate::{IpcNamespace, Spec};
 
 const SHM_BYTES: u64 = 64 << 20;
@@ -143,14 +144,27 @@ fn mount_sysfs(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), SetupE
         };
     }
     mount_in_root(root, CGROUP, |target| mount_new("tmpfs", target, restricted, "mode=755"))?;
+    mount_hierarchies(root, spec, &hierarchies)
+}
+
+/// Mounts the container's version 1 cgroups into the empty tmpfs at [`CGROUP`].
+fn mount_hierarchies(root: &File, spec: &Spec, hierarchies: &[Cgroup<'_>]) -> Result<(), SetupError> {
     let cgroup_dir = open_in_root(root, Path::new(CGROUP), libc::O_PATH)
         .map_err(|error| SetupError::io(format!("open {CGROUP} of the container"), error))?;
-    for Cgroup { mount, dir, .. } in hierarchies {
+    for &Cgroup { mount: hierarchy, dir, .. } in hierarchies {
         // [`JoinableCgroups::create`](cgroup::JoinableCgroups::create) runs later, and accepts existing cgroups.
         fs::create_dir_all(dir)
             .map_err(|error| SetupError::io(format!("create cgroup {}", dir.display()), error))?;
-        let Some(name) = mount.file_name() else { continue };
-        bind(&cgroup_dir, Path::new(name), dir, flags)?;
+        let Some(name) = hierarchy.file_name() else { continue };
+        // The tmpfs has no links of the image, so the path cannot leave it.
+        let target = Path::new(&fd_path(&cgroup_dir)).join(name);
+        let mounted = match mkdirat(&cgroup_dir, name, Mode::from_bits_truncate(0o755)) {
+            Ok(()) | Err(Errno::EEXIST) => {
+                mount(Some(dir), &target, None::<&str>, MsFlags::MS_BIND, None::<&str>)
+            }
+            Err(errno) => Err(errno),
+        };
+        mounted.map_err(|errno| SetupError::syscall(format!("mount cgroup {}", dir.display()), errno))?;
         // Controllers that share a hierarchy, as in `cpu,cpuacct`, are looked for by their own names too.
         for controller in
             name.to_str().filter(|name| name.contains(',')).into_iter().flat_map(|name| name.split(','))
@@ -160,7 +174,9 @@ fn mount_sysfs(root: &File, spec: &Spec, cgroups: &Cgroups) -> Result<(), SetupE
             })?;
         }
     }
-    mount_in_root(root, CGROUP, |target| remount(target, flags))
+    let access = if spec.privileged { 0 } else { flags::READ_ONLY };
+    set_attributes(&cgroup_dir, flags::NO_SUID | flags::NO_DEV | flags::NO_EXEC | access, Depth::Whole)
+        .map_err(|error| SetupError::io(format!("restrict the mounts in {CGROUP}"), error))
 }
 
 fn access(read_only: bool) -> MsFlags {
@@ -191,6 +207,6 @@ fn mount_in_root(
 ) -> Result<(), SetupError> {
     let target = Path::new(target.as_ref());
     let mountpoint = make_dir(root, target)?;
-    let name = PathBuf::from(format!("/proc/self/fd/{}", mountpoint.as_raw_fd()));
+    let name = PathBuf::from(fd_path(&mountpoint));
     mounted(&name).map_err(|errno| SetupError::io(format!("mount on {}", target.display()), errno.into()))
 }

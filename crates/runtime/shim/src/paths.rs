@@ -146,7 +146,9 @@ impl ContainerPaths {
     }
     /// Records the start. On a full disk, at least the fact of the start is recorded.
     pub(crate) fn write_started(&self, started: &Started) -> io::Result<()> {
-        let written = write(&self.created(), started);
+        // The marker is empty. After `O_TRUNC`, ext4 would start disk I/O when the file is closed.
+        let file = File::options().append(true).create(true).open(self.created());
+        let written = file.and_then(|mut file| file.write_all(&serde_json::to_vec(started)?));
         fs::rename(self.created(), self.started()).and(written)
     }
     /// Reserves disk space for the exit status.

@@ -82,14 +82,18 @@ fn create_mountpoint(skeleton: &Path, target: &Path) -> Result<(), SetupError> {
     let Some((_, parents)) = names.split_last().filter(|_| is_plain) else { return Ok(()) };
     let dir = skeleton.join(parents.iter().collect::<PathBuf>());
     let path = skeleton.join(names.iter().collect::<PathBuf>());
-    if dir.ancestors().any(Path::is_file) || path.exists() {
-        return Ok(());
+    let created = File::create_new(&path).or_else(|error| match error.kind() {
+        io::ErrorKind::NotFound => fs::create_dir_all(&dir).and_then(|()| File::create_new(&path)),
+        _ => Err(error),
+    });
+    match created {
+        Err(error)
+            if !matches!(error.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory) =>
+        {
+            Err(SetupError::io(format!("create file {}", path.display()), error))
+        }
+        Ok(_) | Err(_) => Ok(()),
     }
-    fs::create_dir_all(&dir)
-        .map_err(|error| SetupError::io(format!("create directory {}", dir.display()), error))?;
-    File::create(&path)
-        .map(drop)
-        .map_err(|error| SetupError::io(format!("create file {}", path.display()), error))
 }
 
 fn new_dir(path: &Path) -> Result<(), SetupError> {
@@ -133,7 +137,7 @@ fn open_layer(path: &Path) -> Result<File, SetupError> {
 
 /// Returns a short path to an open layer. The options of `mount(2)` are limited to a page, and in layer names some
 /// characters would need escaping.
-fn fd_path(layer: &File) -> String {
+pub(crate) fn fd_path(layer: &File) -> String {
     format!("/proc/self/fd/{}", layer.as_raw_fd())
 }
 
