@@ -6,7 +6,7 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::link::{InfoData, InfoVeth, LinkMessage, MacVlanMode};
+use rtnetlink::packet_route::link::{InfoData, InfoVeth, LinkAttribute, LinkMessage, MacVlanMode};
 use rtnetlink::{
     LinkBridge, LinkBridgePort, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVxlan,
     LinkWireguard,
@@ -116,6 +116,16 @@ pub fn links(socket: &Socket) -> Result<Vec<Link>, Error> {
     });
     result.map_err(Error::during("list the links"))?;
     Ok(found)
+}
+
+/// Returns the index of a link, or `None` if it does not exist. Unlike [`links`], it takes constant time.
+pub fn index_of(socket: &Socket, name: &str) -> Result<Option<u32>, Error> {
+    let mut index = None;
+    let request = get_request(RouteNetlinkMessage::GetLink(by_name(name)));
+    match socket.list(request, |_, payload| index = u32_at(payload, 4)) {
+        Err(error) if error.raw_os_error() == Some(nix::errno::Errno::ENODEV as i32) => Ok(None),
+        result => result.map(|()| index).map_err(Error::during(format!("find {name}"))),
+    }
 }
 
 /// Waits until a bridge or bridge port is operationally up (`IF_OPER_UP`), shortly after its peer.
@@ -271,18 +281,23 @@ pub struct Veth<'a> {
 impl Veth<'_> {
     /// Returns the message that creates both ends.
     pub fn message(&self) -> LinkMessage {
+        // By default the kernel creates queues for each CPU, removes all but one, and waits for an RCU grace period.
+        let with_one_queue = |mut message: LinkMessage| {
+            message.attributes.extend([LinkAttribute::NumTxQueues(1), LinkAttribute::NumRxQueues(1)]);
+            message
+        };
         let inside = LinkMessageBuilder::<LinkUnspec>::new()
             .name(self.inside_name)
             .address(self.inside_mac.to_vec())
             .mtu(self.mtu)
             .setns_by_fd(self.inside.as_raw_fd())
             .build();
-        LinkVeth::new(self.name, self.inside_name)
-            .set_info_data(InfoData::Veth(InfoVeth::Peer(inside)))
+        let pair = LinkVeth::new(self.name, self.inside_name)
+            .set_info_data(InfoData::Veth(InfoVeth::Peer(with_one_queue(inside))))
             .mtu(self.mtu)
             .controller(self.bridge)
-            .up()
-            .build()
+            .up();
+        with_one_queue(pair.build())
     }
 }
 

@@ -30,7 +30,7 @@ impl NetworkController {
             }
             state.containers.get(id).map(|local_container| local_container.record.clone()).unwrap_or_default()
         };
-        let result = ContainerNamespace::open(id, namespace)
+        let result = ContainerNamespace::open(id, namespace, &self.namespace)
             .and_then(|container| self.change_attachment(id, &container, &previous, desired));
         if let Ok(attachment) = &result {
             self.update_joined_overlays(id, attachment);

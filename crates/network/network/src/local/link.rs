@@ -29,10 +29,16 @@ pub(crate) struct ContainerNamespace<'a> {
 }
 
 impl ContainerNamespace<'_> {
-    /// Opens a netlink socket in a container's namespace.
-    pub(crate) fn open<'a>(id: &'a str, namespace: NamespaceHandle) -> Result<ContainerNamespace<'a>, Error> {
-        let open = || Socket::open(Protocol::Route).map_err(Error::kernel("open a socket in the container"));
-        let socket = namespace::run_inside(&namespace, "open a socket in a container", open)?;
+    /// Opens a netlink socket in a container's namespace. The calling thread returns to `host`, except after an error.
+    pub(crate) fn open<'a>(
+        id: &'a str,
+        namespace: NamespaceHandle,
+        host: &NamespaceHandle,
+    ) -> Result<ContainerNamespace<'a>, Error> {
+        namespace.enter().map_err(Error::kernel("enter a namespace"))?;
+        let socket = Socket::open(Protocol::Route);
+        host.enter().map_err(Error::kernel("enter the host's namespace"))?;
+        let socket = socket.map_err(Error::kernel("open a socket in the container"))?;
         Ok(ContainerNamespace { id, namespace, socket })
     }
 
@@ -101,10 +107,8 @@ impl ContainerNamespace<'_> {
         is_network_isolated: bool,
     ) -> Result<String, Error> {
         let port = format!("dv{:08x}", outside.names.fetch_add(1, Ordering::Relaxed));
-        let found = links(outside.socket)?;
-        let bridge_index = link::find_by_name(&found, bridge)
-            .ok_or_else(|| Error::UnknownLocalNetwork { network: network.id.clone() })?
-            .index;
+        let bridge_index = link::index_of(outside.socket, bridge)?
+            .ok_or_else(|| Error::UnknownLocalNetwork { network: network.id.clone() })?;
         let veth = Veth {
             name: &port,
             bridge: bridge_index,
@@ -193,7 +197,7 @@ impl ContainerNamespace<'_> {
 
     fn index_of(&self, name: &str) -> Result<u32, Error> {
         let not_found = || Error::kernel(format!("find {name}"))(std::io::ErrorKind::NotFound.into());
-        Ok(link::find_by_name(&links(&self.socket)?, name).ok_or_else(not_found)?.index)
+        link::index_of(&self.socket, name)?.ok_or_else(not_found)
     }
 
     fn description(&self) -> String {
