@@ -12,11 +12,11 @@ mod unauthenticated_api;
 mod whoami;
 mod wiring;
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use config::Config;
 
@@ -65,6 +65,18 @@ fn definition() -> clap::Command {
     command_help::add_to(cli::allow_hyphen_values(Program::command()))
 }
 
+/// Parses the commands that run once per container without the [`definition`] of all others, which takes 4 ms and 2 MiB.
+/// Returns `None` for other commands, for errors and for help.
+fn parse_frequent_command(args: &[OsString]) -> Option<clap::ArgMatches> {
+    let command = match args.get(1)?.to_str()? {
+        "run" => cli::RunArguments::augment_args(clap::Command::new("run")),
+        "whoami" => whoami::Args::augment_args(clap::Command::new("whoami")),
+        _ => return None,
+    };
+    let program = clap::Command::new("drover").arg(clap::Arg::new("host").long("host"));
+    program.subcommand(cli::allow_hyphen_values(command)).try_get_matches_from(args).ok()
+}
+
 fn version() -> String {
     let format = format_version::FormatVersion::CURRENT.number();
     format!("{} (commit {}, format {format})", env!("CARGO_PKG_VERSION"), env!("DROVER_COMMIT"))
@@ -83,7 +95,10 @@ fn main() -> ExitCode {
         Some(userspace_wireguard::SUBCOMMAND) => return userspace_wireguard::main(),
         Some(_) | None => {}
     }
-    let matches = match definition().try_get_matches() {
+    let args: Vec<OsString> = std::env::args_os().collect();
+    let matches = match parse_frequent_command(&args)
+        .map_or_else(|| definition().try_get_matches_from(&args), Ok)
+    {
         Ok(matches) => matches,
         Err(error) => return cli::print_usage_error(&cli::suggest_subcommands(error, &Program::command())),
     };
@@ -275,5 +290,22 @@ mod tests {
             std::fs::read_to_string(path).unwrap() == expected,
             "{path} is outdated: run with UPDATE_GOLDEN=1"
         );
+    }
+
+    #[test]
+    fn frequent_commands_are_parsed_as_by_the_whole_definition() {
+        let describe = |matches| match Program::from_arg_matches(&matches).unwrap().command {
+            Command::Client(command) => format!("{command:?}"),
+            Command::Whoami(args) => format!("{args:?}"),
+            _ => panic!("another command"),
+        };
+        for line in
+            ["run --rm -h a --name b --name c -e -x image ls --help", "run --help", "run", "whoami --port 1"]
+        {
+            let args: Vec<OsString> = format!("drover {line}").split(' ').map(OsString::from).collect();
+            let expected = definition().try_get_matches_from(&args).ok().map(describe);
+
+            assert_eq!(parse_frequent_command(&args).map(describe), expected, "{line}");
+        }
     }
 }

@@ -33,6 +33,7 @@ use client::{Console, Context, EngineClient};
 pub use client::{DaemonHost, InvalidDaemonHost};
 pub use command::Command;
 pub use completion::complete;
+pub use container_cli::RunArguments;
 pub use usage::{allow_hyphen_values, print_usage_error, suggest_subcommands};
 
 /// Runs a command and returns the exit code. `program` builds the definition of the whole command line, for shell

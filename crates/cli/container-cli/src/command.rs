@@ -44,7 +44,6 @@ pub enum TopLevelCommand {
     #[command(visible_alias = "remove")]
     Rm(rm::Arguments),
     /// Create a container and start it
-    #[command(disable_help_flag = true, args_override_self = true)]
     Run(Box<run::Arguments>),
     /// Start containers
     Start(start::Arguments),

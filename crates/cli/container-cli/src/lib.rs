@@ -36,6 +36,7 @@ mod volume_list;
 
 pub use command::{Command, TopLevelCommand};
 pub use create::pull;
+pub use run::Arguments as RunArguments;
 
 #[cfg(test)]
 mod output_tests;

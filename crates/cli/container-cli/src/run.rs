@@ -17,6 +17,7 @@ const NOT_RUNNABLE: u8 = 126;
 
 /// Arguments of `run`.
 #[derive(Debug, Args)]
+#[command(disable_help_flag = true, args_override_self = true)]
 pub struct Arguments {
     #[command(flatten)]
     create: create::Arguments,
