@@ -12,7 +12,8 @@ use crate::snapshot::SnapshotMeta;
 /// A command to the consensus thread. Its queue is bounded, and sending to a full queue fails.
 pub(crate) enum Command {
     Step { message: Message, is_disk_full: bool },
-    Propose { entry: Vec<u8>, origin: Origin, reply: Reply<ProposeError> },
+    // Proposals have their own queue, so that only a complete batch wakes the thread.
+    BatchDue,
     Read { reply: oneshot::Sender<()> },
     Add { raft_id: u64, peer: Peer, reply: Reply<ChangeRefused> },
     Remove { raft_id: u64, reply: Reply<ChangeRefused> },
@@ -29,6 +30,12 @@ pub(crate) enum Command {
     SnapshotFailed,
     ReplaceDataKey { reply: oneshot::Sender<Result<(), crate::DiskError>> },
     Stop,
+}
+
+pub(crate) struct Proposal {
+    pub entry: Vec<u8>,
+    pub origin: Origin,
+    pub reply: Reply<ProposeError>,
 }
 
 /// Where a proposal comes from.

@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use wire::pb::raft_client::RaftClient;
 
-use crate::command::{ChangeRefused, Command, Origin};
+use crate::batcher::{Batcher, Pushed};
+use crate::command::{ChangeRefused, Command, Origin, Proposal};
 use crate::config::{Config, Start};
 use crate::error::{DataKeyError, MemberError, ProposeError, ReadError, StartError};
 use crate::log::Position;
@@ -95,6 +96,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             disk_full: Arc::default(),
             stopping: AtomicBool::new(false),
             force_removed: Mutex::default(),
+            proposals: Mutex::new(Batcher::new()),
         });
         let runtime = tokio::runtime::Handle::current();
         let outgoing = Transport::new(
@@ -127,7 +129,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
     pub(crate) async fn propose_from(&self, origin: Origin, entry: Vec<u8>) -> Result<Applied, ProposeError> {
         self.check(&entry)?;
         let (reply, answer) = oneshot::channel();
-        self.command(Command::Propose { entry, origin, reply }).map_err(|refused| match refused {
+        self.enqueue(Proposal { entry, origin, reply }).map_err(|refused| match refused {
             CommandNotSent::Full if self.inner.shared.disk_full.load(Ordering::Relaxed) => {
                 ProposeError::DiskFull
             }
@@ -140,7 +142,26 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         }
     }
 
-    /// Returns a receiver of the latest applied view. While many entries are applied, it is woken every 5 ms.
+    fn enqueue(&self, proposal: Proposal) -> Result<(), CommandNotSent> {
+        // A thread that ends closes its commands and then drops the proposals. With the lock, none is added afterwards.
+        let mut proposals = self.inner.shared.proposals();
+        let pushed = self.inner.commands.try_reserve().map(|permit| (proposals.push(proposal), permit));
+        drop(proposals);
+        match pushed {
+            Ok((Pushed::Queued, _)) => {}
+            Ok((Pushed::BatchDue, permit)) => permit.send(Command::BatchDue),
+            Ok((Pushed::QueueFull, _)) | Err(TrySendError::Full(())) => return Err(CommandNotSent::Full),
+            Err(TrySendError::Closed(())) => return Err(CommandNotSent::Stopped(self.stop_reason())),
+        }
+        Ok(())
+    }
+
+    /// Returns the latest applied view.
+    pub(crate) fn view(&self) -> V {
+        self.inner.shared.views.borrow().clone()
+    }
+
+    /// Returns a receiver of the latest applied view. While many entries are applied, it is woken every 5 to 25 ms.
     pub fn views(&self) -> watch::Receiver<V> {
         self.inner.shared.views.subscribe()
     }

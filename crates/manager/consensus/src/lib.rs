@@ -17,6 +17,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod batcher;
 mod cluster_state;
 mod codec;
 mod command;

@@ -82,7 +82,8 @@ impl Proposer {
         let started_at = Instant::now();
         let applied = match term {
             Some(term) => self.raft.propose_from(Origin::Leader { term }, entry).await?,
-            None => self.raft.propose(entry).await?,
+            // Boxed, because the future of a forwarded call is large, and every caller would copy it.
+            None => Box::pin(self.raft.propose(entry)).await?,
         };
         PROPOSAL_DURATION.observe(started_at.elapsed());
         let outcome = wire::outcome::decode(&applied.outcome)
@@ -172,7 +173,7 @@ impl Proposer {
 
     /// Returns this manager's latest view, which may be stale on a follower.
     pub fn view(&self) -> View {
-        self.raft.views().borrow().clone()
+        self.raft.view()
     }
 
     /// Returns a view from a linearizable read: it contains every write acknowledged before the call, by any

@@ -252,6 +252,11 @@ impl<S: StateMachine> Replica<S> {
         Ok(())
     }
 
+    /// Returns the number of proposals that are in the log, but not applied yet.
+    pub fn proposals_in_flight(&self) -> usize {
+        self.pending.len()
+    }
+
     fn wait_for_last(&mut self, token: Token) {
         let raft = &self.node.raft;
         self.pending.insert(raft.raft_log.last_index(), Waiter { term: raft.term, token });

@@ -1,13 +1,13 @@
 //! The consensus thread: an event loop that owns a replica and handles commands and ticks.
 //!
-//! Proposals that arrive during a sync of the disk wait in the queue. The next round writes all of them with
+//! Proposals that arrive during a sync of the disk wait in the [`Batcher`]. A round writes all of them with
 //! a single sync (group commit).
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,8 @@ use raft::StateRole;
 use raft::eraftpb::{Entry, HardState, Message};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::command::{ChangeRefused, Command, Origin, Reply};
+use crate::batcher::Batcher;
+use crate::command::{ChangeRefused, Command, Origin, Proposal, Reply};
 use crate::config::Config;
 use crate::disk::store::Store;
 use crate::disk::{Disk, Error, archive};
@@ -53,6 +54,13 @@ pub(crate) struct Shared<V> {
     pub stopping: AtomicBool,
     /// As in [`Membership`](crate::member::Membership).
     pub force_removed: Mutex<BTreeMap<u64, Position>>,
+    pub proposals: Mutex<Batcher<Proposal>>,
+}
+
+impl<V> Shared<V> {
+    pub fn proposals(&self) -> MutexGuard<'_, Batcher<Proposal>> {
+        self.proposals.lock().expect("no holder of the lock panics")
+    }
 }
 
 pub(crate) struct Runner<S: StateMachine> {
@@ -163,7 +171,8 @@ impl<S: StateMachine> Runner<S> {
     }
 
     fn next_deadline(&self) -> Instant {
-        self.throttle.deadline().map_or(self.next_tick, |deadline| deadline.min(self.next_tick))
+        let deadlines = [self.throttle.deadline(), self.shared.proposals().deadline()];
+        deadlines.into_iter().flatten().fold(self.next_tick, Instant::min)
     }
 
     fn finish(self, queue: mpsc::Receiver<Command>, ended: std::thread::Result<Result<(), ReplicaError>>) {
@@ -183,6 +192,7 @@ impl<S: StateMachine> Runner<S> {
             .then(|| (self.store.snapshot_store().dir.path, self.key_store.clone()));
         // Once the status reports the end, another process may open the directory.
         drop(queue);
+        *shared.proposals() = Batcher::new();
         drop(self);
         if let Some((dir, key_store)) = archived
             && let Err(error) = archive::archive(&dir, &key_store)
@@ -219,6 +229,7 @@ impl<S: StateMachine> Runner<S> {
             return Ok(ControlFlow::Break(()));
         }
         let now = Instant::now();
+        self.propose_batch(now);
         if now >= self.next_tick {
             self.handle_tick(now);
         }
@@ -259,12 +270,6 @@ impl<S: StateMachine> Runner<S> {
                 self.replica.set_disk_full(message.from, is_disk_full);
                 self.replica.step(message);
             }
-            Command::Propose { entry, origin, reply } => match self.propose(token, entry, origin) {
-                Ok(()) => {
-                    self.waiting.insert(token, PendingRequest::Proposal(reply));
-                }
-                Err(error) => answer(reply, Err(error)),
-            },
             Command::Read { reply } => {
                 self.replica.read(token);
                 self.waiting.insert(token, PendingRequest::Read(reply));
@@ -297,9 +302,20 @@ impl<S: StateMachine> Runner<S> {
                 }
                 answer(reply, added.and_then(|()| self.store.remove_former_key()));
             }
-            Command::Stop => {}
+            Command::BatchDue | Command::Stop => {}
         }
         Ok(())
+    }
+
+    fn propose_batch(&mut self, now: Instant) {
+        let batch = self.shared.proposals().take_due(self.replica.proposals_in_flight(), now);
+        for Proposal { entry, origin, reply } in batch {
+            self.last_token += 1;
+            match self.propose(self.last_token, entry, origin) {
+                Ok(()) => _ = self.waiting.insert(self.last_token, PendingRequest::Proposal(reply)),
+                Err(error) => answer(reply, Err(error)),
+            }
+        }
     }
 
     fn propose(&mut self, token: Token, entry: Vec<u8>, origin: Origin) -> Result<(), ProposeError> {

@@ -2,7 +2,7 @@
 //!
 //! Each commit wakes every loop that watches the state, and makes the leader send its commit index to the followers, which
 //! respond. For a sequence of small writes, that costs more than replicating them. So while a manager is busy, both happen
-//! once per [`INTERVAL`]. The commit index then usually travels with the next entry. Occasional writes are not delayed.
+//! once per interval. The commit index then usually travels with the next entry. Occasional writes are not delayed.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,8 +11,11 @@ use raft::eraftpb::{Message, MessageType};
 
 /// The number of entries within one tick from which a manager is busy, until the end of the next tick.
 const BUSY_ENTRIES: u64 = 16;
-/// The longest time for which anything is deferred.
+/// The time for which anything is deferred.
 const INTERVAL: Duration = Duration::from_millis(5);
+/// The same under heavy load, where it has to span several batches of proposals.
+const HEAVY_LOAD_INTERVAL: Duration = Duration::from_millis(25);
+const HEAVY_LOAD_ENTRIES: u64 = 128;
 
 pub(crate) struct Throttle {
     applied: u64,
@@ -64,7 +67,11 @@ impl Throttle {
     }
 
     pub fn is_busy(&self) -> bool {
-        self.current.entries.max(self.previous.entries) >= BUSY_ENTRIES
+        self.entries_per_tick() >= BUSY_ENTRIES
+    }
+
+    fn entries_per_tick(&self) -> u64 {
+        self.current.entries.max(self.previous.entries)
     }
 
     /// Returns `true` if watchers are to be notified of applied entries at once. Otherwise the notification is deferred.
@@ -88,8 +95,10 @@ impl Throttle {
 
     /// Returns the time at which something deferred is due.
     pub fn deadline(&self) -> Option<Instant> {
+        let interval =
+            if self.entries_per_tick() < HEAVY_LOAD_ENTRIES { INTERVAL } else { HEAVY_LOAD_INTERVAL };
         (self.is_notification_deferred || !self.commit_messages.is_empty())
-            .then(|| self.flushed_at + INTERVAL)
+            .then(|| self.flushed_at + interval)
     }
 
     pub fn take_due(&mut self, now: Instant) -> Deferred {
@@ -162,6 +171,17 @@ mod tests {
         let messages = vec![commit(2, 8), commit(3, 7)];
         assert_eq!(throttle.take_due(now + INTERVAL), Deferred { messages, has_notification: true });
         assert_eq!(throttle.deadline(), None);
+    }
+
+    #[test]
+    fn heavy_load_has_a_longer_interval() {
+        let now = Instant::now();
+        let mut throttle = busy(now);
+
+        throttle.record_applied(HEAVY_LOAD_ENTRIES);
+
+        assert!(!throttle.admit_notification());
+        assert_eq!(throttle.deadline(), Some(now + HEAVY_LOAD_INTERVAL));
     }
 
     #[test]
