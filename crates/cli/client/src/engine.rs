@@ -7,6 +7,7 @@ mod response_stream;
 use bytes::Bytes;
 use engine_json::{ApiVersion, ErrorBody, Filters, decode};
 use futures_util::TryStreamExt as _;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
@@ -227,22 +228,25 @@ impl EngineClient {
         Ok(self.request(method, route, body).await?.into_body())
     }
 
-    async fn request(
-        &self,
+    fn request<'a>(
+        &'a self,
         method: Method,
-        route: &Route,
+        route: &'a Route,
         body: RequestBody,
-    ) -> Result<Response<Incoming>, Error> {
-        let request = request(method, self.version, route, body)?;
-        let stream = connect(&self.host).await.map_err(|error| self.unreachable(error))?;
-        let response = send_over(stream, request).await?;
-        let status = response.status();
-        // 304 Not Modified: the object is already in the requested state.
-        let is_done = status.is_success() || status == StatusCode::NOT_MODIFIED;
-        if is_done && route.upgrade.is_none() || status == StatusCode::SWITCHING_PROTOCOLS {
-            return Ok(response);
-        }
-        Err(response_error(status, &collect(response.into_body()).await?))
+    ) -> BoxFuture<'a, Result<Response<Incoming>, Error>> {
+        // Boxed, so that the crates of callers get no copies of its code.
+        Box::pin(async move {
+            let request = request(method, self.version, route, body)?;
+            let stream = connect(&self.host).await.map_err(|error| self.unreachable(error))?;
+            let response = send_over(stream, request).await?;
+            let status = response.status();
+            // 304 Not Modified: the object is already in the requested state.
+            let is_done = status.is_success() || status == StatusCode::NOT_MODIFIED;
+            if is_done && route.upgrade.is_none() || status == StatusCode::SWITCHING_PROTOCOLS {
+                return Ok(response);
+            }
+            Err(response_error(status, &collect(response.into_body()).await?))
+        })
     }
 
     fn unreachable(&self, cause: std::io::Error) -> Error {

@@ -57,7 +57,7 @@ impl Connection {
         let (received, received_queue) = mpsc::channel(QUEUE_LENGTH);
         let (batch_queue, batches) = mpsc::channel(QUEUE_LENGTH);
         let mut peer = Peer { incoming: received_queue, outgoing: batch_queue };
-        let working = tokio::task::spawn_blocking(move || work(&mut peer))
+        let working = blocking_task::spawn_blocking(move || work(&mut peer))
             .map(|joined| joined.unwrap_or_else(|error| Err(Error::Connection(error.into()))));
         let reading = async {
             while let Some(packet) = incoming.next().await {

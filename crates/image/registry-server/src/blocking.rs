@@ -2,7 +2,7 @@
 
 /// Runs a blocking operation to its end, even if the returned future is dropped.
 pub(crate) async fn run_blocking<T: Send + 'static>(operation: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(operation).await {
+    match blocking_task::spawn_blocking(operation).await {
         Ok(result) => result,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),

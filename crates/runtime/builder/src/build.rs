@@ -36,7 +36,7 @@ impl Builder {
         let contexts = directory.join("contexts");
         let leftover = contexts.clone();
         // It need not exist; what cannot be removed only takes space.
-        let _removed = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(leftover)).await;
+        let _removed = blocking_task::spawn_blocking(move || std::fs::remove_dir_all(leftover)).await;
         let caches = Arc::new(CacheDirectories::new(directory.join("cache-mounts")));
         Self { engine, images, directory: contexts, caches, steps: Arc::default() }
     }
@@ -144,11 +144,13 @@ impl Build<'_> {
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
-    join(tokio::task::spawn_blocking(work)).await
+    join(blocking_task::spawn_blocking(work)).await
 }
 
 /// Returns the result of a task, and continues its panic.
-pub(crate) async fn join<T>(task: tokio::task::JoinHandle<T>) -> Result<T, Error> {
+pub(crate) async fn join<T>(
+    task: impl Future<Output = Result<T, tokio::task::JoinError>>,
+) -> Result<T, Error> {
     task.await.map_err(|error| match error.try_into_panic() {
         Ok(panic) => std::panic::resume_unwind(panic),
         Err(_canceled) => Error::Canceled,

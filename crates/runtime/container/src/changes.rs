@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use tokio::task::spawn_blocking;
+use blocking_task::spawn_blocking;
 
 use crate::layer::{Layer, entry, names};
 use crate::{Containers, Error};

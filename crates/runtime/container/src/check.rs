@@ -1,7 +1,7 @@
 //! Validation of a spec before anything is created.
 
+use blocking_task::spawn_blocking;
 use shim::{MountKind, Spec};
-use tokio::task::spawn_blocking;
 
 use crate::containers::join_result;
 use crate::{Error, RuntimeOptions, apparmor};

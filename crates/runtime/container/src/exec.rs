@@ -1,8 +1,8 @@
 //! Exec processes in running containers.
 
+use blocking_task::spawn_blocking;
 use shim::protocol::{Message, Request};
 use tokio::net::UnixStream;
-use tokio::task::spawn_blocking;
 
 use crate::attach::stream_pair;
 use crate::entry::ContainerEntry;

@@ -9,10 +9,10 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
+use blocking_task::spawn_blocking;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use shim::{Mount, MountKind, Spec, Started};
-use tokio::task::spawn_blocking;
 
 use crate::{Containers, Error};
 

@@ -134,7 +134,7 @@ pub(crate) async fn wait_created(
     }
     // After a failure the shim exits by itself; without a reply it is useless.
     let _ = child.kill();
-    tokio::task::spawn_blocking(move || child.wait())
+    blocking_task::spawn_blocking(move || child.wait())
         .await
         .expect("waiting does not panic")
         .map_err(io_error("wait for the shim of"))?;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use blocking_task::spawn_blocking;
 use shim::paths::LaunchConfig;
 use shim::protocol::{Message, Request};
-use tokio::task::spawn_blocking;
 
 use crate::check::validate;
 use crate::containers::{delete, join_result};

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use tokio::task::spawn_blocking;
+use blocking_task::spawn_blocking;
 
 use crate::changes::{Image, differs};
 use crate::layer::Layer;

@@ -3,9 +3,9 @@
 use std::io;
 use std::path::Path;
 
+use blocking_task::spawn_blocking;
 use cgroup::Cgroups;
 use shim::{Phase, Signal};
-use tokio::task::spawn_blocking;
 
 use crate::entry::ContainerEntry;
 use crate::{Containers, Error};

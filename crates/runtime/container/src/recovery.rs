@@ -5,11 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use blocking_task::spawn_blocking;
 use cgroup::Pidfd;
 use shim::paths::{ContainerPaths, LaunchConfig};
 use shim::protocol::Message;
 use shim::shim_lock::{ShimLock, try_lock_shim};
-use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::shim_monitor::ShimConnection;

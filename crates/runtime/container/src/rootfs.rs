@@ -4,10 +4,10 @@ use std::fs::File;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 
+use blocking_task::spawn_blocking;
 use cgroup::Cgroups;
 use shim::paths::LaunchConfig;
 use shim::{Phase, with_stopped_rootfs};
-use tokio::task::spawn_blocking;
 
 use crate::entry::ContainerEntry;
 use crate::{Containers, Error, Spec};

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 use std::time::SystemTime;
 
+use blocking_task::spawn_blocking;
 use cgroup::{Cgroups, Hierarchies};
 use shim::Phase;
-use tokio::task::spawn_blocking;
 
 use crate::control_files::ControlFiles;
 use crate::entry::ContainerEntry;

@@ -1,7 +1,7 @@
 //! Update of resource limits while a container is running.
 
+use blocking_task::spawn_blocking;
 use cgroup::{Apply, Cgroups, Resources, Scope};
-use tokio::task::spawn_blocking;
 
 use crate::{Containers, Error, Spec};
 

@@ -160,7 +160,7 @@ impl Engine {
 
 /// Runs a blocking operation on tokio's thread pool for such operations.
 pub(crate) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    join_result(tokio::task::spawn_blocking(work).await)
+    join_result(blocking_task::spawn_blocking(work).await)
 }
 
 /// Returns the result of a joined task, and propagates its panic.

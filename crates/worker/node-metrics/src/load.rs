@@ -6,11 +6,11 @@ mod tasks;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
 use engine::Engine;
 use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport};
 use futures_util::{Stream, stream};
-use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use proxy::ProxySampler;

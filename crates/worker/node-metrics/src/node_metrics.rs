@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
 use engine::{ContainerMetrics, Engine};
 use extension_json::{
@@ -13,7 +14,6 @@ use futures_util::Stream;
 use ingress::PortCounters;
 use nix::sys::statvfs::statvfs;
 use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
-use tokio::task::spawn_blocking;
 
 use crate::history::{History, UsageQuery, slot};
 use crate::layer_sizes::LayerSizes;

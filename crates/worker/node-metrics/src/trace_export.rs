@@ -9,11 +9,11 @@ mod otlp;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
 use http_client::{Proxies, Tls};
 use ingress::Span;
 use reqwest::redirect::Policy;
-use tokio::task::spawn_blocking;
 
 pub use header::{Header, InvalidHeader};
 

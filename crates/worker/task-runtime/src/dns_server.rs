@@ -123,7 +123,7 @@ impl DnsServer {
     /// Returns the sockets that an earlier process had open, by container.
     async fn stored_sockets(&self) -> BTreeMap<String, ResolverSockets> {
         let fd_store = self.fd_store.clone();
-        let stored = tokio::task::spawn_blocking(move || fd_store.stored()).await;
+        let stored = blocking_task::spawn_blocking(move || fd_store.stored()).await;
         let stored = stored.map_err(std::io::Error::other).flatten().unwrap_or_else(|error| {
             tracing::warn!(%error, "DNS queries of containers from before the start of this daemon are not answered");
             BTreeMap::new()

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use blocking_task::spawn_blocking;
 use engine::{Action, EventSubject, Events};
 use image::{Digest, ImageStore, Removed, Watermark};
 use tokio::sync::{Notify, watch};
-use tokio::task::spawn_blocking;
 
 use crate::clock;
 use services::ServiceImages;

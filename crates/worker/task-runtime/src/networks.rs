@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::{NetworkChange, NetworkState, OverlayChange};
+use blocking_task::spawn_blocking;
 use dataplane::{Dataplane, ListenFailure};
 use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
 use network::{
@@ -14,7 +15,6 @@ use network::{
 };
 use node_report::Reporter;
 use tokio::sync::{Mutex, watch};
-use tokio::task::spawn_blocking;
 
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};

@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
+use blocking_task::spawn_blocking;
 use dataplane::TakeoverError;
 use network::Protocol;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::Networks;

@@ -88,7 +88,7 @@ pub async fn send_container_listeners_forever(network: Network, dataplane: Datap
         });
         let dataplane = dataplane.clone();
         let send = move || dataplane.set_containers(containers.collect()).map_err(NetworkError::from);
-        match tokio::task::spawn_blocking(send).await.map_err(NetworkError::from).flatten() {
+        match blocking_task::spawn_blocking(send).await.map_err(NetworkError::from).flatten() {
             Ok(()) => listeners.changed().await.expect("`network` has the sender"),
             Err(error) => {
                 let error = format::error_chain(&error);

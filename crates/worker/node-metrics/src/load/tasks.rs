@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use blocking_task::spawn_blocking;
 use engine::Engine;
 use extension_json::{LoadQuery, TaskLoad};
-use tokio::task::spawn_blocking;
 
 use crate::container_metrics::working_set;
 
