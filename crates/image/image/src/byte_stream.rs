@@ -32,7 +32,7 @@ pub(crate) fn from_writer(
     write: impl FnOnce(&mut ChunkWriter) -> io::Result<()> + Send + 'static,
 ) -> ByteStream {
     let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
-    tokio::task::spawn_blocking(move || {
+    blocking_task::spawn_blocking(move || {
         let mut out = ChunkWriter { sender, buffer: Vec::with_capacity(CHUNK_BYTES) };
         let end = match write(&mut out).and_then(|()| out.flush()) {
             Ok(()) => Chunk::End,

@@ -122,8 +122,13 @@ impl ImageStore {
                 Root::open(upper)?.pack_layer(mtime_max, &mut sink)?;
                 sink.0.flush().map_err(archive::Error::Write)
             });
-            let unpacked =
-                unpack::layer(reader, Digester::default(), files, skeleton, self.inner.config.limits);
+            let unpacked = unpack::layer(
+                Box::new(reader),
+                Digester::default(),
+                files,
+                skeleton,
+                self.inner.config.limits,
+            );
             match (unpacked, packing.join()) {
                 (Ok(unpacked), Ok(Ok(()))) => Ok(unpacked),
                 // If unpacking has failed, packing has too, because nobody reads any more.

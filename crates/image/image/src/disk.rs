@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -36,6 +37,12 @@ pub(crate) fn create_directory(path: &Path) -> Result<(), Error> {
 pub(crate) fn sync_file_system(path: &Path) -> Result<(), Error> {
     let directory = fs::File::open(path).map_err(disk_error("open", path))?;
     nix::unistd::syncfs(&directory).map_err(|errno| disk_error("sync", path)(errno.into()))
+}
+
+/// Starts to write a file to disk, without waiting. [`sync_file_system`] makes it durable, and reports errors.
+pub(crate) fn start_writeback(file: &fs::File) {
+    // SAFETY: no memory is passed.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
 /// Reads a file. Returns `None` if it does not exist.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
+use futures_util::future::BoxFuture;
 use registry_client::image_config::ConfigFile;
 use registry_client::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
 use registry_client::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
@@ -67,30 +68,33 @@ struct DocumentKind {
 impl ImageStore {
     /// Finds the manifest and configuration of an image. A name without a digest is resolved by the registry; if that
     /// does not know it or cannot be reached, by the other nodes.
-    pub(crate) async fn resolve_source(
-        &self,
-        name: &Reference,
-        auth: Option<&Auth>,
-        platform: Option<&Platform>,
-    ) -> Result<ImageSource, Error> {
-        let registry = PullSource::new(name, auth, self.registry_config());
-        if let Some(digest) = name.digest() {
-            let document = self.read_manifest(&registry, digest).await?;
-            return self.resolve_document(registry, document, digest, platform).await;
-        }
-        match self.manifest_of_tag(&registry).await {
-            Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
-            Err(error) => {
-                let newest = self.inner.config.peers.find_image(name).await;
-                let known = KnownTag { own: self.own_tag(name), newest };
-                let Some(image) = known.fallback_for_pull() else { return Err(error) };
-                tracing::info!(image = %name, %error, "using an image of another node instead of its registry");
-                let fallback = Some(NodeFallback { image, registry_error: error.to_string() });
-                let config = self.read_stored(image.id).await.ok_or(error)?;
-                let source = self.resolve_document(registry, config, image.id, platform).await?;
-                Ok(ImageSource { fallback, ..source })
+    pub(crate) fn resolve_source<'a>(
+        &'a self,
+        name: &'a Reference,
+        auth: Option<&'a Auth>,
+        platform: Option<&'a Platform>,
+    ) -> BoxFuture<'a, Result<ImageSource, Error>> {
+        // Boxed, so that the crates of callers get no copies of its code.
+        Box::pin(async move {
+            let registry = PullSource::new(name, auth, self.registry_config());
+            if let Some(digest) = name.digest() {
+                let document = self.read_manifest(&registry, digest).await?;
+                return self.resolve_document(registry, document, digest, platform).await;
             }
-        }
+            match self.manifest_of_tag(&registry).await {
+                Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
+                Err(error) => {
+                    let newest = self.inner.config.peers.find_image(name).await;
+                    let known = KnownTag { own: self.own_tag(name), newest };
+                    let Some(image) = known.fallback_for_pull() else { return Err(error) };
+                    tracing::info!(image = %name, %error, "using an image of another node instead of its registry");
+                    let fallback = Some(NodeFallback { image, registry_error: error.to_string() });
+                    let config = self.read_stored(image.id).await.ok_or(error)?;
+                    let source = self.resolve_document(registry, config, image.id, platform).await?;
+                    Ok(ImageSource { fallback, ..source })
+                }
+            }
+        })
     }
 
     /// Asks the registry for the manifest or index of a tag. That of an image which the tag means on this node is not

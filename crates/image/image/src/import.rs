@@ -41,9 +41,14 @@ impl ImageStore {
             let staging = images.inner.layers.create_staging()?;
             let (files, skeleton) =
                 (staging.path().join(layers::FS_DIRECTORY), staging.path().join(layers::SKELETON_FILE));
-            let unpacked =
-                unpack::layer(root, Digester::default(), &files, &skeleton, images.inner.config.limits)
-                    .map_err(|source| Error::Unpack { what: "the imported archive".to_owned(), source })?;
+            let unpacked = unpack::layer(
+                Box::new(root),
+                Digester::default(),
+                &files,
+                &skeleton,
+                images.inner.config.limits,
+            )
+            .map_err(|source| Error::Unpack { what: "the imported archive".to_owned(), source })?;
             let (layer, pin) = images.inner.layers.commit(staging, unpacked, None)?;
             let created = OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default();
             let entry = HistoryEntry {

@@ -72,7 +72,7 @@ impl ImageStore {
         let root = &self.inner.config.root;
         let paths = [blob_path(root, digest), manifest_path(root, digest)];
         let read = move || paths.iter().find_map(|path| fs::read(path).ok());
-        let document = tokio::task::spawn_blocking(read).await.ok()??;
+        let document = blocking_task::spawn_blocking(read).await.ok()??;
         (Digest::of(&document) == digest).then(|| document.into())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt};
 use registry_client::manifest::Descriptor;
 use registry_client::{Auth, Download, Login, Platform, PullSource, Reference, Repository};
@@ -85,20 +86,23 @@ impl ImageStore {
     }
 
     /// Fetches the missing layers of an image and registers it. Returns it, and whether it is new.
-    pub(crate) async fn fetch_image(
-        &self,
-        name: &Reference,
+    pub(crate) fn fetch_image<'a>(
+        &'a self,
+        name: &'a Reference,
         source: ImageSource,
-        reporter: &ProgressReporter,
-    ) -> Result<(Image, bool), Error> {
-        let pins = self.fetch_layers(&source, reporter).await?;
-        let (images, references) = (self.clone(), references_of_pull(name, &source));
-        run_blocking(move || {
-            let ImageSource { index, manifest, id, config, .. } = &source;
-            let (index, manifest) = (index.as_deref(), manifest.as_deref());
-            images.register(NewImage { id: *id, config, manifest, index, references, pins })
+        reporter: &'a ProgressReporter,
+    ) -> BoxFuture<'a, Result<(Image, bool), Error>> {
+        // Boxed, so that the crates of callers get no copies of its code.
+        Box::pin(async move {
+            let pins = self.fetch_layers(&source, reporter).await?;
+            let (images, references) = (self.clone(), references_of_pull(name, &source));
+            run_blocking(move || {
+                let ImageSource { index, manifest, id, config, .. } = &source;
+                let (index, manifest) = (index.as_deref(), manifest.as_deref());
+                images.register(NewImage { id: *id, config, manifest, index, references, pins })
+            })
+            .await
         })
-        .await
     }
 
     /// Fetches an image whose tag gets the given time, so that it does not outrank a build that ends during the transfer.
@@ -288,9 +292,14 @@ impl ImageStore {
         let staging = self.inner.layers.create_staging()?;
         let (files, skeleton) =
             (staging.path().join(layers::FS_DIRECTORY), staging.path().join(layers::SKELETON_FILE));
-        let unpacked =
-            unpack::layer(compressed, diff_id.digester(), &files, &skeleton, self.inner.config.limits)
-                .map_err(|source| Error::Unpack { what: description.to_owned(), source })?;
+        let unpacked = unpack::layer(
+            Box::new(compressed),
+            diff_id.digester(),
+            &files,
+            &skeleton,
+            self.inner.config.limits,
+        )
+        .map_err(|source| Error::Unpack { what: description.to_owned(), source })?;
         if unpacked.diff_id != diff_id {
             let (expected, actual) = (diff_id.to_string(), unpacked.diff_id.to_string());
             return Err(Error::LayerDigestMismatch { name: description.to_owned(), expected, actual });

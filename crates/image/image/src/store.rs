@@ -389,7 +389,7 @@ where
     T: Send + 'static,
     F: FnOnce() -> Result<T, Error> + Send + 'static,
 {
-    join_result(tokio::task::spawn_blocking(work).await)
+    join_result(blocking_task::spawn_blocking(work).await)
 }
 
 pub(crate) fn join_result<T>(joined: Result<Result<T, Error>, tokio::task::JoinError>) -> Result<T, Error> {

@@ -6,7 +6,7 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -53,13 +53,14 @@ impl Write for NamedFile {
 
 /// A writer of skeletons, which records a stream while it is read.
 pub(crate) struct SkeletonWriter<W: Write> {
-    out: DeflateEncoder<W>,
+    /// Buffered, because each call of the encoder has a high fixed cost.
+    out: BufWriter<DeflateEncoder<W>>,
     pending: Vec<u8>,
 }
 
 impl<W: Write> SkeletonWriter<W> {
     pub(crate) fn new(out: W) -> Self {
-        Self { out: DeflateEncoder::new(out, Compression::fast()), pending: Vec::new() }
+        Self { out: BufWriter::new(DeflateEncoder::new(out, Compression::fast())), pending: Vec::new() }
     }
 
     /// Records that the content of a file is next in the stream.
@@ -71,7 +72,7 @@ impl<W: Write> SkeletonWriter<W> {
 
     pub(crate) fn finish(mut self) -> io::Result<()> {
         self.flush_segment()?;
-        self.out.finish().map(drop)
+        self.out.into_inner()?.finish().map(drop)
     }
 
     fn flush_segment(&mut self) -> io::Result<()> {

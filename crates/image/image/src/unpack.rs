@@ -5,6 +5,7 @@
 
 mod compression;
 mod limits;
+mod read_ahead;
 mod tree;
 
 use std::ffi::OsStr;
@@ -20,8 +21,9 @@ use registry_client::{Digest, Digester};
 pub use self::compression::decompress;
 pub use self::limits::Limits;
 pub(crate) use self::limits::{CountingReader, LimitedReader};
+use self::read_ahead::ReadAhead;
 use self::tree::{EntryLocation, Tree};
-use crate::tar_split;
+use crate::{disk, tar_split};
 
 /// The attribute by which a directory of overlayfs hides the content of lower layers.
 pub(crate) const OPAQUE_XATTR: &str = "trusted.overlay.opaque";
@@ -31,6 +33,9 @@ pub(crate) const WHITEOUT_PREFIX: &str = ".wh.";
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: usize = 4096;
 const COPY_BYTES: usize = 128 << 10;
+/// The writeback of larger files starts during the unpacking, which shortens the final sync. Smaller ones are cheaper to
+/// write together.
+const WRITEBACK_BYTES_MIN: u64 = 128 << 10;
 
 /// An error of unpacking a layer or archive.
 #[derive(Debug, thiserror::Error)]
@@ -106,29 +111,26 @@ pub(crate) struct UnpackedLayer {
 ///
 /// Reads `compressed` up to its end, so that a digest over it is complete.
 pub(crate) fn layer(
-    compressed: impl Read + Send,
+    compressed: Box<dyn Read + Send + '_>,
     digester: Digester,
     directory: &Path,
     skeleton_path: &Path,
     limits: Limits,
 ) -> Result<UnpackedLayer, Error> {
     let (mut compressed, count) = CountingReader::new(compressed);
-    let unpacked = {
+    let unpacked = std::thread::scope(|scope| {
         let decompressed = decompress(&mut compressed).map_err(Error::from_io)?;
-        unpack_tar(
-            LimitedReader::new(decompressed, count, limits.layer_bytes_max, limits),
-            digester,
-            directory,
-            skeleton_path,
-            limits,
-        )?
-    };
+        let limited = LimitedReader::new(decompressed, count, limits.layer_bytes_max, limits);
+        // Decompression takes about as long as hashing and writing.
+        let tar = ReadAhead::spawn(scope, limited).map_err(Error::Read)?;
+        unpack_tar(tar, digester, directory, skeleton_path, limits)
+    })?;
     io::copy(&mut compressed, &mut io::sink()).map_err(Error::from_io)?;
     Ok(unpacked)
 }
 
 fn unpack_tar(
-    decompressed: impl Read,
+    decompressed: ReadAhead,
     digester: Digester,
     directory: &Path,
     skeleton_path: &Path,
@@ -268,6 +270,9 @@ impl<R: Read, W: Write> LayerUnpacker<R, W> {
             result.map_err(|source| Error::Write { path: location.path().to_owned(), source })?;
         }
         self.size_bytes += entry.size;
+        if entry.size >= WRITEBACK_BYTES_MIN {
+            disk::start_writeback(&file);
+        }
         drop(file);
         self.set_metadata(entry, location, path)
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use http_client::{Tls, Verification, is_loopback, split_port};
 use reqwest::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
@@ -19,6 +20,8 @@ use crate::local_registry::LocalRegistry;
 use crate::request_error::{self, RequestError};
 use crate::retry::{RetryPolicy, RetryState};
 use crate::token::{TokenCache, TokenRequest, TokenResponse};
+
+type BuildRequest<'a> = dyn Fn(&Client) -> RequestBuilder + Sync + 'a;
 
 /// Limit for a response of the token server; tokens have a few kilobytes.
 const TOKEN_RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -206,29 +209,36 @@ impl Connection {
     pub(crate) async fn send(
         &self,
         scopes: &[String],
-        build: impl Fn(&Client) -> RequestBuilder,
+        build: impl Fn(&Client) -> RequestBuilder + Sync,
     ) -> Result<Response, RequestError> {
-        let response = self.send_once(scopes, &build).await?;
-        if response.status() != StatusCode::UNAUTHORIZED {
-            return request_error::check_status(response, self.stall_timeout).await;
-        }
-        let used_scopes = self.with_extra_scopes(scopes);
-        let had_token = self.lock_auth_state().tokens.get(&used_scopes, Instant::now()).is_some();
-        let has_new_challenge = self.update_challenge(&response);
-        let has_new_scopes = self.update_extra_scopes(scopes, &response);
-        if !has_new_challenge && !has_new_scopes && !had_token {
-            return request_error::check_status(response, self.stall_timeout).await;
-        }
-        self.lock_auth_state().tokens.remove(&used_scopes);
-        request_error::check_status(self.send_once(scopes, &build).await?, self.stall_timeout).await
+        self.send_boxed(scopes, &build).await
+    }
+
+    fn send_boxed<'a>(
+        &'a self,
+        scopes: &'a [String],
+        build: &'a BuildRequest<'a>,
+    ) -> BoxFuture<'a, Result<Response, RequestError>> {
+        // Boxed, so that the crates of callers get no copies of its code.
+        Box::pin(async move {
+            let response = self.send_once(scopes, build).await?;
+            if response.status() != StatusCode::UNAUTHORIZED {
+                return request_error::check_status(response, self.stall_timeout).await;
+            }
+            let used_scopes = self.with_extra_scopes(scopes);
+            let had_token = self.lock_auth_state().tokens.get(&used_scopes, Instant::now()).is_some();
+            let has_new_challenge = self.update_challenge(&response);
+            let has_new_scopes = self.update_extra_scopes(scopes, &response);
+            if !has_new_challenge && !has_new_scopes && !had_token {
+                return request_error::check_status(response, self.stall_timeout).await;
+            }
+            self.lock_auth_state().tokens.remove(&used_scopes);
+            request_error::check_status(self.send_once(scopes, build).await?, self.stall_timeout).await
+        })
     }
 
     /// Sends a request. If a download is redirected to a server that asks for a token, it gets an anonymous one.
-    async fn send_once(
-        &self,
-        scopes: &[String],
-        build: &impl Fn(&Client) -> RequestBuilder,
-    ) -> Result<Response, RequestError> {
+    async fn send_once(&self, scopes: &[String], build: &BuildRequest<'_>) -> Result<Response, RequestError> {
         let response = self.send_with_timeout(self.authorize(build(&self.http), scopes).await?).await?;
         if response.status() != StatusCode::UNAUTHORIZED || is_same_server(&self.base, response.url()) {
             return Ok(response);

@@ -242,7 +242,7 @@ impl Repository {
 
     pub(crate) async fn send(
         &self,
-        build: impl Fn(&reqwest::Client) -> RequestBuilder,
+        build: impl Fn(&reqwest::Client) -> RequestBuilder + Sync,
     ) -> Result<Response, Error> {
         let result = self.connection.send(std::slice::from_ref(&self.scope), build).await;
         result.map_err(|failure| self.context.to_error(failure))

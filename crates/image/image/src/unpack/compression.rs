@@ -2,23 +2,32 @@
 
 use std::io::{self, BufReader, Chain, Cursor, Read};
 
+use flate2::bufread::MultiGzDecoder;
 use lzma_rust2::XzReader;
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// Limit for the window of a zstd stream: that of `zstd --long=31`. Memory is only allocated as the window fills.
 const ZSTD_WINDOW_BYTES_MAX: u64 = 2 << 30;
+const GZIP_BUFFER_BYTES: usize = 128 << 10;
 const XZ_BUFFER_BYTES: usize = 64 << 10;
 /// Limit for the memory of an xz stream, whose header determines it. Level 9 needs 64 MiB.
 const XZ_MEMORY_MIB_MAX: u32 = 257;
 
 /// Returns the decompressed stream, or the stream itself if it is not compressed.
-pub fn decompress<'a>(mut reader: impl Read + Send + 'a) -> io::Result<Box<dyn Read + Send + 'a>> {
+pub fn decompress<'a>(reader: impl Read + Send + 'a) -> io::Result<Box<dyn Read + Send + 'a>> {
+    decompress_boxed(Box::new(reader))
+}
+
+/// Not generic, because each type of reader would add a copy of all decoders to the binary.
+fn decompress_boxed<'a>(mut reader: Box<dyn Read + Send + 'a>) -> io::Result<Box<dyn Read + Send + 'a>> {
     let mut start = Vec::with_capacity(6);
     reader.by_ref().take(6).read_to_end(&mut start)?;
     let whole = Cursor::new(start.clone()).chain(reader);
     match start.as_slice() {
-        [0x1f, 0x8b, ..] => Ok(Box::new(flate2::read::MultiGzDecoder::new(whole))),
+        [0x1f, 0x8b, ..] => {
+            Ok(Box::new(MultiGzDecoder::new(BufReader::with_capacity(GZIP_BUFFER_BYTES, whole))))
+        }
         [a, b, c, d, ..] if [*a, *b, *c, *d] == ZSTD || is_skippable([*a, *b, *c, *d]) => {
             Ok(Box::new(ZstdFrames { state: Some(State::Between(whole)) }))
         }
