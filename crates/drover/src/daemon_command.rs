@@ -1,5 +1,7 @@
 //! `drover daemon`: starts the daemon of this host, serves the Engine API, and shuts down on a signal.
 
+use std::time::Duration;
+
 use anyhow::{Context, bail};
 use daemon::listeners::{Listeners, SocketStore};
 use daemon::{Daemon, Listen, TcpEndpoint, TcpService, registry};
@@ -22,6 +24,7 @@ use crate::{service_manager, unauthenticated_api};
 
 /// The file in the run directory that the daemon with the stored sockets locks.
 const SOCKET_STORE_LOCK: &str = "listeners.lock";
+const HEAP_TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs the daemon until it gets a stop signal. Containers keep running without it.
 pub async fn run(mut config: Config) -> anyhow::Result<()> {
@@ -40,6 +43,7 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     tasks.spawn_until_stopped(inherited.reap_children());
     tasks.start_maintenance(&config, &daemon)?;
     tasks.start_servers(&config, assembly, &mut listeners).await;
+    tasks.spawn_until_stopped(reduce_resident_memory());
     tracing::info!(data_root = %config.data_root.display(), listen = ?config.api.listen, config_file = ?config.file, "ready");
     service_manager::notify_ready();
     let reexec = tokio::select! {
@@ -56,6 +60,15 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     match reexec.filter(|_| !is_stopped) {
         Some(reexec) => reexec.exec(daemon.updater.path(), &listeners.activated),
         None => Ok(()),
+    }
+}
+
+/// Releases what only the start has needed, and later what peaks of load leave behind.
+async fn reduce_resident_memory() {
+    let _registration = resident_memory::disable_fault_around()
+        .inspect_err(|error| tracing::debug!(%error, "unused code of the binary stays mapped"));
+    while tokio::task::spawn_blocking(resident_memory::trim_heap).await.is_ok() {
+        tokio::time::sleep(HEAP_TRIM_INTERVAL).await;
     }
 }
 

@@ -46,7 +46,20 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
     ),
     // `image` uses it for errno values, `privilege` for system call numbers. Its functions are unsafe, which another
     // rule excludes.
-    (&["libc"], &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "simulation"]),
+    (
+        &["libc"],
+        &[
+            "cgroup",
+            "privilege",
+            "shim",
+            "archive",
+            "netlink",
+            "network",
+            "image",
+            "resident-memory",
+            "simulation",
+        ],
+    ),
     (&["rtnetlink"], &["netlink"]),
     (
         &["reqwest"],
