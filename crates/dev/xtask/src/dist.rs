@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use crate::{program, workspace};
@@ -48,8 +48,7 @@ pub fn run(arguments: Arguments) -> Result<PathBuf> {
     let size =
         std::fs::metadata(&path).with_context(|| format!("read the size of {}", path.display()))?.len();
     if size > SIZE_MAX_BYTES && !arguments.quick {
-        // The benchmarks report this limit too. It must not keep users from building.
-        eprintln!("warning: {} has {size} bytes, above the limit of {SIZE_MAX_BYTES}", path.display());
+        bail!("{} has {size} bytes, above the limit of {SIZE_MAX_BYTES}", path.display());
     }
     eprintln!("static binary, {:.1} MiB:", size as f64 / f64::from(1 << 20));
     println!("{}", path.display());
