@@ -49,6 +49,9 @@ pub enum Removal {
     OnlyStopped,
     /// Kills the container first.
     Forced,
+    /// Like `Forced`, but does not wait for the unmount of an exited container's root file system, in which overlayfs
+    /// syncs the whole file system of the data root. The ID must not be used again.
+    Lazy,
 }
 
 /// A handle to all containers of a root directory, which can be cloned cheaply.
@@ -150,7 +153,7 @@ impl Containers {
     /// Removes the container with its writable layer and log.
     ///
     /// When this returns, the processes, mounts and cgroups are gone and the ID can be reused. The files are deleted
-    /// in the background.
+    /// in the background. [`Removal::Lazy`] returns earlier.
     pub async fn remove(&self, id: &str, removal: Removal) -> Result<(), Error> {
         let entry = match self.entry(id) {
             Err(Error::Unreadable { .. }) => Arc::new(self.entry_without_record(id).await),
@@ -161,7 +164,7 @@ impl Containers {
             return Err(Error::Running { id: id.to_owned() });
         }
         let this = self.clone();
-        join_result(tokio::spawn(async move { this.remove_inner(&entry).await }).await)
+        join_result(tokio::spawn(async move { this.remove_inner(&entry, removal).await }).await)
     }
 
     /// Returns the options of the host.
@@ -246,11 +249,20 @@ impl Containers {
         timeout(EXIT_TIMEOUT, entry.wait_exit()).await.unwrap_or_else(|_| Err(entry.stuck()))
     }
 
-    async fn remove_inner(&self, entry: &ContainerEntry) -> Result<(), Error> {
-        if entry.calls().is_some() {
-            self.signal_unless_ended(entry, Signal::KILL).await?;
+    async fn remove_inner(&self, entry: &ContainerEntry, removal: Removal) -> Result<(), Error> {
+        let has_exited = matches!(*entry.state.phase.borrow(), Phase::Exited(_));
+        if has_exited && removal == Removal::Lazy {
+            entry.wait_shim_disconnect().await?;
+            // The monitor reaps the shim only while its queue has a sender.
+            if let Some(calls) = entry.calls() {
+                tokio::spawn(async move { calls.closed().await });
+            }
+        } else {
+            if entry.calls().is_some() {
+                self.signal_unless_ended(entry, Signal::KILL).await?;
+            }
+            entry.wait_shim_exit().await?;
         }
-        entry.wait_shim_exit().await?;
         self.table().remove(&entry.id);
         self.unreadable_table().remove(&entry.id);
         self.discard(entry.paths.clone(), entry.cgroup.clone()).await;

@@ -55,6 +55,7 @@ impl ContainerEntry {
             phase: watch::Sender::new(phase),
             log: watch::Sender::new(0),
             execs: watch::Sender::new(0),
+            is_connected: watch::Sender::new(false),
         };
         let (id, spec) = (spec.id.clone(), Mutex::new(Arc::new(spec)));
         ContainerEntry {
@@ -91,6 +92,7 @@ impl ContainerEntry {
     pub(crate) fn monitor_shim(&self, connection: ShimConnection) {
         let (sender, calls) = mpsc::channel(CALLS_MAX);
         *self.calls.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
+        self.state.is_connected.send_replace(true);
         let (state, paths, cgroup) = (self.state.clone(), self.paths.clone(), self.cgroup.clone());
         tokio::spawn(ShimMonitor { connection, calls, state, paths, cgroup }.run());
     }
@@ -143,6 +145,13 @@ impl ContainerEntry {
             None => Ok(()),
             Some(calls) => timeout(EXIT_TIMEOUT, calls.closed()).await.map_err(|_| self.stuck()),
         }
+    }
+
+    /// Waits until the shim has cleaned up. The kernel may still be removing its mounts.
+    pub(crate) async fn wait_shim_disconnect(&self) -> Result<(), Error> {
+        let mut is_connected = self.state.is_connected.subscribe();
+        let disconnected = is_connected.wait_for(|is_connected| !is_connected);
+        timeout(EXIT_TIMEOUT, disconnected).await.map(drop).map_err(|_| self.stuck())
     }
 
     pub(crate) async fn read_log(&self, query: LogQuery, sender: mpsc::Sender<LogLine>) {

@@ -29,6 +29,8 @@ pub(crate) struct ContainerState {
     pub log: watch::Sender<u64>,
     /// Incremented when the status of an exec process has changed.
     pub execs: watch::Sender<u64>,
+    /// `true` until the shim closes its connection, which is its last action.
+    pub is_connected: watch::Sender<bool>,
 }
 
 /// A connection to a running shim.
@@ -123,7 +125,10 @@ impl ShimMonitor {
                         pending_replies.push_back(Some(reply));
                     }
                 }
-                Event::Line(Ok(0) | Err(_)) => is_open = false,
+                Event::Line(Ok(0) | Err(_)) => {
+                    is_open = false;
+                    self.state.is_connected.send_replace(false);
+                }
                 Event::Line(Ok(_)) => {
                     if let Ok(message) = serde_json::from_slice(&line) {
                         self.handle(message, &mut pending_replies).await;
@@ -169,6 +174,7 @@ impl ShimMonitor {
 
     /// Reaps the shim and determines the exit status of the container.
     async fn close(mut self) {
+        self.state.is_connected.send_replace(false);
         if let Some(mut child) = self.connection.child.take()
             && let Err(error) = child.wait()
         {
@@ -215,6 +221,8 @@ pub(crate) fn determine_exit(paths: &ContainerPaths, cgroup: &std::path::Path) -
 pub(crate) fn write_missing_exit(paths: &ContainerPaths, exit: &Exit) {
     if paths.read_exit().is_none()
         && let Err(error) = paths.write_exit(exit)
+        // The container has been removed.
+        && error.kind() != io::ErrorKind::NotFound
     {
         tracing::warn!(%error, "write {}", paths.exit().display());
     }

@@ -114,7 +114,10 @@ impl Engine {
     async fn create_resources(&self, entry: &ContainerEntry, image: &Image) -> Result<(), Error> {
         let record = entry.record().clone();
         self.pin_images(&record)?;
-        self.records().write(&record)?;
+        // Recovery removes a new container without a record, but would not find its anonymous volumes.
+        if !record.mounts.is_empty() {
+            self.records().write(&record)?;
+        }
         let volumes =
             self.volume_service().prepare_mounts(record.mounts.clone(), creation_user(&record.id)).await?;
         let spec = build_stopped_spec(&record, image, &SpecMounts::Omitted)?;

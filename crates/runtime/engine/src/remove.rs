@@ -121,8 +121,14 @@ impl Engine {
     pub(crate) async fn remove_exited(&self, entry: &Arc<ContainerEntry>) {
         let options = RemoveOptions { volumes: true, ..RemoveOptions::default() };
         let Ok(previous) = self.mark_removing(entry, options) else { return };
-        self.records().update(entry, |record| record.stage = Stage::Removing { with_volumes: true });
-        if let Err(error) = self.delete(entry, true, Removal::Forced).await {
+        // Without mounts, no data outlives the container, and recovery completes its removal at any stage.
+        let removal = if entry.record().mounts.is_empty() {
+            Removal::Lazy
+        } else {
+            self.records().update(entry, |record| record.stage = Stage::Removing { with_volumes: true });
+            Removal::Forced
+        };
+        if let Err(error) = self.delete(entry, true, removal).await {
             tracing::warn!(container = entry.id.as_str(), %error, "failed to remove an exited container");
             self.revert_removal(entry, &previous);
         }

@@ -1,5 +1,6 @@
 //! Starting containers: building the runtime specification, and acquiring volumes, networks and ports.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -132,8 +133,12 @@ impl Engine {
         let image = self.find_image(&record.image_id)?;
         let mut settings = spec::HostSettings::parse(config)?;
         let device_edits = self.device_edits(&settings).await?;
-        let (engine, owned_record) = (self.clone(), record.clone());
-        let volumes = run_blocking(move || engine.volume_service().acquire(&owned_record)).await?;
+        let volumes = if record.mounts.is_empty() {
+            BTreeMap::new()
+        } else {
+            let (engine, record) = (self.clone(), record.clone());
+            run_blocking(move || engine.volume_service().acquire(&record)).await?
+        };
         let host = self.host_files().await;
         let images = self.mounted_image_layers(record)?;
         let (linked_config, linked_hosts) = self.apply_bridge_links(record).await?;

@@ -247,6 +247,9 @@ impl VolumeService {
 
     /// Fails unless this host has each of these volumes with its id.
     pub async fn check_bound_volumes(&self, ids: BTreeMap<String, VolumeId>) -> Result<(), Error> {
+        if ids.is_empty() {
+            return Ok(());
+        }
         let volumes = self.volumes.clone();
         Ok(run_blocking(move || ids.iter().try_for_each(|(name, id)| volumes.check_bound_copy(name, *id)))
             .await?)
@@ -259,6 +262,9 @@ impl VolumeService {
         mounts: Vec<Mount>,
         user: String,
     ) -> Result<BTreeMap<String, PathBuf>, Error> {
+        if mounts.is_empty() {
+            return Ok(BTreeMap::new());
+        }
         let service = self.clone();
         run_blocking(move || {
             let mut volume_dirs = BTreeMap::new();
