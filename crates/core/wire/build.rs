@@ -35,6 +35,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?;
     tonic_prost_build::configure()
         .bytes(".")
+        .codec_path("crate::codec::SmallBufferCodec")
         // Ordered maps, so that equal objects have equal encodings.
         .btree_map(".")
         // Boxed, so that a batch of tasks does not need the memory of as many services.

@@ -12,6 +12,7 @@
 //! It never opens a connection and never decides anything.
 
 pub mod assignment;
+mod codec;
 mod convert;
 pub mod entry;
 mod error;
