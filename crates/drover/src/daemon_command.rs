@@ -65,8 +65,6 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
 
 /// Releases what only the start has needed, and later what peaks of load leave behind.
 async fn reduce_resident_memory() {
-    let _registration = resident_memory::disable_fault_around()
-        .inspect_err(|error| tracing::debug!(%error, "unused code of the binary stays mapped"));
     while tokio::task::spawn_blocking(resident_memory::trim_heap).await.is_ok() {
         tokio::time::sleep(HEAP_TRIM_INTERVAL).await;
     }
