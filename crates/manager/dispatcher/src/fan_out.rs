@@ -1,6 +1,7 @@
 //! The loop that computes assignments for all sessions of this manager, and wakes only those that they concern.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::NodeId;
 use store::View;
@@ -10,12 +11,14 @@ use wire::pb;
 
 use crate::applied_index::AppliedIndexes;
 use crate::assignment::{ManagerAddresses, Publisher, Update};
-use crate::pacing::Pacing;
+use crate::pacing::{self, Pacing};
 use crate::progress::SessionId;
 use crate::session;
 
 /// The number of events that a session may lag behind. Beyond it, its subscription ends.
 const EVENT_QUEUE_CAPACITY: usize = 256;
+/// The interval at which accumulating joins are checked for other changes.
+const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a session has to pass on to its agent, in this order.
 #[derive(Debug)]
@@ -94,11 +97,13 @@ impl FanOut {
         mut managers: watch::Receiver<ManagerAddresses>,
     ) {
         let mut pacing = Pacing::new(Instant::now());
+        let mut joins_due_at = Instant::now();
         loop {
             let view = views.borrow_and_update().clone();
             let addresses = managers.borrow_and_update().clone();
             let messages = self.round(view, addresses);
             let pause = pacing.record(messages, self.sessions.len(), Instant::now());
+            joins_due_at = joins_due_at.max(Instant::now() + pacing::join_pause(messages));
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
@@ -107,7 +112,18 @@ impl FanOut {
                 changed = managers.changed() => if changed.is_err() { return },
                 Some(request) = self.requests.recv() => self.waiting.push(request),
             }
+            while Instant::now() + JOIN_CHECK_INTERVAL < joins_due_at && self.has_only_joins(&views) {
+                tokio::time::sleep(JOIN_CHECK_INTERVAL).await;
+            }
         }
+    }
+
+    /// Returns `true` if no node with tasks waits for a response, and no change but joins for its publication.
+    fn has_only_joins(&mut self, views: &watch::Receiver<View>) -> bool {
+        self.waiting.extend(std::iter::from_fn(|| self.requests.try_recv().ok()));
+        let view = views.borrow().clone();
+        self.waiting.iter().all(|request| view.tasks_on_node(request.session.node).next().is_none())
+            && pacing::has_only_joins(self.publisher.view(), &view)
     }
 
     /// Publishes a state, answers the requests that it satisfies, and returns the number of differences sent.

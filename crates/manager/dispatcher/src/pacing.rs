@@ -5,14 +5,19 @@
 
 use std::time::Duration;
 
+use model::{Node, NodeState};
+use store::{Difference, Object, View};
 use tokio::time::Instant;
 
 /// The inverse of the sustained rate.
-const MESSAGE_INTERVAL: Duration = Duration::from_micros(500);
+const MESSAGE_INTERVAL: Duration = Duration::from_millis(1);
 /// The messages per session that the bucket holds. A new replica of a published service needs two.
 const BURST_PER_SESSION: usize = 3;
 /// Bounds the delay of assignments and leases on a manager with thousands of sessions.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The interval of messages, and the longest pause, while the only changes are joins. Each join concerns all nodes.
+const JOIN_MESSAGE_INTERVAL: Duration = Duration::from_millis(8);
+const JOIN_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct Pacing {
     /// The time at which the bucket is full again.
@@ -33,13 +38,50 @@ impl Pacing {
     }
 }
 
+/// Returns the time for which joins accumulate after a round with this many messages.
+pub(crate) fn join_pause(messages: usize) -> Duration {
+    (JOIN_MESSAGE_INTERVAL * u32::try_from(messages).unwrap_or(u32::MAX)).min(JOIN_PAUSE_MAX)
+}
+
+/// Returns `true` if two views differ, and only in nodes that are joining.
+pub(crate) fn has_only_joins(before: &View, after: &View) -> bool {
+    let is_joining = |node: &Node| {
+        node.status.state == NodeState::Unknown || node.number.is_none() || node.description.is_none()
+    };
+    let is_join = |difference: &Difference| match difference.sides() {
+        (None, Some(Object::Node(_))) => true,
+        (Some(Object::Node(old)), Some(_)) => is_joining(old),
+        (_, _) => false,
+    };
+    if before.has_same_nodes(after) || before.task_count() != after.task_count() {
+        return false;
+    }
+    store::differences(before, after).iter().all(is_join)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn bursts_pass_and_sustained_broadcasts_wait_for_at_most_a_second() {
-        for (sessions, pause_ms) in [(4, 2), (1000, 500), (10_000, 1000)] {
+    fn removal_of_a_node_does_not_wait_for_joins() {
+        let before = testkit::notation::parse("node a");
+        let mut after = before.clone();
+        for name in ["b", "c"] {
+            after.apply_unchecked(&store::Change::Put(testkit::notation::node(name).into()));
+        }
+        assert!(has_only_joins(&before, &after));
+
+        after.apply_unchecked(&store::Change::Delete(
+            before.node_ids().next().unwrap().into(),
+            model::Version(0),
+        ));
+        assert!(!has_only_joins(&before, &after));
+    }
+
+    #[test]
+    fn bursts_pass_and_sustained_broadcasts_wait_for_at_most_two_seconds() {
+        for (sessions, pause_ms) in [(4, 4), (1000, 1000), (10_000, 2000)] {
             let mut now = Instant::now();
             let mut pacing = Pacing::new(now);
             let pauses = [(); 6].map(|()| {
@@ -49,7 +91,7 @@ mod tests {
             });
 
             assert_eq!(pauses, [0, 0, 0, pause_ms, pause_ms, pause_ms]);
-            assert_eq!(pacing.record(sessions, sessions, now + Duration::from_secs(20)), Duration::ZERO);
+            assert_eq!(pacing.record(sessions, sessions, now + Duration::from_secs(40)), Duration::ZERO);
         }
     }
 }
