@@ -21,7 +21,7 @@ impl FrameReader {
             }
             let missing = needed_bytes(&self.partial) - self.partial.len();
             let (part, rest) = chunk.split_at(missing.min(chunk.len()));
-            self.partial.reserve_exact(missing);
+            self.partial.reserve_exact(needed_bytes(&self.partial).next_power_of_two() - self.partial.len());
             self.partial.extend_from_slice(part);
             chunk = rest;
             if self.partial.len() == needed_bytes(&self.partial) {

@@ -97,6 +97,9 @@ impl<'a> Session<'a> {
                 due = heartbeats.tick() => self.send_heartbeat(due),
             }
             let (mut node, now) = (self.node.lock(), now());
+            if let Some(period) = node.heartbeat_period.filter(|period| *period != heartbeats.period()) {
+                heartbeats = tokio::time::interval(period);
+            }
             while let Ok(slot) = self.outbox.try_reserve()
                 && let Some(message) = node.next_message(now)
             {

@@ -58,7 +58,13 @@ fn join_small(parts: EncodedMessage) -> impl Iterator<Item = Bytes> {
             size += part.len();
             group.push(part);
         }
-        if group.len() == 1 { group.pop() } else { Some(group.concat().into()) }
+        if group.len() == 1 {
+            return group.pop();
+        }
+        // glibc searches free blocks of many different sizes linearly.
+        let mut joined = Vec::with_capacity(size.next_power_of_two());
+        group.iter().for_each(|part| joined.extend_from_slice(part));
+        Some(joined.into())
     })
 }
 

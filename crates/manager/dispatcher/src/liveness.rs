@@ -14,8 +14,10 @@ const MISSED_HEARTBEATS_MAX: u32 = 3;
 const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
 /// The further time for that: an agent notices the failure after a stall, and then opens a session.
 const FAILOVER_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
-/// The further time for each full hundred nodes, which may all reconnect at once.
-const FAILOVER_TIME_PER_100_NODES: Duration = Duration::from_millis(200);
+/// For each such number of nodes, the shortest heartbeat period is a second longer.
+const NODES_PER_PERIOD_STEP: usize = 500;
+/// The end of these steps, which is the default period of Swarm.
+const SCALED_PERIOD_MAX: Duration = Duration::from_secs(5);
 /// The usual delay of a heartbeat from a distant node: it waits for the previous call to the leader, and a retransmission.
 const DELAY_ROUND_TRIPS: u32 = 3;
 /// The time that a new node has for its first heartbeat. Its distance is not known before.
@@ -95,8 +97,7 @@ impl Liveness {
 
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
-        let period = view.cluster().map_or(Duration::from_secs(1), |cluster| cluster.spec.heartbeat_period);
-        let period = self.effective_period(period.max(PERIOD_MIN), now);
+        let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
         let new_nodes =
             view.nodes().filter(|node| node.status.state == NodeState::Unknown && node.description.is_none());
         self.admitted_at =
@@ -105,11 +106,9 @@ impl Liveness {
             .nodes()
             .filter_map(|node| Some((node.id, self.manager_silence(node, period, now)?)))
             .collect();
-        let reconnect_time = FAILOVER_TIME_PER_100_NODES * (view.node_count() / 100) as u32;
         let changed_nodes = view.nodes().filter_map(|node| {
-            let failover_timeout = period * MISSED_HEARTBEATS_MAX_FAILOVER
-                + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS
-                + reconnect_time;
+            let failover_timeout =
+                period * MISSED_HEARTBEATS_MAX_FAILOVER + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
             let is_failover = !self.last_heartbeats.contains_key(&node.id)
                 || silent_managers
                     .iter()
@@ -170,6 +169,16 @@ impl Liveness {
         node.status.state = state;
         node.status.message = message;
         Some(node)
+    }
+}
+
+/// Returns the period at which nodes send heartbeats. A large cluster raises the configured one, since heartbeats would
+/// otherwise be most of the load of its managers.
+pub(crate) fn heartbeat_period(view: &View) -> Duration {
+    let configured = view.cluster().map_or(PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
+    match view.node_count() / NODES_PER_PERIOD_STEP {
+        0 => configured,
+        steps => configured.max(Duration::from_secs(1 + steps as u64).min(SCALED_PERIOD_MAX)),
     }
 }
 
@@ -247,13 +256,17 @@ mod tests {
     }
 
     #[test]
-    fn nodes_of_a_large_cluster_get_more_time_to_reach_a_new_leader() {
-        let view = testkit::notation::parse(
-            &(0..1000).map(|number| format!("node n{number}\n")).collect::<String>(),
-        );
-        let mut liveness = Liveness::new(Timestamp(0));
+    fn heartbeat_period_and_timeouts_grow_with_the_cluster() {
+        for (nodes, seconds) in [(499, 1), (500, 2), (2500, 5)] {
+            let view = testkit::notation::parse(
+                &(0..nodes).map(|number| format!("node n{number}\n")).collect::<String>(),
+            );
+            let mut liveness = Liveness::new(Timestamp(0));
+            let down =
+                [6, 7].map(|periods| liveness.changes(&view, Timestamp(periods * seconds * SECOND)).len());
 
-        assert_eq!([8, 9].map(|now| liveness.changes(&view, Timestamp(now * SECOND)).len()), [0, 1000]);
+            assert_eq!((heartbeat_period(&view).as_secs(), down), (seconds as u64, [0, nodes]));
+        }
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! The session of an agent with this manager.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use consensus::Proposer;
 use model::{NodeId, NodeState, TaskId, TaskStatus};
@@ -18,6 +17,7 @@ use crate::encoded_response::EncodedMessage;
 use crate::fan_out::{Event, FanOutHandle};
 use crate::heartbeats::HeartbeatSender;
 use crate::hello::{self, Hello};
+use crate::liveness::heartbeat_period;
 use crate::progress::SessionId;
 use crate::report_batcher::{self, Report, ReportSender};
 use crate::report_digests::ReportDigests;
@@ -250,7 +250,7 @@ fn removed() -> Status {
 /// Returns the welcome message, which is sent at the start of a session and after each change of its content.
 pub(crate) fn welcome(node: NodeId, view: &View) -> pb::Welcome {
     let cluster = view.cluster();
-    let period = cluster.map_or(Duration::from_secs(1), |cluster| cluster.spec.heartbeat_period);
+    let period = heartbeat_period(view);
     let role = view.node(node).map_or("", |node| node.role.as_str());
     pb::Welcome {
         node_id: node.to_string(),

@@ -11,6 +11,7 @@ use super::index::Index;
 use super::own_items::{is_equivalent, task_keys};
 use super::snapshot::{Snapshot, ingress_ports, is_active, is_assigned, networks_of};
 use super::topic::Topic;
+use crate::liveness::heartbeat_period;
 
 pub(super) type Keys = BTreeSet<ItemKey>;
 
@@ -26,6 +27,8 @@ pub(super) struct ChangedKeys {
     pub networks: BTreeSet<NetworkId>,
     /// Nodes whose topics may differ.
     pub subscriptions: BTreeSet<NodeId>,
+    /// The networks of new tasks, which only add topics.
+    pub added_topics: BTreeMap<NodeId, Vec<Topic>>,
     /// The settings of any node may differ.
     pub has_node_settings: bool,
 }
@@ -83,7 +86,7 @@ impl<'a> Collector<'a> {
         self.keys.proxies.extend(dependents.into_iter().map(ItemKey::Routes));
         for object in [old, new].into_iter().flatten() {
             match object {
-                Object::Task(task) => self.add_task(task),
+                Object::Task(task) => self.add_task(task, old.is_none()),
                 // A new one comes with its first task on a node.
                 Object::TaskTemplate(_) if old.is_none() => {}
                 Object::TaskTemplate(template) => {
@@ -108,13 +111,16 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn add_task(&mut self, task: &Task) {
+    fn add_task(&mut self, task: &Task, is_new: bool) {
         self.keys.add_endpoints(task);
         let Some(node) = task.node else { return };
         let keys = [self.before, self.after].into_iter().flat_map(|side| task_keys(&side.view, task));
         self.keys.of_node(node).extend(keys);
         let ingress = self.after.view.ingress_network().map(|network| network.id);
-        if task.addresses.iter().any(|address| Some(address.network) != ingress) {
+        if is_new && is_active(task) {
+            let topics = task.addresses.iter().map(|address| Topic::Network(address.network));
+            self.keys.added_topics.entry(node).or_default().extend(topics);
+        } else if task.addresses.iter().any(|address| Some(address.network) != ingress) {
             self.keys.subscriptions.insert(node);
         }
     }
@@ -157,6 +163,7 @@ impl<'a> Collector<'a> {
 
     fn finish(self) -> ChangedKeys {
         let Self { before, after, index: _, mut keys, has_secrets, changed_volumes } = self;
+        keys.has_node_settings |= heartbeat_period(&before.view) != heartbeat_period(&after.view);
         if has_secrets {
             let services = after
                 .view

@@ -13,6 +13,8 @@ use super::{data_path, routes, volumes};
 
 /// From the minimum MTU of IPv4 to the largest one that devices support.
 const MTU_RANGE: std::ops::RangeInclusive<u32> = 576..=65_000;
+/// The tasks of a service that are visited before those of a node, each of which takes a lookup.
+const SERVICE_SCAN_MAX: usize = 128;
 
 pub(super) struct OwnItems<'a> {
     snapshot: &'a Snapshot,
@@ -103,9 +105,12 @@ impl<'a> OwnItems<'a> {
     fn uses_template(&self, id: TaskTemplateId) -> bool {
         let view = &self.snapshot.view;
         let is_user = |task: &Task| task.template_id() == id && self.has_task(task);
+        let mut of_service = view.tasks_of_service(id.service);
         // Such a task is in both lists, so the search can end with the shorter one.
-        let mut pairs = view.tasks_of_service(id.service).zip(view.tasks_on_node(self.node));
-        pairs.any(|(of_service, on_node)| is_user(of_service) || is_user(on_node))
+        of_service.by_ref().take(SERVICE_SCAN_MAX).any(|task| is_user(task))
+            || of_service
+                .zip(view.tasks_on_node(self.node))
+                .any(|(of_service, on_node)| is_user(of_service) || is_user(on_node))
     }
 
     /// Returns the secrets and configs of the node's tasks, except ended ones.

@@ -122,9 +122,14 @@ impl Publisher {
             keys.subscriptions.extend(self.subscriptions.keys());
         }
         let mut former_topics = BTreeMap::new();
-        for node in std::mem::take(&mut keys.subscriptions) {
+        let nodes: BTreeSet<_> = keys.subscriptions.iter().chain(keys.added_topics.keys()).copied().collect();
+        for node in nodes {
             let Some(topics) = self.subscriptions.get_mut(&node) else { continue };
-            let former = std::mem::replace(topics, self.snapshot.topics(node));
+            let latest = match keys.added_topics.get(&node).filter(|_| !keys.subscriptions.contains(&node)) {
+                Some(added) => topics.iter().chain(added).copied().collect(),
+                None => self.snapshot.topics(node),
+            };
+            let former = std::mem::replace(topics, latest);
             if former != *topics {
                 let networks = former.symmetric_difference(topics).filter_map(|topic| topic.network());
                 keys.of_node(node).extend(networks.map(ItemKey::Network));
