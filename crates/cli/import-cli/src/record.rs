@@ -42,7 +42,7 @@ impl Record {
 pub enum Start {
     Update(Value),
     /// The last update, which lets replicas leave their volumes. It is due once this many tasks keep running.
-    Release(Value, u64),
+    RemoveConstraints(Value, u64),
     Wait,
     /// Constraints cannot direct this slot to the node with this Swarm id.
     Ambiguous(u64, String),
@@ -149,7 +149,7 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
             labels.remove(IMPORT_STATE.name);
         }
         let is_monitored = !volumes.is_empty() && expected > 0;
-        return Ok(if is_monitored { Start::Release(spec, expected) } else { Start::Update(spec) });
+        return Ok(if is_monitored { Start::RemoveConstraints(spec, expected) } else { Start::Update(spec) });
     };
     if tasks.assigned < current {
         return Ok(Start::Wait);

@@ -30,7 +30,7 @@ fn next(spec: &Value, assigned: u64, ready: u64, nodes: &[&str]) -> Start {
 
 fn updated(spec: &Value, tasks: u64) -> Value {
     match next(spec, tasks, tasks, &NODES) {
-        Start::Update(spec) | Start::Release(spec, _) => spec,
+        Start::Update(spec) | Start::RemoveConstraints(spec, _) => spec,
         other => panic!("{other:?}"),
     }
 }
@@ -104,5 +104,5 @@ fn volume_that_all_nodes_have_does_not_hide_that_of_a_slot() {
 fn constraints_of_a_replica_with_a_volume_are_removed_only_after_monitoring() {
     let started = updated(&stopped(&["a"]), 0);
 
-    assert_eq!(next(&started, 1, 1, &NODES), Start::Release(replicated(1), 1));
+    assert_eq!(next(&started, 1, 1, &NODES), Start::RemoveConstraints(replicated(1), 1));
 }

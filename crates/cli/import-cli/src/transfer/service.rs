@@ -94,7 +94,7 @@ impl Transfer<'_> {
                     }
                     self.update(swarm, &spec).await?;
                 }
-                Start::Release(spec, expected) => started.push((swarm, spec, expected)),
+                Start::RemoveConstraints(spec, expected) => started.push((swarm, spec, expected)),
                 Start::Wait => awaited = awaited.or_else(|| Some(awaited_start(swarm, "Swarm"))),
                 Start::Ambiguous(slot, node) => {
                     awaited = Some(format!(
@@ -108,13 +108,14 @@ impl Transfer<'_> {
         }
         // Monitoring comes last, so that it delays the start of no other service.
         if started.len() == services.len() {
-            return self.release_stable(context, &started).await;
+            return self.remove_constraints_if_stable(context, &started).await;
         }
         Ok(awaited)
     }
 
-    /// Applies each [`Start::Release`] whose tasks outlast the monitoring period. Returns what another one waits for.
-    async fn release_stable(
+    /// Applies each [`Start::RemoveConstraints`] whose tasks outlast the monitoring period.
+    /// Returns what another one waits for.
+    async fn remove_constraints_if_stable(
         &self,
         context: &mut Context,
         started: &[(&ServiceState, Value, u64)],
