@@ -98,8 +98,7 @@ impl Liveness {
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
-        let new_nodes =
-            view.nodes().filter(|node| node.status.state == NodeState::Unknown && node.description.is_none());
+        let new_nodes = view.nodes().filter(|node| is_new(node));
         self.admitted_at =
             new_nodes.map(|node| (node.id, *self.admitted_at.get(&node.id).unwrap_or(&now))).collect();
         let silent_managers: Vec<(NodeId, Duration)> = view
@@ -180,6 +179,12 @@ pub(crate) fn heartbeat_period(view: &View) -> Duration {
         0 => configured,
         steps => configured.max(Duration::from_secs(1 + steps as u64).min(SCALED_PERIOD_MAX)),
     }
+}
+
+/// Returns `true` if no leader has had a heartbeat of the node. Its description can be stored before a follower has forwarded
+/// the first one. A node from a backup is `Unknown` as well, but with a message.
+fn is_new(node: &Node) -> bool {
+    node.status.state == NodeState::Unknown && node.status.message.is_empty()
 }
 
 /// Returns `true` if the node is down and was not written since. A user who changes one of its labels still expects
@@ -267,6 +272,16 @@ mod tests {
 
             assert_eq!((heartbeat_period(&view).as_secs(), down), (seconds as u64, [0, nodes]));
         }
+    }
+
+    #[test]
+    fn new_node_whose_description_precedes_its_first_heartbeat_is_not_down() {
+        let view = testkit::notation::parse("node a unknown");
+        let mut liveness = Liveness::new(Timestamp(0));
+        let down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
+
+        assert!(view.nodes().all(|node| node.description.is_some()));
+        assert_eq!([100, 130, 131].map(down_at), [0, 0, 1]);
     }
 
     #[test]
