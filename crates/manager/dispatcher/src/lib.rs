@@ -33,5 +33,5 @@ mod stream_broker;
 pub use assignment::ManagerAddresses;
 pub use dispatcher::{Dispatcher, LogOptions};
 pub use encoded_response::EncodedResponses;
-pub use liveness::Liveness;
+pub use liveness::{Liveness, heartbeat_period};
 pub use stream_broker::ConnectError;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use identity::Latency;
-use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
+use model::{FormatVersion, Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 
 /// The number of missed heartbeats after which a node is down.
@@ -173,10 +173,14 @@ impl Liveness {
 
 /// Returns the period at which nodes send heartbeats. A large cluster raises the configured one, since heartbeats would
 /// otherwise be most of the load of its managers.
-pub(crate) fn heartbeat_period(view: &View) -> Duration {
+pub fn heartbeat_period(view: &View) -> Duration {
     let configured = view.cluster().map_or(PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
+    let is_older =
+        |manager: &Node| manager.format_version().is_some_and(|version| version < FormatVersion::V4);
     match view.node_count() / NODES_PER_PERIOD_STEP {
         0 => configured,
+        // As the leader, it would expect the configured period.
+        _ if view.managers().any(|manager| is_older(manager)) => configured,
         steps => configured.max(Duration::from_secs(1 + steps as u64).min(SCALED_PERIOD_MAX)),
     }
 }
@@ -272,6 +276,14 @@ mod tests {
 
             assert_eq!((heartbeat_period(&view).as_secs(), down), (seconds as u64, [0, nodes]));
         }
+    }
+
+    #[test]
+    fn heartbeat_period_grows_only_after_the_upgrade_of_all_managers() {
+        let workers: String = (0..500).map(|number| format!("node n{number}\n")).collect();
+        let view = |version| testkit::notation::parse(&format!("{workers}node m manager format={version}"));
+
+        assert_eq!([3, 4].map(|version| heartbeat_period(&view(version)).as_secs()), [1, 2]);
     }
 
     #[test]

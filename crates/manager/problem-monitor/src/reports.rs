@@ -75,8 +75,7 @@ impl ReportCache {
 
 /// Returns the time for which a report counts without a heartbeat that confirms it.
 pub(crate) fn validity(view: &View) -> Duration {
-    let period = view.cluster().map(|cluster| cluster.spec.heartbeat_period).unwrap_or_default();
-    period.max(Duration::from_secs(1)).saturating_mul(VALID_PERIODS)
+    dispatcher::heartbeat_period(view).max(Duration::from_secs(1)).saturating_mul(VALID_PERIODS)
 }
 
 #[cfg(test)]
@@ -84,6 +83,13 @@ mod tests {
     use testkit::notation::{node, parse};
 
     use super::*;
+
+    #[test]
+    fn reports_stay_valid_for_longer_with_the_heartbeat_period_of_a_large_cluster() {
+        let view = |nodes| parse(&(0..nodes).map(|number| format!("node n{number}\n")).collect::<String>());
+
+        assert_eq!([1, 500].map(|nodes| validity(&view(nodes)).as_secs()), [10, 20]);
+    }
 
     #[test]
     fn only_changed_reports_are_fetched() {
