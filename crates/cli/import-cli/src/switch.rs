@@ -1,5 +1,6 @@
 //! `swarm import switch`
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
@@ -18,21 +19,6 @@ use crate::{plan, prepare};
 /// The number of plans after which a switch gives up on a group that keeps changing.
 const PLANS_MAX: u32 = 30;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// The number of plans that a switch has made.
-#[derive(Default)]
-struct PlanCount(u32);
-
-impl PlanCount {
-    fn increment(&mut self) -> Result<()> {
-        ensure!(
-            self.0 < PLANS_MAX,
-            "the group keeps changing in Swarm, or the state on this manager is outdated; nothing was stopped"
-        );
-        self.0 += 1;
-        Ok(())
-    }
-}
 
 /// Arguments of `swarm import switch`.
 #[derive(Debug, Args)]
@@ -67,10 +53,9 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -> Result<()> {
     let options = Options { completed_jobs: arguments.completed_jobs };
     let goal = if arguments.overlap { Goal::Overlap } else { Goal::Switch };
-    let (mut prepared, mut plans) = (None, PlanCount::default());
+    let mut prepared = None;
     // Copying images may take minutes, in which Swarm can move tasks or be deployed to.
-    loop {
-        plans.increment()?;
+    retry_while_changing(&arguments.transfer.group, async || {
         let state = source.read().await?;
         let plan = plan::load(context, &state, options).await?;
         let transfer = Transfer::new(source.require_docker()?, &plan, goal, &arguments.transfer)?;
@@ -86,7 +71,7 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
         if let Some(service) = services.iter().find(|service| !is_planned(service)) {
             report(context, &format!("{} has changed in Swarm: planning again", service.planned.name));
             tokio::time::sleep(RETRY_DELAY).await;
-            continue;
+            return Ok(ControlFlow::Continue(()));
         }
         services.iter().try_for_each(check_no_running_job)?;
         let is_complete = |service: &Observation| {
@@ -107,13 +92,31 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
             if prepared != specs {
                 prepare::run_for_group(context, &state, options, &arguments.transfer.group).await?;
                 prepared = specs;
-                continue;
+                return Ok(ControlFlow::Continue(()));
             }
         }
         let volumes = transfer.movable_volumes(context, &services).await?;
         transfer.run(context, &services, &volumes).await?;
-        return transfer.report_result(context).await;
+        transfer.report_result(context).await.map(ControlFlow::Break)
+    })
+    .await
+}
+
+/// Repeats an attempt to switch a group while it asks for a new plan.
+async fn retry_while_changing(
+    group: &str,
+    mut attempt: impl AsyncFnMut() -> Result<ControlFlow<()>>,
+) -> Result<()> {
+    for _ in 0..PLANS_MAX {
+        if attempt().await?.is_break() {
+            return Ok(());
+        }
     }
+    bail!(
+        "group {} keeps changing in Swarm, or the state on this manager is outdated; nothing was stopped: \
+         pause deployments to the group, or switch on the leader of the swarm",
+        format::escape::line(group)
+    )
 }
 
 /// Fails if the group has a risk that the user has not accepted.
@@ -170,11 +173,18 @@ fn check_overlap(group: &Group) -> Result<()> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn switch_gives_up_after_30_plans() {
-        let mut plans = PlanCount::default();
+    #[tokio::test]
+    async fn switch_gives_up_after_30_plans() {
+        let mut plans = 0;
 
-        assert!((0..30).all(|_| plans.increment().is_ok()));
-        assert!(plans.increment().unwrap_err().to_string().ends_with("nothing was stopped"));
+        let result = retry_while_changing("shop", async || {
+            plans += 1;
+            Ok(ControlFlow::Continue(()))
+        })
+        .await;
+
+        let error = result.unwrap_err().to_string();
+        assert_eq!(plans, 30);
+        assert!(error.starts_with("group shop ") && error.contains("pause deployments"), "{error}");
     }
 }
