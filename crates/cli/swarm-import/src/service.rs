@@ -11,10 +11,9 @@ use crate::finding::Findings;
 use crate::json::{
     CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, import_state, list, list_mut, number, remove, text,
 };
-use crate::volume::{self, Storage};
+use crate::volume::{self, Inventory, Storage};
 use crate::{
-    Cluster, Level, Node, Options, Plan, advice, image, network, placement, progress, risk, secret, slot,
-    template,
+    Cluster, Level, Node, Options, Plan, advice, image, network, progress, risk, secret, slot, template,
 };
 
 pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
@@ -101,7 +100,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options
         other_users: volume::selection::other_users(cluster),
         network_names: state.networks.iter().map(|network| (network.id.as_str(), network.name())).collect(),
         ingress: plan.objects.iter().position(|object| object.body["Ingress"] == true),
-        candidates: placement::candidates(cluster, plan),
+        inventory: Inventory::new(cluster, plan),
     };
     order.into_values().map(|index| converter.convert(&state.services[index])).collect()
 }
@@ -123,7 +122,7 @@ struct Converter<'a> {
     network_names: BTreeMap<&'a str, &'a str>,
     /// The index of the ingress network in the plan.
     ingress: Option<usize>,
-    candidates: Vec<placement::Candidate<'a>>,
+    inventory: Inventory<'a>,
 }
 
 impl Converter<'_> {
@@ -171,9 +170,8 @@ impl Converter<'_> {
         }
         if let Some(spec) = spec {
             let slots = slot::find(&spec, tasks, service.is_stopped, self.plan);
-            template::check(&spec, &slots, &self.candidates, self.plan, &mut service);
-            service.storage =
-                volume::locate(&source.json, &spec, tasks, &slots, &self.candidates, self.plan, &mut service);
+            template::check(&spec, &slots, &self.inventory.candidates, self.plan, &mut service);
+            service.storage = volume::locate(&source.json, &spec, &slots, &self.inventory, &mut service);
         }
         volume::selection::check_other_users(&self.other_users, &mut service);
         self.find_nodes(tasks, &mut service);

@@ -1,6 +1,6 @@
 //! The current replicas of a service. Swarm also keeps tasks of slots that it has scaled down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Mode, ServiceSpec};
 use serde_json::Value;
@@ -13,10 +13,12 @@ use crate::{Node, Plan};
 pub(crate) struct Slots<'a> {
     /// The slots in Swarm in ascending order, each with the node on which it has last run.
     pub last_nodes: Vec<(u64, Option<&'a Node>)>,
+    /// The ids in Swarm of the nodes with running tasks.
+    pub running_nodes: BTreeSet<&'a str>,
     /// The slots whose last task neither runs nor has completed. It may never have run on its node.
-    pub failing: Vec<u64>,
+    pub failing: BTreeSet<u64>,
     /// The slot and the id of the node of each task that has started.
-    pub history: Vec<(u64, &'a str)>,
+    pub history: BTreeSet<(u64, &'a str)>,
     /// Whether other slots could be the current ones as well.
     pub is_ambiguous: bool,
 }
@@ -52,6 +54,8 @@ pub(crate) fn find<'a>(
     }
     let node = |task: &Value| plan.node(text(task, "/NodeID")).filter(|_| has_started(task));
     slots.last_nodes.extend(last.into_iter().map(|((slot, _), (task, _))| (slot, node(task))));
+    let running = tasks.iter().copied().filter(|task| is_running(task));
+    slots.running_nodes.extend(running.map(|task| text(task, "/NodeID")));
     let started = tasks.iter().copied().filter(|task| has_started(task));
     slots.history.extend(started.map(|task| (number(task, "/Slot"), text(task, "/NodeID"))));
     slots

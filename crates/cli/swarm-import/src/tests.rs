@@ -48,6 +48,15 @@ impl Sides {
         sides
     }
 
+    /// Returns a swarm whose service `db` mounts a volume, with [`Self::tasks`] and [`Self::volumes`].
+    fn with_database(source: &str, tasks: &str, copies: &str) -> Self {
+        let mut sides = Self::new();
+        sides.service("db", mounting(source));
+        sides.tasks("db", tasks);
+        sides.volumes(copies);
+        sides
+    }
+
     fn dockerd(&mut self, node: &str) -> &mut Dockerd {
         self.cluster.dockerds.entry(format!("new-{node}")).or_default()
     }
@@ -150,12 +159,7 @@ fn replica_gets_the_copy_on_which_it_has_last_run_or_is_refused() {
         ("v{{.Node.ID}}", "1:b:running", "vb@b", "1 refused"),
         ("v{{.Task.Name}}", "1:b:running", "", "depends on the id of the task"),
     ] {
-        let mut sides = Sides::new();
-        sides.service("db", mounting(source));
-        sides.tasks("db", tasks);
-        sides.volumes(copies);
-
-        sides.assert_prints(&[expected]);
+        Sides::with_database(source, tasks, copies).assert_prints(&[expected]);
     }
 }
 

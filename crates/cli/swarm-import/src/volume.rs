@@ -5,6 +5,7 @@
 
 pub(crate) mod anonymous;
 pub(crate) mod backing;
+mod other_copies;
 pub(crate) mod selection;
 
 use std::collections::BTreeMap;
@@ -18,10 +19,11 @@ use serde_json::Value;
 use crate::finding::Findings;
 use crate::json::{import_state, list, number, text};
 use crate::placement::{self, Candidate};
-use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, is_running, push_new};
+use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, push_new};
 use crate::slot::Slots;
 use crate::template::{OTHER_ID, PlaceholderIds, placeholders};
-use crate::{Backing, Daemon, Level, Node, Plan, Risk, Service};
+use crate::{Backing, Cluster, Daemon, Level, Node, Plan, Risk, Service};
+use other_copies::CopyIndex;
 
 /// The copy of a volume on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,16 +82,28 @@ impl Node {
     }
 }
 
+/// The nodes of both clusters and their volumes, which are the same for all services.
+pub(crate) struct Inventory<'a> {
+    plan: &'a Plan,
+    pub candidates: Vec<Candidate<'a>>,
+    copies: CopyIndex<'a>,
+}
+
+impl<'a> Inventory<'a> {
+    pub fn new(cluster: &'a Cluster, plan: &'a Plan) -> Self {
+        Self { plan, candidates: placement::candidates(cluster, plan), copies: CopyIndex::new(&plan.nodes) }
+    }
+}
+
 /// Finds the volumes of a service.
 pub(crate) fn locate(
     source: &Value,
     spec: &ServiceSpec,
-    tasks: &[&Value],
     slots: &Slots<'_>,
-    candidates: &[Candidate<'_>],
-    plan: &Plan,
+    inventory: &Inventory<'_>,
     service: &mut Service,
 ) -> Storage {
+    let Inventory { plan, candidates, copies } = inventory;
     let record = import_state(&source["Spec"]);
     let mut locator = Locator {
         slots,
@@ -97,12 +111,7 @@ pub(crate) fn locate(
         is_imported: service.id.is_some(),
         spec,
         plan,
-        last_nodes: slots.last_nodes.clone(),
-        running_nodes: tasks
-            .iter()
-            .filter(|task| is_running(task))
-            .map(|task| text(task, "/NodeID"))
-            .collect(),
+        copy_index: copies,
         candidates: placement::allowed(spec, candidates),
         findings: &mut service.findings,
         storage: Storage::default(),
@@ -147,9 +156,7 @@ struct Locator<'a> {
     is_imported: bool,
     spec: &'a ServiceSpec,
     plan: &'a Plan,
-    last_nodes: Vec<(u64, Option<&'a Node>)>,
-    /// The ids in Swarm of the nodes with running tasks.
-    running_nodes: Vec<&'a str>,
+    copy_index: &'a CopyIndex<'a>,
     candidates: Vec<&'a Candidate<'a>>,
     findings: &'a mut Findings,
     storage: Storage,
@@ -192,7 +199,7 @@ impl Locator<'_> {
             .plan
             .nodes
             .iter()
-            .filter(|node| node.id.is_some() && self.running_nodes.contains(&&*node.swarm_id))
+            .filter(|node| node.id.is_some() && self.slots.running_nodes.contains(&*node.swarm_id))
         {
             let is_bound =
                 self.storage.copies.iter().any(|it| it.node == node.swarm_id && !it.replicas.is_empty());
@@ -221,7 +228,7 @@ impl Locator<'_> {
         if !matches!(self.spec.mode, Mode::Replicated { .. }) {
             return;
         }
-        let gap = self.last_nodes.iter().copied().zip(1..).find(|&((old, node), new)| {
+        let gap = self.slots.last_nodes.iter().copied().zip(1..).find(|&((old, node), new)| {
             old != new && self.backing(mount, old, node) != self.backing(mount, new, node)
         });
         if let Some(((old, _), new)) = gap {
@@ -233,7 +240,7 @@ impl Locator<'_> {
 
     /// Checks storage that does not move. Unless it is known to be the same on all candidates, tasks must keep their node.
     fn check_backing(&mut self, mount: &Mount) {
-        let mut replicas = self.last_nodes.clone();
+        let mut replicas = self.slots.last_nodes.clone();
         replicas.extend(replicas.is_empty().then_some((1, None)));
         let (plan, mut reason) = (self.plan, None);
         for (slot, last) in replicas {
@@ -293,13 +300,13 @@ impl Locator<'_> {
 
     /// Reports a task that may start elsewhere than it has run, for data to which it is not bound.
     fn check_placement(&mut self, mount: &Mount, reason: &str) {
-        let last = || self.last_nodes.iter().filter_map(|(_, node)| *node);
+        let last = || self.slots.last_nodes.iter().filter_map(|(_, node)| *node);
         let is_allowed =
             |id: &str| self.candidates.iter().filter_map(|it| it.node).any(|node| node.swarm_id == id);
         let may_move = match self.candidates.len() {
             0 => false,
             // The constraints of a global service select other nodes if roles or labels differ in Drover.
-            _ if !self.spec.mode.has_slots() => !self.running_nodes.iter().all(|id| is_allowed(id)),
+            _ if !self.spec.mode.has_slots() => !self.slots.running_nodes.iter().all(|id| is_allowed(id)),
             1 => !last().all(|node| is_allowed(&node.swarm_id)),
             _ => true,
         };
@@ -320,8 +327,8 @@ impl Locator<'_> {
 
     /// Docker ignores the options of a mount if the volume exists, and Drover applies them.
     fn add_external(&mut self, mount: &Mount) {
-        let has_run = self.last_nodes.iter().any(|(_, node)| node.is_some());
-        for (slot, node) in self.last_nodes.clone().into_iter().chain([(1, None)]) {
+        let has_run = self.slots.last_nodes.iter().any(|(_, node)| node.is_some());
+        for (slot, node) in self.slots.last_nodes.iter().copied().chain([(1, None)]) {
             let name = self.expand(mount, slot, node, PlaceholderIds::default());
             // Without a task, the volume of any node may be the one that was in use.
             for node in node.into_iter().chain(self.plan.nodes.iter().filter(|_| !has_run)) {
@@ -364,7 +371,7 @@ impl Locator<'_> {
         let name = |ids| self.expand(mount, u64::from(self.spec.mode.has_slots()), None, ids);
         if name(PlaceholderIds::default()) != name(PlaceholderIds { service_and_node: 0, task: OTHER_ID }) {
             self.report(
-                if self.running_nodes.is_empty() {
+                if self.slots.running_nodes.is_empty() {
                     Level::Warning
                 } else {
                     Level::Risk(Risk::AnonymousVolume)
@@ -388,11 +395,11 @@ impl Locator<'_> {
         let is_per_slot = self.expand(mount, 1, None, PlaceholderIds::default())
             != self.expand(mount, 2, None, PlaceholderIds::default());
         let is_replicated = matches!(self.spec.mode, Mode::Replicated { .. });
-        for ((old, node), new) in self.last_nodes.clone().into_iter().zip(1..) {
+        for ((old, node), new) in self.slots.last_nodes.iter().copied().zip(1..) {
             self.add_copy(mount, if is_replicated { new } else { old }, node);
-            if let Some(node) = node.filter(|_| is_replicated && !self.is_recorded && !self.is_imported) {
-                self.check_other_copies(mount, old, node);
-            }
+        }
+        if is_replicated && !self.is_recorded && !self.is_imported {
+            self.check_other_copies(mount);
         }
         // The volumes of replicas that are scaled down, and of nodes that are drained, are needed later.
         let exists = |this: &Self, slot, node: &Node| {
@@ -406,46 +413,13 @@ impl Locator<'_> {
             }
             return;
         }
-        let first = self.last_nodes.len() as u64 + 1;
+        let first = self.slots.last_nodes.len() as u64 + 1;
         let volumes: usize = nodes.iter().flat_map(|node| &node.dockerd).map(|it| it.volumes.len()).sum();
         for slot in first..=first + volumes as u64 {
             if slot > 1 && !(is_per_slot && nodes.iter().any(|node| exists(self, slot, node))) {
                 break;
             }
             self.add_copy(mount, slot, None);
-        }
-    }
-
-    /// Reports a replica that may have left its data behind: each attempt to start creates a copy on its node.
-    fn check_other_copies(&mut self, mount: &Mount, slot: u64, current: &Node) {
-        for node in &self.plan.nodes {
-            let name = |slot, node| self.expand(mount, slot, Some(node), PlaceholderIds::default());
-            let is_user = |&(other, last): &(u64, Option<&Node>)| {
-                last.is_some_and(|it| it.swarm_id == node.swarm_id) && name(other, node) == name(slot, node)
-            };
-            let has_copy = node.has_files(&name(slot, node));
-            let may_have_copy = has_copy || node.dockerd.is_none() && current.has_files(&name(slot, current));
-            if !may_have_copy || self.last_nodes.iter().any(is_user) {
-                continue;
-            }
-            let (host, current) = (&node.hostname, &current.hostname);
-            if has_copy && self.slots.failing.contains(&slot) {
-                let problem = format!(
-                    "has another copy on {host}, and replica {slot} does not run: run it on the right node first, or \
-                     remove the outdated copies"
-                );
-                self.report(Level::Refused, mount, &problem);
-            } else if self.slots.history.contains(&(slot, node.swarm_id.as_str())) {
-                let problem = format!(
-                    "is taken from {current}, where it may have started empty, since replica {slot} has also run on \
-                     {host}: check which copy has the data, and run the replica on that node"
-                );
-                self.report(Level::Risk(Risk::AmbiguousVolume), mount, &problem);
-            } else if has_copy {
-                // Swarm keeps only the last few tasks of a slot.
-                let problem = format!("has another copy on {host}, which no replica of this service gets");
-                self.report(Level::Warning, mount, &problem);
-            }
         }
     }
 

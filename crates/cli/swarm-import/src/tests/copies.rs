@@ -8,25 +8,19 @@ fn replica_that_has_run_on_another_copy_is_a_risk() {
         ("v", "1:a:failed 1:b:running", "v@a v@b", "--accept-risk ambiguous-volume"),
         ("v", "1:a:shutdown 1:b:running", "v@a v@b", "replica 1 has also run on a"),
         ("v{{.Task.Slot}}", "1:a:failed 1:b:running 2:a:running", "v1@a v1@b v2@a", "1 blocked"),
+        ("v{{.Node.Hostname}}", "1:a:failed 1:b:running", "va@a vb@b", "replica 1 has also run on a"),
+        ("v", "1:b:running 2:a:failed 2:b:running", "v@a v@b", "replica 2 has also run on a"),
         ("v", "1:a:failed 1:b:running", "v@b", "for db.1 Groups: 1 ready"),
         ("v", "1:a:failed 1:b:running 2:a:running", "v@a v@b", "for db.2 Groups: 1 ready"),
         ("v", "1:b:running", "v@a v@b", "on a, which no replica of this service gets Groups: 1 ready"),
     ] {
-        let mut sides = Sides::new();
-        sides.service("db", mounting(source));
-        sides.tasks("db", tasks);
-        sides.volumes(copies);
-
-        sides.assert_prints(&[expected]);
+        Sides::with_database(source, tasks, copies).assert_prints(&[expected]);
     }
 }
 
 #[test]
 fn former_node_that_cannot_be_asked_may_have_the_data() {
-    let mut sides = Sides::new();
-    sides.service("db", mounting("v"));
-    sides.tasks("db", "1:a:shutdown 1:b:running");
-    sides.volumes("v@b");
+    let mut sides = Sides::with_database("v", "1:a:shutdown 1:b:running", "v@b");
     sides.cluster.dockerds.remove("new-a");
 
     sides.assert_prints(&["[ambiguous-volume]"]);
