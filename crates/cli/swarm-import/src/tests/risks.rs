@@ -37,17 +37,11 @@ fn data_of_one_host_is_a_risk_for_replicas_that_can_move() {
     json::list_mut(&mut read_only, json::MOUNTS)[0]["ReadOnly"] = true.into();
     for (spec, is_local) in [
         (read_only, true),
-        (binding("/sys/../srv"), true),
         (mounting_device("", json!({"o": "bind", "device": "/srv"})), true),
         (mounting_device("v", json!({"type": "unknown", "device": "server:/db"})), true),
         (mounting_device("v", json!({"type": "nfs", "o": "addr=127.0.0.1", "device": ":/db"})), true),
         (mounting_device("v", json!({"type": "nfs", "device": "server:/{{.Node.Hostname}}"})), true),
         (binding("/srv"), true),
-        (binding("/system"), true),
-        (binding("/srv/data.sock"), true),
-        (binding("/run/../srv/data.sock"), true),
-        (binding("/var/run/docker.sock"), false),
-        (binding("/etc/localtime"), false),
         (mounting("external"), true),
         (mounting_device("v", json!({"o": "bind", "device": "/srv"})), true),
         (mounting_device("v", json!({"type": "zfs", "device": "pool/db"})), true),
@@ -72,6 +66,22 @@ fn data_of_one_host_is_a_risk_for_replicas_that_can_move() {
                 (is_local && can_move).then_some(Risk::HostPath).as_slice(),
                 "{spec} {tasks}"
             );
+        }
+    }
+}
+
+#[test]
+fn only_system_paths_and_sockets_are_exempt_from_the_storage_checks() {
+    let exempt = "/proc /sys /sys/fs/cgroup /dev/fuse /dev/log /dev/net/tun /etc/localtime /etc/timezone \
+                  /run/app/api.sock /var/run/docker.sock";
+    let checked = "/system /sys/../srv /dev /dev/sda /etc /run/app /srv/data.sock /run/../srv/data.sock";
+    for (paths, risk) in [(exempt, None), (checked, Some(Risk::HostPath))] {
+        for path in paths.split_whitespace() {
+            let mut sides = Sides::new();
+            sides.service("db", binding(path));
+            sides.tasks("db", "1:b:running");
+
+            assert_eq!(sides.risks(), risk.as_slice(), "{path}");
         }
     }
 }
