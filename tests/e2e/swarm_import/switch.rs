@@ -7,14 +7,42 @@ use crate::support::{CommandOutput, eventually};
 
 /// Starts Redis, and logs the host and the inode of its data. All hosts of a lab share the directory `/witness`, so
 /// that the lock detects a second instance anywhere. The delay makes a stop outlast the next steps of a wrong command.
+/// The file `/witness/crash` makes it crash once.
 const DATABASE: &str = r#"
 exec 9>/witness/lock
 flock -n 9 || echo twice >>/witness/starts
 touch /data/marker
 echo "$NODE $(stat -c %i /data/marker)" >>/witness/starts
 trap 'redis-cli shutdown; sleep 1; exit' TERM
+(until rm /witness/crash 2>/dev/null; do sleep 0.5; done; kill -9 $$) &
 redis-server --dir /data --appendonly yes --appendfsync always --protected-mode no &
-wait
+wait $!
+"#;
+
+/// Reverts `shop`, and crashes its database in the first monitoring period, by creating the file `$1`. Prints the
+/// constraints in the second period. The command is suspended meanwhile, so that the speed of Swarm does not matter.
+const REVERT_WITH_CRASH: &str = r#"
+set -e
+exec 3< <(exec drover swarm import revert shop --timeout 1m)
+suspend_in_monitoring() {
+    while read -r line <&3; do
+        echo "$line"
+        if [[ $line == Checking* ]]; then kill -STOP $!; return; fi
+    done
+    return 1
+}
+trap 'kill -9 $! 2>/dev/null || true' EXIT
+suspend_in_monitoring
+task=$(docker service ps -q -f desired-state=running db)
+touch "$1"
+until [ "$(docker inspect --type task -f '{{.Status.State}}' $task)" = failed ]; do sleep 0.2; done
+kill -CONT $!
+suspend_in_monitoring
+docker service inspect -f 'constraints: {{.Spec.TaskTemplate.Placement.Constraints}}' db
+kill -CONT $!
+cat <&3
+trap - EXIT
+wait $!
 "#;
 
 /// The import cannot know that the hosts share `/witness`.
@@ -26,6 +54,7 @@ fn database_survives_killed_switches_and_reverts() {
     let witness = swarm.lab.host_dir("m1").join("witness");
     fs::create_dir(&witness).unwrap();
     fs::write(witness.join("database.sh"), DATABASE).unwrap();
+    fs::write(witness.join("revert.sh"), REVERT_WITH_CRASH).unwrap();
     deploy(&swarm, witness.to_str().unwrap());
     let specs = || swarm.docker("m1", "service inspect -f '{{json .Spec}}' db agent shards").success();
     let original = specs();
@@ -50,7 +79,8 @@ fn database_survives_killed_switches_and_reverts() {
     for step in ["Removing db", "Moving volume", "Starting shards"] {
         kill_at(&swarm, "revert", step);
     }
-    import(&swarm, "revert shop").prints(&["shop runs in Swarm"]);
+    let revert = format!("bash {0}/revert.sh {0}/crash", witness.display());
+    swarm.sh("m1", &revert).prints(&["constraints: [node.id!=", "shop runs in Swarm"]);
     assert_eq!(increment(&swarm), ":3");
     assert_eq!(specs(), original);
     assert_eq!(swarm.lab.drover("m1", "service ls -q").success(), "");
@@ -108,12 +138,13 @@ fn import(swarm: &Swarm, arguments: &str) -> CommandOutput {
     swarm.lab.drover("m1", &format!("swarm import {arguments}"))
 }
 
-/// Kills a command when it reports a step. It must succeed if a former command has already taken that step.
+/// Kills a command when it reports a step. If a former command has already taken that step, it must succeed or
+/// reach its monitoring period, and is killed there.
 fn kill_at(swarm: &Swarm, verb: &str, step: &str) {
     let script = format!(
         "exec 3< <(exec drover swarm import {verb} shop --timeout 1m)
         while read -r line <&3; do
-            if [[ $line == '{step}'* ]]; then kill -9 $!; wait $!; exit 0; fi
+            if [[ $line == '{step}'* || $line == Checking* ]]; then kill -9 $!; wait $!; exit 0; fi
         done
         wait $!"
     );
