@@ -49,6 +49,9 @@ fn body(body: Body, input: &[u8]) {
     let whole = forward(body.decoded(), input, usize::MAX);
     assert_eq!(forward(body.decoded(), input, 1), whole);
     let Some((content, length)) = whole else { return };
+    let (mut decoder, mut data) = (body, Vec::new());
+    assert_eq!(decoder.decode(input, &mut data, &mut Vec::new()), Ok(length));
+    assert_eq!(data, content);
     for piece_bytes in [3, usize::MAX] {
         let (forwarded, forwarded_length) = forward(body, input, piece_bytes).unwrap();
         assert_eq!(forwarded_length, length);

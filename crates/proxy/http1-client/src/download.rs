@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use crate::Error;
 use crate::decoder::BodyDecoder;
 use crate::read_buffer::{poll_read, yield_now};
+use crate::upload::UploadEnd;
 
 /// The body of a response. Dropping it before its end closes the connection.
 pub struct Download {
@@ -22,13 +23,13 @@ pub struct Download {
 pub(crate) enum Connection {
     Whole(TcpStream),
     /// The response has begun before the end of the request, which a task writes.
-    Uploading(OwnedReadHalf, JoinHandle<(Result<(), Error>, OwnedWriteHalf)>),
+    Uploading(OwnedReadHalf, JoinHandle<(Result<UploadEnd, Error>, OwnedWriteHalf)>),
 }
 
 impl Download {
     /// Takes the connection as soon as it can carry another request. Frames may be left.
     pub fn take_connection(&mut self) -> Option<TcpStream> {
-        let is_reusable = self.decoder.is_received() && self.decoder.keeps_alive;
+        let is_reusable = self.decoder.is_reusable();
         match self.connection.take_if(|it| is_reusable && matches!(it, Connection::Whole(_)))? {
             Connection::Whole(socket) => Some(socket),
             Connection::Uploading(..) => None,
@@ -42,10 +43,7 @@ impl Download {
             && let Some(Connection::Uploading(reader, _)) = self.connection.take()
         {
             let (result, writer) = joined.map_err(|_| Error::RequestBody)?;
-            if result == Err(Error::RequestBody) {
-                return result;
-            }
-            self.decoder.keeps_alive &= result.is_ok();
+            self.decoder.record_upload(result?);
             self.connection = reader.reunite(writer).ok().map(Connection::Whole);
         }
         Ok(())

@@ -129,3 +129,40 @@ fn write_request_line(parts: &Parts, out: &mut Vec<u8>) {
     }
     out.extend_from_slice(b" HTTP/1.1\r\n");
 }
+
+#[cfg(test)]
+mod tests {
+    use http1::{ClientInfo, ProxyRole};
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn encode(fields: &[(String, String)], frames: &[String], out: &mut Vec<u8>) -> Result<(), Error> {
+        let request =
+            fields.iter().fold(http::Request::post("/"), |it, (name, value)| it.header(name, value));
+        let (parts, ()) = request.body(()).unwrap().into_parts();
+        let mut framing = Framing::of(&parts.headers);
+        write_head(&parts, &Authority::from_static("h"), &framing, out);
+        frames.iter().try_for_each(|data| framing.write_data(data.as_bytes(), out))?;
+        framing.write_end(&parts.headers, out)
+    }
+
+    proptest! {
+        #[test]
+        fn server_reads_one_request_whatever_its_fields_declare(
+            fields in vec(("content-length|transfer-encoding|host|cookie|trailer|sum", "[+-]?[0-6]|chunked|sum"), 0..6),
+            frames in vec("[0a\r\n]{0,3}|a{17}", 0..4),
+        ) {
+            let (mut out, mut data) = (Vec::new(), Vec::new());
+            let client = ClientInfo { client: ([192, 0, 2, 1], 1).into(), role: ProxyRole::Intermediate };
+
+            let encoded = encode(&fields, &frames, &mut out);
+
+            let mut request = http1::read_request(&out, &client, &mut Vec::new()).unwrap().unwrap();
+            let rest = &out[request.head_bytes..];
+            prop_assert_eq!(request.body.decode(rest, &mut data, &mut Vec::new()), Ok(rest.len()));
+            prop_assert_eq!(encoded.is_ok(), request.body.is_done() && data == frames.concat().as_bytes());
+        }
+    }
+}

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use crate::decoder::{Head, HeadDecoder};
 use crate::download::Connection;
 use crate::read_buffer::{poll_read, yield_now};
-use crate::upload::Upload;
+use crate::upload::{Upload, UploadEnd};
 use crate::{Download, Error};
 
 /// A future that sends a request, and returns the head of its response. Dropping it closes the connection.
@@ -23,7 +23,7 @@ pub struct Exchange<B> {
     socket: Option<TcpStream>,
     /// `None` once the request is written, or the server accepts no more of it.
     upload: Option<Upload<B>>,
-    is_truncated: bool,
+    upload_end: Option<UploadEnd>,
     decoder: HeadDecoder,
 }
 
@@ -33,7 +33,7 @@ impl<B: Body<Data = Bytes> + Unpin> Exchange<B> {
         Exchange {
             socket: Some(socket),
             upload: Some(Upload::new(parts, host, body)),
-            is_truncated: false,
+            upload_end: None,
             decoder: HeadDecoder::new(&parts.method),
         }
     }
@@ -46,15 +46,14 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Future for Exchange<B> {
         let this = self.get_mut();
         let socket = this.socket.as_mut().ok_or(Error::Closed)?;
         if let Some(Poll::Ready(result)) = this.upload.as_mut().map(|upload| upload.poll(socket, context)) {
-            if result == Err(Error::RequestBody) {
-                return Poll::Ready(Err(Error::RequestBody));
-            }
             // A server may answer before it closes the connection in the middle of a request.
-            (this.upload, this.is_truncated) = (None, result.is_err());
+            (this.upload, this.upload_end) = (None, Some(result?));
         }
         let head = ready!(poll_read(socket, context, |bytes| this.decoder.decode(bytes)))?;
         let Some(Head { status, fields, mut body }) = head else { return yield_now(context) };
-        body.keeps_alive &= !this.is_truncated;
+        if let Some(end) = this.upload_end {
+            body.record_upload(end);
+        }
         let socket = this.socket.take().ok_or(Error::Closed)?;
         let connection = match this.upload.take() {
             None => Connection::Whole(socket),

@@ -1,5 +1,6 @@
 //! Writes a request to its connection.
 
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -15,6 +16,16 @@ use crate::encoder::{Framing, write_head};
 
 /// Enough for most heads.
 const HEAD_CAPACITY_BYTES: usize = 1024;
+
+/// The way in which the writing of a request has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UploadEnd {
+    Complete,
+    /// The server had ended its side of the connection with FIN, and accepts no more.
+    Closed,
+    /// The connection has failed. The kernel reports that only once, so that reads find an ordinary end.
+    Aborted,
+}
 
 /// The part of a request that has not been written yet.
 pub(crate) struct Upload<B> {
@@ -35,12 +46,12 @@ impl<B: Body<Data = Bytes> + Unpin> Upload<B> {
         Upload { out, written_bytes: 0, body, framing, is_new: true }
     }
 
-    /// Writes as much as possible; ready at the end of the request.
+    /// Writes as much as possible; ready at the end of the request or of the connection. Fails if the body does.
     pub(crate) fn poll(
         &mut self,
         socket: &mut (impl AsyncWrite + Unpin),
         context: &mut Context<'_>,
-    ) -> Poll<Result<(), Error>> {
+    ) -> Poll<Result<UploadEnd, Error>> {
         // A short body goes in one packet with the head, which does not wait for it.
         if std::mem::take(&mut self.is_new) {
             let _ = self.poll_body(context)?;
@@ -48,12 +59,15 @@ impl<B: Body<Data = Bytes> + Unpin> Upload<B> {
         loop {
             while self.written_bytes < self.out.len() {
                 match ready!(Pin::new(&mut *socket).poll_write(context, &self.out[self.written_bytes..])) {
-                    Ok(0) | Err(_) => return Poll::Ready(Err(Error::Closed)),
+                    Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+                        return Poll::Ready(Ok(UploadEnd::Closed));
+                    }
+                    Ok(0) | Err(_) => return Poll::Ready(Ok(UploadEnd::Aborted)),
                     Ok(bytes) => self.written_bytes += bytes,
                 }
             }
             if self.body.is_none() {
-                return Poll::Ready(Ok(()));
+                return Poll::Ready(Ok(UploadEnd::Complete));
             }
             self.out.clear();
             self.written_bytes = 0;

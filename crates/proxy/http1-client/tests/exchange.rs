@@ -172,3 +172,25 @@ async fn failed_upload_ends_the_response_and_gets_no_last_chunk() {
     server.read_to_string(&mut received).await.unwrap();
     assert!(received.ends_with("chunked\r\n\r\n"), "{received}");
 }
+
+#[tokio::test]
+async fn reset_during_the_upload_does_not_complete_a_close_delimited_body() {
+    for (sends_fin, expected) in [(false, Err(Error::Closed)), (true, Ok(Bytes::from("ab")))] {
+        let (frames, body) = channel();
+        let (exchange, mut server) = start("POST", &[], Some(body)).await;
+        server.write_all(b"HTTP/1.1 200 OK\r\n\r\nab").await.unwrap();
+        let download = exchange.await.unwrap().into_body();
+        server.peek(&mut [0]).await.unwrap();
+
+        if sends_fin {
+            server.shutdown().await.unwrap();
+        }
+        // With unread data, this resets the connection.
+        drop(server);
+        while frames.send(Ok(data("x"))).is_ok() {
+            tokio::task::yield_now().await;
+        }
+
+        assert_eq!(download.collect().await.map(|body| body.to_bytes()), expected);
+    }
+}
