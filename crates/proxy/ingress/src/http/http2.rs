@@ -41,7 +41,7 @@ use crate::port::Port;
 use crate::timeouts::UNLIMITED;
 use crate::worker_state::WorkerState;
 use fields::ForwardedCache;
-use forward::{Origin, forward};
+use forward::{ConnectionContext, forward};
 use prefixed_io::PrefixedIo;
 use responder::Responder;
 use write_batch::WriteBatch;
@@ -66,7 +66,7 @@ pub(super) async fn serve(
     state: &Arc<WorkerState>,
     timer: &mut Timer,
 ) {
-    let origin = Origin { caller: client.parser.caller, port, state };
+    let shared = ConnectionContext { caller: client.parser.caller, port, state };
     timer.set_idle(state.timeouts.of(port).idle);
     let Some(mut connection) = handshake(client, timer).await else { return };
     let (draining, port_closing) = (pin!(state.drain_started()), pin!(port.closing()));
@@ -86,7 +86,7 @@ pub(super) async fn serve(
             while let Poll::Ready(accepted) = connection.poll_accept(context) {
                 // Errors concern the client alone.
                 let Some(Ok((request, respond))) = accepted else { return Poll::Ready(()) };
-                requests.push(forward(request, Responder(respond), &origin, &mut forwarded));
+                requests.push(forward(request, Responder(respond), &shared, &mut forwarded));
             }
             if is_idle != requests.is_empty() {
                 is_idle = requests.is_empty();

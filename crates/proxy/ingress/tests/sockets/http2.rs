@@ -235,6 +235,45 @@ fn refusing_backends_are_replaced_and_errors_reported() {
 }
 
 #[test]
+fn truncated_response_resets_its_stream_and_an_ambiguous_one_gets_502() {
+    let ingress = start();
+    for (rest, expected) in [
+        ("Content-Length: 2\r\n\r\nab", Some(200)),
+        ("Content-Length: 3\r\n\r\nab", None),
+        ("Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\n", None),
+        ("Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n", Some(502)),
+    ] {
+        let address = backend(move |mut stream| {
+            let _ = stream.read(&mut [0; 1000]);
+            let _ = stream.write_all(format!("HTTP/1.1 200 OK\r\n{rest}").as_bytes());
+        });
+        let port = publish(&ingress, &[address]);
+
+        let status = wait(async {
+            let mut client = client(port).await;
+            let (parts, body) = client.send_request(get("/")).await.ok()?.into_parts();
+            body.collect().await.ok().map(|_| parts.status.as_u16())
+        });
+
+        assert_eq!(status, expected, "{rest}");
+    }
+}
+
+#[test]
+fn request_header_above_the_limit_gets_431() {
+    let ingress = start();
+    let port = publish(&ingress, &[echo_request(false, "a")]);
+
+    for (bytes, expected) in [(31 * 1024, 200), (33 * 1024, 431)] {
+        let request = Request::get("http://h/").header("a", "a".repeat(bytes)).body(Full::default()).unwrap();
+
+        let status = wait(async { ask(&mut client(port).await, request).await.0 });
+
+        assert_eq!(status.as_u16(), expected);
+    }
+}
+
+#[test]
 fn draining_backend_finishes_its_requests_and_gets_no_new_request() {
     let ingress = start();
     let (old, _) = serve(true, |request: Request<Incoming>| async move {

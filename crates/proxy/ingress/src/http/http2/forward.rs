@@ -28,7 +28,7 @@ use crate::port::Port;
 use crate::worker_state::WorkerState;
 
 /// What the requests of a connection have in common.
-pub(super) struct Origin<'c> {
+pub(super) struct ConnectionContext<'c> {
     pub(super) caller: ClientInfo,
     pub(super) port: &'c Port,
     pub(super) state: &'c Arc<WorkerState>,
@@ -36,7 +36,7 @@ pub(super) struct Origin<'c> {
 
 /// A request of a client.
 struct Stream<'c> {
-    origin: &'c Origin<'c>,
+    connection: &'c ConnectionContext<'c>,
     parts: Parts,
     body: Option<RecvStream>,
     responder: Responder,
@@ -46,19 +46,19 @@ struct Stream<'c> {
 pub(super) fn forward<'c>(
     request: Request<RecvStream>,
     responder: Responder,
-    origin: &'c Origin<'c>,
+    connection: &'c ConnectionContext<'c>,
     forwarded: &mut ForwardedCache,
 ) -> impl Future<Output = ()> + use<'c> {
     let (mut parts, body) = request.into_parts();
-    let role = origin.state.routes.trust.role_for(origin.caller);
+    let role = connection.state.routes.trust.role_for(connection.caller);
     let mut host = check(&parts);
     if let Ok(host) = &host {
-        forwarded.add(&mut parts.headers, ClientInfo { role, ..origin.caller }, host);
+        forwarded.add(&mut parts.headers, ClientInfo { role, ..connection.caller }, host);
     }
     let mut stream =
-        Stream { origin, parts, body: Some(body).filter(|body| !body.is_end_stream()), responder };
+        Stream { connection, parts, body: Some(body).filter(|body| !body.is_end_stream()), responder };
     async move {
-        let _busy = origin.state.begin();
+        let _busy = connection.state.begin();
         let reply = match &mut host {
             Ok(host) => stream.route(host, role).await,
             Err(error) => Some(
@@ -82,7 +82,7 @@ fn check(parts: &Parts) -> Result<Authority, RequestError> {
 impl Stream<'_> {
     /// Applies the route, if the port has routes, and forwards the request. Returns the local reply if it needs one.
     async fn route(&mut self, host: &mut Authority, role: ProxyRole) -> Option<Reply> {
-        let Origin { caller, state, .. } = self.origin;
+        let ConnectionContext { caller, state, .. } = self.connection;
         if !caller.role.is_edge() {
             return self.exchange(host, None, &mut Attempts::new(Unit::Request), None).await;
         }
@@ -106,7 +106,7 @@ impl Stream<'_> {
         attempts: &mut Attempts,
         entry: Option<Box<AccessLogEntry>>,
     ) -> Option<Reply> {
-        let Origin { caller, port, state } = self.origin;
+        let ConnectionContext { caller, port, state } = self.connection;
         let port = route.map_or(*port, |route| &route.target.upstream);
         let span = state.tracer.begin_http2(&mut self.parts, caller.role.scheme(), host);
         let mut observation = Observation::begin(port, &state.tracer, span, entry);
@@ -155,7 +155,7 @@ impl Stream<'_> {
     }
 
     fn refuse(&mut self, refused: RefusedRequest) -> Reply {
-        refused.record(self.origin.port);
+        refused.record(self.connection.port);
         self.body.take().into_iter().for_each(discard);
         refused.reply
     }

@@ -41,3 +41,31 @@ impl WriteBatch {
         pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&Waker::from(turn)))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn write_waits_only_if_some_requests_have_ended_and_others_are_open() {
+        let context = Context::from_waker(Waker::noop());
+
+        let waits = [(0, 0), (0, 1), (1, 0), (1, 1)]
+            .map(|(finished, open)| WriteBatch::default().poll(finished, open, &context).is_pending());
+
+        assert_eq!(waits, [false, false, false, true]);
+    }
+
+    #[tokio::test]
+    async fn write_waits_for_one_turn_even_if_requests_keep_ending() {
+        let (mut batch, mut polls) = (WriteBatch::default(), 0);
+
+        std::future::poll_fn(|context| {
+            polls += 1;
+            batch.poll(1, 1, context)
+        })
+        .await;
+
+        assert_eq!(polls, 2);
+    }
+}
