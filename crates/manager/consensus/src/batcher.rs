@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const QUEUE_MAX: usize = 4096;
 /// The number of outstanding proposals from which batches wait.
 const CONCURRENCY_MIN: usize = 8;
-/// The largest size that a batch waits for: the limit of appends in flight, of which raft counts one per proposal.
+/// The largest size that a batch waits for.
 const TARGET_MAX: usize = 128;
 const INTERVAL_PER_PROPOSAL: Duration = Duration::from_micros(300);
 const INTERVAL_MAX: Duration = Duration::from_millis(10);

@@ -242,13 +242,22 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Proposes an entry. `complete` is called with the token once the outcome is known.
-    pub fn propose(&mut self, token: Token, entry: Vec<u8>) -> Result<(), Refusal> {
-        if self.node.raft.state != StateRole::Leader {
+    /// Proposes all of these entries or none, with one append for each follower. `complete` is called with each token
+    /// once its outcome is known. There must be at least one entry.
+    pub fn propose(&mut self, proposals: Vec<(Token, Vec<u8>)>) -> Result<(), Refusal> {
+        let raft = &mut self.node.raft;
+        if raft.state != StateRole::Leader {
             return Err(Refusal::NotLeader);
         }
-        self.node.propose(Vec::new(), entry).map_err(|_| Refusal::Busy)?;
-        self.wait_for_last(token);
+        let (first_index, term) = (raft.raft_log.last_index() + 1, raft.term);
+        let (waiters, entries): (Vec<Waiter>, Vec<Entry>) = proposals
+            .into_iter()
+            .map(|(token, entry)| (Waiter { term, token }, Entry { data: entry.into(), ..Entry::default() }))
+            .unzip();
+        let (from, entries) = (raft.id, entries.into());
+        let message = Message { msg_type: MessageType::MsgPropose, from, entries, ..Message::default() };
+        raft.step(message).map_err(|_| Refusal::Busy)?;
+        self.pending.extend((first_index..).zip(waiters));
         Ok(())
     }
 
@@ -334,7 +343,12 @@ impl<S: StateMachine> Replica<S> {
         if !ready.snapshot().is_empty() {
             self.install(ready.snapshot(), disk, outbox)?;
         }
-        let committed = ready.take_committed_entries();
+        let mut committed = ready.take_committed_entries();
+        // Raft returns only entries that are on this disk too, so their writers need not wait for the sync of later ones.
+        // A change of the membership must, because it persists the hard state. Followers confirm new entries first.
+        if self.is_leader() && committed.iter().all(|entry| entry.entry_type == EntryType::EntryNormal) {
+            self.apply(std::mem::take(&mut committed), disk, outbox)?;
+        }
         if !ready.entries().is_empty() || ready.must_sync() {
             self.persist(ready.entries(), disk)?;
         }

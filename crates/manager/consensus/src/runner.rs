@@ -35,6 +35,8 @@ use crate::transport::Transport;
 
 /// The number of commands in one round, so that ticks are not starved.
 const ROUND_MAX: usize = 1024;
+/// The size of the entries that are proposed together. Raft exempts the first group from its limit of uncommitted bytes.
+const GROUP_BYTES_MAX: usize = 256 << 10;
 /// The pause before a write to a full disk is retried.
 const DISK_FULL_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -309,16 +311,23 @@ impl<S: StateMachine> Runner<S> {
 
     fn propose_batch(&mut self, now: Instant) {
         let batch = self.shared.proposals().take_due(self.replica.proposals_in_flight(), now);
-        for Proposal { entry, origin, reply } in batch {
-            self.last_token += 1;
-            match self.propose(self.last_token, entry, origin) {
-                Ok(()) => _ = self.waiting.insert(self.last_token, PendingRequest::Proposal(reply)),
-                Err(error) => answer(reply, Err(error)),
+        let (mut group, mut group_bytes) = (Vec::new(), 0);
+        for proposal in batch {
+            if let Err(error) = self.admit_proposal(&proposal.entry, proposal.origin) {
+                answer(proposal.reply, Err(error));
+                continue;
             }
+            if group_bytes + proposal.entry.len() > GROUP_BYTES_MAX {
+                self.propose_group(std::mem::take(&mut group));
+                group_bytes = 0;
+            }
+            group_bytes += proposal.entry.len();
+            group.push(proposal);
         }
+        self.propose_group(group);
     }
 
-    fn propose(&mut self, token: Token, entry: Vec<u8>, origin: Origin) -> Result<(), ProposeError> {
+    fn admit_proposal(&mut self, entry: &[u8], origin: Origin) -> Result<(), ProposeError> {
         match origin {
             Origin::Leader { term } if term != self.replica.term() => {
                 return Err(ProposeError::NotLeader { leader: self.leader() });
@@ -331,17 +340,34 @@ impl<S: StateMachine> Runner<S> {
             if self.replica.transfer_leadership_if_possible() {
                 return Err(ProposeError::NotLeader { leader: None });
             }
-            if !self.store.has_reserve_for(entry.len()) || !S::is_removal(&entry) {
+            if !self.store.has_reserve_for(entry.len()) || !S::is_removal(entry) {
                 return Err(ProposeError::DiskFull);
             }
         }
-        self.replica.propose(token, entry).map_err(|refusal| match refusal {
+        Ok(())
+    }
+
+    fn propose_group(&mut self, group: Vec<Proposal>) {
+        if group.is_empty() {
+            return;
+        }
+        let tokens = self.last_token + 1..;
+        self.last_token += group.len() as Token;
+        let (entries, replies): (Vec<_>, Vec<_>) =
+            tokens.zip(group).map(|(token, it)| ((token, it.entry), (token, it.reply))).unzip();
+        let proposed = self.replica.propose(entries).map_err(|refusal| match refusal {
             Refusal::NotLeader => ProposeError::NotLeader { leader: self.leader() },
             Refusal::Busy
             | Refusal::ChangePending
             | Refusal::TransferLeadershipFirst
             | Refusal::Forbidden(_) => ProposeError::Busy,
-        })
+        });
+        for (token, reply) in replies {
+            match &proposed {
+                Ok(()) => _ = self.waiting.insert(token, PendingRequest::Proposal(reply)),
+                Err(error) => answer(reply, Err(error.clone())),
+            }
+        }
     }
 
     fn await_change(

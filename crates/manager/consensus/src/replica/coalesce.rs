@@ -1,5 +1,5 @@
-//! Merges the appends of one round. Raft creates one for each proposal and follower; its own `batch_append` has no limit of
-//! size.
+//! Merges the appends of one round. Raft creates one per follower for each group of proposals and each commit; its own
+//! `batch_append` has no limit of size.
 
 use raft::eraftpb::{Message, MessageType};
 

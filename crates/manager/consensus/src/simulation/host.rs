@@ -219,7 +219,7 @@ impl Process {
             Command::Step(message) => replica.step(*message),
             Command::Propose(token, entry) => {
                 if self.store.has_room() {
-                    let _ = replica.propose(token, entry);
+                    let _ = replica.propose(vec![(token, entry)]);
                 }
             }
             Command::Read(token) => replica.read(token),

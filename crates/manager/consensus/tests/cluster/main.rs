@@ -139,6 +139,27 @@ async fn entries_that_are_empty_or_too_large_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn concurrent_proposals_get_their_own_outcomes() {
+    let mut hosts = Hosts::new();
+    let managers = hosts.three().await;
+    let mut writers = tokio::task::JoinSet::new();
+
+    for number in 0..300 {
+        let raft = managers[&leader_of(&managers)].raft.clone();
+        let padding = "x".repeat(if number % 100 == 50 { 300_000 } else { 1 });
+        let entry = format!("{number}{padding}");
+        writers.spawn(async move { (raft.propose(entry.clone().into_bytes()).await.unwrap(), entry) });
+    }
+
+    for (applied, entry) in writers.join_all().await {
+        assert!(applied.outcome.into_iter().eq(entry.bytes().rev()), "entry {}", applied.index);
+        for manager in managers.values() {
+            manager.wait_until_holds(&entry).await;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn large_entry_reaches_followers() {
     let mut hosts = Hosts::new();
     let managers = hosts.three().await;
