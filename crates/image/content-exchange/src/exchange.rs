@@ -196,7 +196,8 @@ impl Peers for ContentExchange {
         connection.tls.latency().timeout(limit, connection.find_image(name.to_string())).await.ok()?
     }
 
-    /// Without a leader it returns at once: the next session starts with a report.
+    /// Without a leader it returns at once: the next session starts with a report. An idle node of a large cluster, which
+    /// delays its reconnection, first tries to open a session.
     async fn announce(&self) -> bool {
         let Some(connection) = self.connection() else { return false };
         if connection.disconnected_since.borrow().is_some() {

@@ -71,6 +71,8 @@ struct Session {
     address: String,
     /// Boxed, because even an empty queue has room for 32 messages.
     outbox: mpsc::Sender<Box<Notice>>,
+    /// The first inventory has arrived.
+    has_reported: bool,
     waiting_queries: Vec<pb::ImageNameQuery>,
 }
 
@@ -110,25 +112,13 @@ impl ContentTracker {
         if !status.is_leader() {
             *leadership = None;
         } else if leadership.as_ref().is_none_or(|leadership| leadership.term != status.term) {
-            *leadership = Some(Leadership::new(status.term));
+            *leadership = Some(Leadership::new(status.term, &self.proposer.view()));
         }
         leadership
     }
 
     fn connect(&self, node: NodeId, outbox: &mpsc::Sender<Box<Notice>>) -> Option<u64> {
-        let mut leadership = self.lock_current();
-        let leadership = leadership.as_mut()?;
-        leadership.last_session += 1;
-        let number = leadership.last_session;
-        let answers = leadership.tracker.connect(node);
-        let session =
-            Session { waiting_queries: Vec::new(), number, address: String::new(), outbox: outbox.clone() };
-        leadership.sessions.insert(node, session);
-        // The node may have restarted before it had the images.
-        leadership.announced.remove_node(node);
-        leadership.are_copies_stale = true;
-        leadership.send(answers);
-        Some(number)
+        Some(self.lock_current().as_mut()?.connect(node, outbox.clone()))
     }
 
     /// Handles the messages of a node until its session ends.
@@ -153,7 +143,7 @@ impl ContentTracker {
 }
 
 impl Leadership {
-    fn new(term: u64) -> Self {
+    fn new(term: u64, view: &View) -> Self {
         let now = Instant::now();
         Self {
             term,
@@ -164,10 +154,30 @@ impl Leadership {
             announced: AnnouncedCopies::default(),
             announced_at: now,
             awaited: None,
-            is_large_cluster: false,
+            is_large_cluster: view.node_count() > SMALL_CLUSTER_NODES,
             checked_view: View::default(),
             are_copies_stale: true,
         }
+    }
+
+    /// Starts a session, which replaces the node's former one, and returns its number.
+    fn connect(&mut self, node: NodeId, outbox: mpsc::Sender<Box<Notice>>) -> u64 {
+        self.last_session += 1;
+        let number = self.last_session;
+        let answers = self.tracker.connect(node);
+        let session = Session {
+            number,
+            address: String::new(),
+            outbox,
+            has_reported: false,
+            waiting_queries: Vec::new(),
+        };
+        self.sessions.insert(node, session);
+        // The node may have restarted before it had the images.
+        self.announced.remove_node(node);
+        self.are_copies_stale = true;
+        self.send(answers);
+        number
     }
 
     fn has_session(&self, node: NodeId, number: u64) -> bool {
@@ -178,9 +188,11 @@ impl Leadership {
         self.are_copies_stale |= matches!(report, Report::Inventory(_) | Report::End(_));
         let answers = match report {
             Report::Inventory(inventory) => {
-                if let Some(session) = self.sessions.get_mut(&node).filter(|_| !inventory.address.is_empty())
-                {
-                    session.address.clone_from(&inventory.address);
+                if let Some(session) = self.sessions.get_mut(&node) {
+                    session.has_reported = true;
+                    if !inventory.address.is_empty() {
+                        session.address.clone_from(&inventory.address);
+                    }
                 }
                 self.tracker.update(node, inventory_change(inventory)?)
             }
@@ -244,8 +256,8 @@ impl Leadership {
 
     /// Ends the wait for the reports of nodes when all have reported, or had the time for it.
     fn check_reports(&mut self, view: &View) {
-        let is_awaited =
-            |id: &NodeId| !self.tracker.is_connected(*id) && state_of(view, *id) == Some(NodeState::Ready);
+        let has_reported = |id: &NodeId| self.sessions.get(id).is_some_and(|session| session.has_reported);
+        let is_awaited = |id: &NodeId| !has_reported(id) && state_of(view, *id) == Some(NodeState::Ready);
         self.awaited = self.awaited.filter(is_awaited).or_else(|| view.node_ids().find(is_awaited));
         let further_nodes = view.node_count().saturating_sub(SMALL_CLUSTER_NODES) as u32;
         let timeout = REPORT_TIMEOUT + REPORT_TIMEOUT_PER_NODE * further_nodes;
@@ -264,6 +276,9 @@ impl Leadership {
     /// Ends the sessions of nodes that have gone down, whose connections may take longer to time out.
     fn check_nodes(&mut self, view: &View) {
         let previous = std::mem::replace(&mut self.checked_view, view.clone());
+        if previous.has_same_nodes(view) {
+            return;
+        }
         for difference in store::named_object_differences(&previous, view) {
             let Key::Node(id) = difference.key() else { continue };
             self.are_copies_stale = true;
@@ -366,34 +381,56 @@ mod tests {
 
     use super::*;
 
+    fn large_cluster() -> View {
+        notation::parse(&(0..1000).map(|number| format!("node n{number}\n")).collect::<String>())
+    }
+
+    fn query(name: &str) -> pb::ImageNameQuery {
+        pb::ImageNameQuery { id: 1, name: name.into() }
+    }
+
     #[test]
     fn new_leader_of_a_large_cluster_resolves_tags_only_after_all_reports() {
-        let view = notation::parse(&(0..1000).map(|number| format!("node n{number}\n")).collect::<String>());
-        let (mut leadership, node) = (Leadership::new(1), view.node_ids().next().unwrap());
+        let view = large_cluster();
+        let (mut leadership, node) = (Leadership::new(1, &view), view.node_ids().next().unwrap());
         let (outbox, notices) = mpsc::channel(2);
-        leadership
-            .sessions
-            .insert(node, Session { number: 1, address: String::new(), outbox, waiting_queries: Vec::new() });
-        leadership.check_reports(&view);
+        view.node_ids().for_each(|node| _ = leadership.connect(node, outbox.clone()));
 
-        for name in ["shop:1", ""] {
-            leadership.answer_query(node, pb::ImageNameQuery { id: 1, name: name.into() });
-        }
+        leadership.answer_query(node, query("shop:1"));
+        leadership.answer_query(node, query(""));
+        leadership.check_reports(&view);
         assert_eq!(notices.len(), 1, "only the probe is answered");
 
-        view.node_ids().for_each(|node| _ = leadership.tracker.connect(node));
+        for node in view.node_ids() {
+            leadership.apply(node, Report::Inventory(pb::ContentInventory::default())).unwrap();
+        }
         leadership.check_reports(&view);
         assert_eq!(notices.len(), 2);
     }
 
     #[test]
+    fn node_with_too_many_waiting_queries_loses_its_session() {
+        let view = large_cluster();
+        let (mut leadership, node) = (Leadership::new(1, &view), view.node_ids().next().unwrap());
+        let session = leadership.connect(node, mpsc::channel(1).0);
+
+        let refused = (0..=OUTBOX_CAPACITY).find(|_| {
+            leadership.answer_query(node, query("shop:1"));
+            !leadership.has_session(node, session)
+        });
+
+        assert_eq!(refused, Some(OUTBOX_CAPACITY));
+    }
+
+    #[test]
     fn node_is_disconnected_when_it_goes_down_and_can_return_before_it_is_ready() {
-        let (mut leadership, node) = (Leadership::new(1), NodeId::from_bits(notation::id_bits("a")));
+        let (mut leadership, node) =
+            (Leadership::new(1, &View::default()), NodeId::from_bits(notation::id_bits("a")));
 
         let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
-            leadership.tracker.connect(node);
+            let session = leadership.connect(node, mpsc::channel(1).0);
             leadership.check(&notation::parse(cluster), Scope::All);
-            leadership.tracker.is_connected(node)
+            leadership.has_session(node, session)
         });
 
         assert_eq!(is_connected, [true, false, true]);

@@ -128,10 +128,6 @@ impl Tracker {
         affected.into_iter().flat_map(|digest| self.assign(digest)).collect()
     }
 
-    pub fn is_connected(&self, node: NodeId) -> bool {
-        self.nodes.contains_key(&node)
-    }
-
     /// Returns `true` if the wait for the reports of nodes has ended.
     pub fn is_complete(&self) -> bool {
         self.is_complete
