@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use blocking_task::spawn_blocking;
 use cgroup::Cgroups;
 use shim::paths::{ContainerPaths, LaunchConfig, Progress};
 use shim::protocol::{Message, Request};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::control_files::ControlFiles;
@@ -396,7 +396,7 @@ async fn determine_exit_async(paths: &ContainerPaths, cgroup: &Path) -> Exit {
 
 /// Deletes a directory in the background. If the daemon exits before that, the next `open` deletes it.
 pub(crate) fn delete(dir: PathBuf) {
-    tokio::task::spawn_blocking(move || {
+    spawn_blocking(move || {
         if let Err(error) = fs::remove_dir_all(&dir)
             && error.kind() != io::ErrorKind::NotFound
         {

@@ -182,7 +182,7 @@ impl ShimMonitor {
         }
         let ContainerState { phase, execs, .. } = &*self.state;
         let (paths, cgroup, last_phase) = (self.paths.clone(), self.cgroup.clone(), phase.borrow().clone());
-        let task = tokio::task::spawn_blocking(move || match last_phase {
+        let task = blocking_task::spawn_blocking(move || match last_phase {
             Phase::Exited(exit) => {
                 write_missing_exit(&paths, &exit);
                 None

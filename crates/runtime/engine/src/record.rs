@@ -214,7 +214,8 @@ fn read_field<T: DeserializeOwned>(record: &Value, name: &str) -> Option<T> {
     serde_json::from_value(record.get(name)?.clone()).ok()
 }
 
-fn path(dir: &Path, id: &str) -> PathBuf {
+/// Returns the path of a container's record in the directory.
+pub(crate) fn path(dir: &Path, id: &str) -> PathBuf {
     dir.join(id).with_extension(EXTENSION)
 }
 

@@ -1,12 +1,13 @@
 //! Changes of the records of containers, in memory and on disk.
 
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::lifecycle::LifecycleState;
-use crate::record::Record;
+use crate::record::{self, Record};
 use crate::table::{ContainerEntry, SharedTable};
 use crate::{ContainerId, Error};
 
@@ -26,7 +27,11 @@ impl RecordStore {
     }
 
     pub(crate) fn remove(&self, id: &ContainerId) -> io::Result<()> {
-        Record::remove(&self.root, id)
+        // Freeing the blocks of a file can wait for the disk. That happens at its last close, in the background.
+        let file = File::open(record::path(&self.root, id));
+        let removed = Record::remove(&self.root, id);
+        blocking_task::spawn_blocking(move || drop(file));
+        removed
     }
 
     /// Changes a record as requested by a user. If it cannot be written to disk, it is unchanged.

@@ -121,8 +121,9 @@ impl Engine {
     pub(crate) async fn remove_exited(&self, entry: &Arc<ContainerEntry>) {
         let options = RemoveOptions { volumes: true, ..RemoveOptions::default() };
         let Ok(previous) = self.mark_removing(entry, options) else { return };
-        // Without mounts, no data outlives the container, and recovery completes its removal at any stage.
-        let removal = if entry.record().mounts.is_empty() {
+        // Without mounts, no data outlives the container. Recovery removes it at any stage, but only if it has run.
+        let has_mounts = !entry.record().mounts.is_empty();
+        let removal = if !has_mounts && previous.state != LifecycleState::Created {
             Removal::Lazy
         } else {
             self.records().update(entry, |record| record.stage = Stage::Removing { with_volumes: true });
@@ -141,11 +142,22 @@ impl Engine {
         with_volumes: bool,
         removal: Removal,
     ) -> Result<(), Error> {
-        match self.containers().remove(&entry.id, removal).await {
-            Err(container::Error::NotFound { .. }) | Ok(()) => {}
-            Err(error) => return Err(error.into()),
+        let record = entry.record().clone();
+        let remove = async {
+            match self.containers().remove(&entry.id, removal).await {
+                Err(container::Error::NotFound { .. }) => Ok(()),
+                removed => removed,
+            }
+        };
+        match removal {
+            // The processes have exited, so their network can be released while the shim cleans up.
+            Removal::Lazy => tokio::join!(remove, self.release_resources(&record)).0?,
+            Removal::OnlyStopped | Removal::Forced => {
+                remove.await?;
+                self.release_resources(&record).await;
+            }
         }
-        self.delete_resources(entry, with_volumes).await;
+        self.unregister(&record, with_volumes).await;
         entry.lifecycle.send_modify(|lifecycle| lifecycle.state = LifecycleState::Removed);
         self.publish_event(entry, Action::Destroy, []);
         Ok(())
@@ -161,10 +173,15 @@ impl Engine {
             }
         }
         self.release_resources(&record).await;
+        self.unregister(&record, with_volumes).await;
+    }
+
+    /// Removes a deleted container from the table, and then its anonymous volumes and its record.
+    async fn unregister(&self, record: &Record, with_volumes: bool) {
         self.images().unpin(&record.id);
         self.table().remove(&record.id);
         if with_volumes {
-            self.remove_anonymous_volumes(&record).await;
+            self.remove_anonymous_volumes(record).await;
         }
         if let Err(error) = self.records().remove(&record.id) {
             tracing::warn!(container = record.id.as_str(), %error, "failed to remove the record of a container");

@@ -139,10 +139,12 @@ impl Engine {
             let (engine, record) = (self.clone(), record.clone());
             run_blocking(move || engine.volume_service().acquire(&record)).await?
         };
-        let host = self.host_files().await;
         let images = self.mounted_image_layers(record)?;
         let (linked_config, linked_hosts) = self.apply_bridge_links(record).await?;
         settings.extra_hosts.extend(linked_hosts);
+        let pid_peer = settings.pid.peer().map(|name| self.peer_pid(name)).transpose()?;
+        let ipc_peer = settings.ipc.peer().map(|name| self.ipc_peer_pid(name)).transpose()?;
+        let (network_namespace, host) = tokio::join!(self.set_up_network(record), self.host_files());
         let input = SpecInput {
             id: &record.id,
             identity: record.identity(),
@@ -153,9 +155,9 @@ impl Engine {
             layers: image.layers,
             volumes: &volumes,
             images: &images,
-            pid_peer: settings.pid.peer().map(|name| self.peer_pid(name)).transpose()?,
-            ipc_peer: settings.ipc.peer().map(|name| self.ipc_peer_pid(name)).transpose()?,
-            network_namespace: self.set_up_network(record).await?,
+            pid_peer,
+            ipc_peer,
+            network_namespace: network_namespace?,
             host: &host,
         };
         Ok(spec::build(&input)?)

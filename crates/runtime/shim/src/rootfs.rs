@@ -135,10 +135,10 @@ fn open_layer(path: &Path) -> Result<File, SetupError> {
     options.open(path).map_err(|error| SetupError::io(format!("open layer {}", path.display()), error))
 }
 
-/// Returns a short path to an open layer. The options of `mount(2)` are limited to a page, and in layer names some
+/// Returns a short path to an open file. The options of `mount(2)` are limited to a page, and in layer names some
 /// characters would need escaping.
-pub(crate) fn fd_path(layer: &File) -> String {
-    format!("/proc/self/fd/{}", layer.as_raw_fd())
+pub(crate) fn fd_path(file: &File) -> String {
+    format!("/proc/self/fd/{}", file.as_raw_fd())
 }
 
 /// Makes a mounted file system the root of this process's mount namespace, and unmounts all others.

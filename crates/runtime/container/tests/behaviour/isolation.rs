@@ -142,6 +142,13 @@ pub fn privileged_container_has_all_capabilities(host: &TestHost) {
     assert!(output.contains("/dev/kmsg\n") && output.contains("writable"), "{output}");
 }
 
+pub fn cgroup_mounts_are_read_only(host: &TestHost) {
+    let (_, output) = host.output(&host.script("cgroup-mounts", "grep ' /sys/fs/cgroup' /proc/mounts"));
+
+    assert!(output.contains("cgroup"), "{output}");
+    assert!(output.lines().all(|mount| mount.contains(" ro,nosuid,nodev,noexec")), "{output}");
+}
+
 pub fn kernel_files_are_masked(host: &TestHost) {
     let script = "for f in /proc/interrupts /proc/timer_list /proc/kcore; do test -e $f && busybox wc -c < $f; done; \
         ls /sys/firmware /proc/acpi /proc/scsi 2>/dev/null | grep -v :; echo; \

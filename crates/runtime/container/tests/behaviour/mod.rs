@@ -58,6 +58,7 @@ pub const TESTS: &[Test] = tests![
     isolation::default_capabilities_match_docker,
     isolation::privileged_container_has_all_capabilities,
     isolation::kernel_files_are_masked,
+    isolation::cgroup_mounts_are_read_only,
     isolation::container_cannot_change_its_own_limits,
     isolation::devices_are_limited,
     isolation::read_only_root_refuses_writes,

@@ -94,6 +94,7 @@ pub const TESTS: &[Test] = &[
         "partially_created_and_partially_removed_containers_are_cleaned_up",
         recovery::partially_created_and_partially_removed_containers_are_cleaned_up,
     ),
+    ("interrupted_auto_removal_is_completed", recovery::interrupted_auto_removal_is_completed),
     (
         "shared_volumes_of_a_partially_removed_container_are_kept",
         recovery::shared_volumes_of_a_partially_removed_container_are_kept,

@@ -48,6 +48,24 @@ pub fn partially_created_and_partially_removed_containers_are_cleaned_up(host: &
     }
 }
 
+pub fn interrupted_auto_removal_is_completed(host: &TestHost) {
+    let ids = ["exited", "deleted"].map(|name| host.run(name, "true", json!({})));
+    host.wait_until("both have exited", || ids.iter().all(|id| host.inspect(id).state.status == "exited"));
+    host.block_on(host.dependencies().containers.remove(&ids[1], container::Removal::Lazy)).unwrap();
+    host.kill_daemon();
+    for path in ids.iter().map(|id| record(host, id)) {
+        let mut json: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        json["host_config"]["AutoRemove"] = true.into();
+        fs::write(path, json.to_string()).unwrap();
+    }
+
+    host.start_daemon();
+
+    host.wait_until("the records are removed", || ids.iter().all(|id| !record(host, id).exists()));
+    assert!(host.block_on(host.engine().list(DiskUsageQuery::Skip)).is_empty());
+    assert!(host.dependencies().containers.list().is_empty());
+}
+
 pub fn shared_volumes_of_a_partially_removed_container_are_kept(host: &TestHost) {
     // Records are read in any order: of several pairs, some have the removed container first.
     let pairs: Vec<_> = (0..6)
