@@ -201,7 +201,7 @@ impl Exchange<'_> {
         let Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, .. } =
             self;
         let BackendConnection { counted, server, .. } = connection;
-        let (mut is_sending, mut is_all_sent) = (true, false);
+        let (mut is_sending, mut is_all_sent, mut is_reset) = (true, false, false);
         let mut half_close = HalfCloseWatch::default();
         let mut lost_backend = LostBackendWatch::start();
         let mut stall = StallWatch::new(timer, timeouts, counted);
@@ -213,6 +213,9 @@ impl Exchange<'_> {
                     Poll::Ready(Ok(())) => (is_sending, is_all_sent) = (false, true),
                     // The backend may have sent a response before it closed.
                     Poll::Ready(Err(request_stream::Fault::Server)) => is_sending = false,
+                    Poll::Ready(Err(request_stream::Fault::ServerReset)) => {
+                        (is_sending, is_reset) = (false, true)
+                    }
                     Poll::Ready(Err(fault)) => return Poll::Ready(Outcome::of_request_fault(fault)),
                 }
             }
@@ -222,8 +225,8 @@ impl Exchange<'_> {
                 offers_upgrade: request.offers_upgrade,
                 keeps_alive: *keeps_alive && request_stream.is_fully_read(),
             };
-            let reply =
-                ResponseOptions { context: response_context, route: *route, task: &counted.backend().task };
+            let task = &counted.backend().task;
+            let reply = ResponseOptions { context: response_context, route: *route, task, is_reset };
             let had_head = response_stream.response().is_some();
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if let Some(response) = response_stream.response().filter(|_| !had_head) {

@@ -1,5 +1,6 @@
 //! The stream of a request to a backend, with a buffer for retries.
 
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -39,6 +40,14 @@ pub(crate) enum Fault {
     TooLarge,
     /// The backend closed the connection or its read side.
     Server,
+    /// The backend reset the connection without a FIN before.
+    ServerReset,
+}
+
+impl Fault {
+    fn of_write(error: &io::Error) -> Fault {
+        if error.kind() == io::ErrorKind::BrokenPipe { Fault::Server } else { Fault::ServerReset }
+    }
 }
 
 impl RequestStream {
@@ -106,7 +115,7 @@ impl RequestStream {
         loop {
             while self.sent < self.buffer.len() {
                 let written = Pin::new(&mut *server).poll_write(context, &self.buffer[self.sent..]);
-                let bytes = ready!(written).map_err(|_| Fault::Server)?;
+                let bytes = ready!(written).map_err(|error| Fault::of_write(&error))?;
                 self.sent += bytes;
                 *moved += bytes;
             }
@@ -114,7 +123,8 @@ impl RequestStream {
                 self.buffer = Vec::new();
                 self.sent = 0;
             }
-            ready!(splice::poll_drain(&mut self.pipe, server, context)).map_err(|_| Fault::Server)?;
+            ready!(splice::poll_drain(&mut self.pipe, server, context))
+                .map_err(|error| Fault::of_write(&error))?;
             if self.body.is_done() {
                 return Poll::Ready(Ok(()));
             }
@@ -211,7 +221,7 @@ impl RequestStream {
 fn write_now(server: &mut TcpStream, context: &mut Context<'_>, bytes: &[u8]) -> Result<usize, Fault> {
     match Pin::new(server).poll_write(context, bytes) {
         Poll::Ready(Ok(written)) => Ok(written),
-        Poll::Ready(Err(_)) => Err(Fault::Server),
+        Poll::Ready(Err(error)) => Err(Fault::of_write(&error)),
         Poll::Pending => Ok(0),
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct ResponseOptions<'r> {
     pub(super) route: Option<&'r AdmittedRequest<Port>>,
     /// The task that answers.
     pub(super) task: &'r str,
+    /// A write has received the backend's reset. The kernel reports that only once, so that reads find an ordinary end.
+    pub(super) is_reset: bool,
 }
 
 /// A response that is being forwarded.
@@ -146,7 +148,7 @@ impl ResponseStream {
                         *moved += bytes;
                         self.body.advance(bytes as u64);
                     }
-                    FillResult::Eof => self.take_end()?,
+                    FillResult::Eof => self.take_end(reply)?,
                     FillResult::Unsupported => self.has_no_pipe = true,
                     FillResult::Broken => return Poll::Ready(Err(Fault::Server)),
                 }
@@ -175,7 +177,7 @@ impl ResponseStream {
         reply: &ResponseOptions<'_>,
     ) -> Result<(), Fault> {
         if bytes.is_empty() {
-            return self.take_end();
+            return self.take_end(reply);
         }
         self.has_begun = true;
         if self.response.is_some() {
@@ -299,7 +301,10 @@ impl ResponseStream {
     }
 
     /// Handles the end of the backend's connection, which is regular only for a close-delimited body.
-    fn take_end(&mut self) -> Result<(), Fault> {
+    fn take_end(&mut self, options: &ResponseOptions<'_>) -> Result<(), Fault> {
+        if options.is_reset {
+            return Err(Fault::Server);
+        }
         if self.response.is_some() && self.body.is_close_delimited() {
             self.body = Body::empty();
             return self.compress(&[]);

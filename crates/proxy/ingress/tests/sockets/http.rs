@@ -360,6 +360,27 @@ fn close_delimited_body_is_complete_or_aborted() {
 }
 
 #[test]
+fn reset_during_an_upload_does_not_complete_a_close_delimited_body() {
+    let ingress = start();
+    let (accepted, connections) = mpsc::channel();
+    let port = publish(&ingress, &[backend(move |stream| accepted.send(stream).unwrap())]);
+    let mut client = Client::new(port);
+    client.send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000\r\n\r\n");
+    let mut server = connections.recv().unwrap();
+    let mut upload = client.reader.get_ref();
+    upload.set_write_timeout(Some(Duration::from_millis(200))).unwrap();
+    while upload.write_all(&[b'x'; 8192]).is_ok() {}
+    server.write_all(b"HTTP/1.0 200 OK\r\n\r\nhalf!").unwrap();
+    client.reader.read_exact(&mut [0]).unwrap();
+
+    // With unread data, this resets the connection.
+    drop(server);
+
+    let ended = client.reader.read_to_end(&mut Vec::new());
+    assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+}
+
+#[test]
 fn truncated_response_does_not_appear_complete() {
     let ingress = start();
     for truncated in [
