@@ -54,6 +54,23 @@ fn files_come_from_urls_and_standard_input() {
         contexts(client, dir.path());
         forms_of_the_reference(client, dir.path());
     }
+    build_counts_as_a_use_of_its_base(&lab);
+}
+
+/// The garbage collection removes images by the time of their last use, which only the index shows.
+fn build_counts_as_a_use_of_its_base(lab: &Lab) {
+    let id = lab.drover("m1", "image inspect --format {{.Id}} busybox").success();
+    let path = lab.host_dir("m1").join("data/images/images.json");
+    let read_index = || serde_json::from_slice::<serde_json::Value>(&fs::read(&path).unwrap()).unwrap();
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    let mut index = read_index();
+    index["images"][&id]["used_ms"] = 1.into();
+    fs::write(&path, index.to_string()).unwrap();
+    lab.run_lab("start", &["m1"]).success();
+
+    lab.sh("m1", "printf 'FROM busybox\nLABEL used=yes' | drover build -").success();
+
+    assert!(read_index()["images"][&id]["used_ms"].as_u64().unwrap() > 1);
 }
 
 /// Creates the files that the server has, and a build context.

@@ -33,7 +33,7 @@ pub struct Image {
     pub layer_sizes_bytes: Vec<u64>,
     /// The last time a tag or digest was assigned on this host.
     pub tagged_at: Option<SystemTime>,
-    /// The last time a container was created from the image, or the time at which it was added to the store.
+    /// The last time a new container or a build used the image, or the time at which it was added to the store.
     pub used_at: Option<SystemTime>,
     /// The directories of the unpacked layers, from the topmost to the lowest, for overlayfs's `lowerdir`. They are
     /// unique, and there is at least one. One of them may only have the metadata of directories.

@@ -39,7 +39,8 @@ struct DiskUsage {
 
 impl DiskUsage {
     fn bytes_at(&self, percent: u8) -> u64 {
-        self.total_bytes / 100 * u64::from(percent)
+        let bytes = u128::from(self.total_bytes) * u128::from(percent) / 100;
+        u64::try_from(bytes).unwrap_or(u64::MAX)
     }
 }
 
@@ -55,7 +56,7 @@ impl ImageStore {
     /// one.
     ///
     /// Images in `keep` are never removed. Callers pass the images of all containers, and the current and previous
-    /// image of each service.
+    /// image of each service. Neither are images with a tag that cannot be pulled again.
     pub async fn collect_garbage(&self, keep: &[Digest], watermark: Watermark) -> Result<PruneResult, Error> {
         let (images, keep) = (self.clone(), keep.iter().copied().collect::<BTreeSet<_>>());
         run_blocking(move || {
@@ -64,6 +65,7 @@ impl ImageStore {
             let mut state = images.inner.lock_state();
             // Unreadable images may be the only copies, so that only users remove them.
             let keep = keep.into_iter().chain(state.unreadable.keys().copied());
+            let keep = keep.chain(state.tag_times.locally_tagged(state.index.tables()));
             let keep = keep.chain(state.pinned_uses().map(|pinned| pinned.image)).collect();
             let candidates =
                 find_candidates(state.index.tables(), &keep, timestamp::now_ms(), watermark.age_min);
@@ -75,7 +77,7 @@ impl ImageStore {
                 return Ok(PruneResult::default());
             }
             let reclaimed_bytes = images.remove_unreferenced_blocking()?;
-            tracing::info!(?removed, reclaimed_bytes, "removed unused images: the disk is nearly full");
+            tracing::warn!(?removed, reclaimed_bytes, "removed unused images: the disk is nearly full");
             Ok(PruneResult { removed, reclaimed_bytes })
         })
         .await
@@ -206,6 +208,13 @@ mod tests {
         check("a@2: l=100 | b@1: m=99", 900, "b a");
         check("a@1: l=10 | b@2: m=10", 999, "a b");
         check("a@1: | b@2: m=200", 900, "a b");
+    }
+
+    #[test]
+    fn full_disk_is_not_above_a_hundred_percent() {
+        let disk = DiskUsage { used_bytes: 4096, total_bytes: 4096 };
+
+        assert_eq!(disk.bytes_at(100), disk.used_bytes);
     }
 
     #[test]

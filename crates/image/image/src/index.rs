@@ -34,7 +34,7 @@ pub(crate) struct ImageRecord {
     /// The last time a reference was assigned, in milliseconds since 1970; 0 if unknown, as in files of early versions.
     #[serde(default)]
     pub(crate) tagged_ms: u64,
-    /// The last time a container was created from the image, or the time at which it was added to the store, in
+    /// The last time a new container or a build used the image, or the time at which it was added to the store, in
     /// milliseconds since 1970.
     #[serde(default)]
     pub(crate) used_ms: u64,

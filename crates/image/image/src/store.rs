@@ -162,7 +162,7 @@ impl ImageStore {
         self.inspect(name).ok()
     }
 
-    /// Records that a container is created from an image, for the garbage collection.
+    /// Records that a container or a build uses an image, for the garbage collection.
     pub async fn record_use(&self, id: Digest) -> Result<(), Error> {
         let images = self.clone();
         run_blocking(move || {

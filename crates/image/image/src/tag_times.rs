@@ -95,6 +95,12 @@ impl TagTimes {
         })
     }
 
+    /// Returns the images with a tag on this node that was neither pulled from a registry nor pushed to one.
+    pub(crate) fn locally_tagged(&self, tables: &Tables) -> BTreeSet<Digest> {
+        let tags = tables.references.keys().filter_map(|name| self.own_tag(tables, name));
+        tags.filter(|image| !image.is_from_registry).map(|image| image.id).collect()
+    }
+
     /// Describes a tag of this node. `has_digest` tells whether an image has a digest in a repository.
     fn describe<'a>(
         &self,

@@ -90,6 +90,10 @@ impl Build<'_> {
             && !self.request.pull
             && platform.is_none_or(|platform| platform.can_run(&image.platform))
         {
+            // Steps run on staged images or come from the cache, so that no container records this use.
+            if let Err(error) = images.record_use(image.id).await {
+                tracing::warn!(image = %image.id, error = error.error_chain(), "cannot record the use of an image");
+            }
             return Ok(image);
         }
         let name = name.parse::<Reference>().map_err(image::Error::from)?;

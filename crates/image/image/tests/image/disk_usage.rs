@@ -139,15 +139,17 @@ fn full_disk_stops_pull_load_and_import_with_nothing_left() {
 
 #[test]
 fn nearly_full_disk_evicts_least_recently_used_images() {
+    let registry = Registry::start(RegistryMode::Plain);
+    let names = ["kept:1", "old:1", "new:1"].map(|name| {
+        registry.push(&incompressible_archive(name), name, &[]);
+        format!("{}/{name}", registry.address)
+    });
     on_disk_of(16, async |disk| {
         let images = open(&disk).await;
         let watermark = Watermark { age_min: Duration::ZERO, ..Watermark::default() };
         let mut ids = Vec::new();
-        for name in ["kept:1", "old:1", "new:1"] {
-            images
-                .load(std::io::Cursor::new(incompressible_archive(name)), &ProgressReporter::none())
-                .await
-                .unwrap();
+        for name in &names {
+            images.pull(&name.parse().unwrap(), None, None, &ProgressReporter::none()).await.unwrap();
             ids.push(images.inspect(name).unwrap().id);
         }
         assert!(
@@ -161,6 +163,30 @@ fn nearly_full_disk_evicts_least_recently_used_images() {
         assert_eq!(collected.reclaimed_bytes, 4_000_000, "{collected:?}");
         let left: Vec<_> = images.list().into_iter().flat_map(|image| image.repo_tags).collect();
         assert_eq!(left.len(), 2);
-        assert!(left.contains(&"kept:1".to_owned()) && left.contains(&"new:1".to_owned()), "{left:?}");
+        assert!(left.contains(&names[0]) && left.contains(&names[2]), "{left:?}");
     });
+}
+
+#[tokio::test]
+async fn garbage_collection_keeps_tags_that_cannot_be_pulled_again() {
+    let (store, registry) = (TestStore::open().await, Registry::start(RegistryMode::Plain));
+    let archive = |name: &str, content: &str| {
+        docker_archive(&[(&[name], &[LayerBuilder::new().file("file", content.as_bytes()).tar()])])
+    };
+    let remote = |name: &str| format!("{}/{name}", registry.address);
+    store.load(archive("loaded:1", "replaced")).await.unwrap();
+    store.load(archive("loaded:1", "current")).await.unwrap();
+    for name in ["pulled:1", "renamed:1"] {
+        registry.push(&archive(name, name), name, &[]);
+        let name = remote(name).parse().unwrap();
+        store.images.pull(&name, None, None, &ProgressReporter::none()).await.unwrap();
+    }
+    store.images.tag(&remote("renamed:1"), &"base:1".parse().unwrap()).await.unwrap();
+    assert_eq!(store.images.list().len(), 4);
+
+    let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
+    store.images.collect_garbage(&[], always).await.unwrap();
+
+    assert!(store.images.find("loaded:1").is_some() && store.images.find("base:1").is_some());
+    assert_eq!(store.images.list().len(), 2);
 }

@@ -105,6 +105,20 @@ async fn images_that_cannot_be_read_are_listed_and_kept() {
 }
 
 #[tokio::test]
+async fn garbage_collection_keeps_an_unreadable_image_without_a_tag() {
+    let (_directory, config, before) = closed_store().await;
+    fs::write(config.root.join("blobs").join(before.id.hex()), "").unwrap();
+    let images = ImageStore::open(config).await.unwrap();
+    let successor = docker_archive(&[(&["web:1"], &[LayerBuilder::new().file("c", b"3").tar()])]);
+    images.load(std::io::Cursor::new(successor), &image::ProgressReporter::none()).await.unwrap();
+
+    let always = Watermark { high_percent: 0, low_percent: 0, age_min: Duration::ZERO };
+    images.collect_garbage(&[], always).await.unwrap();
+
+    assert_eq!(images.list().len(), 2);
+}
+
+#[tokio::test]
 async fn corrupt_image_list_fails_startup_and_is_named_in_the_error() {
     let (_directory, config, _) = closed_store().await;
     let path = config.root.join("images.json");
