@@ -264,6 +264,8 @@ fn up(spec: &LabSpec, no_init: bool, binary: &Path, flags: &[String]) -> anyhow:
             ("--listen", host.endpoint()),
             ("--cgroup-parent", host.cgroup_parent().to_owned()),
             ("--metrics-addr", format!("{}:9323", host.address)),
+            // The hosts share the disk of this machine, whose usage says nothing about their images.
+            ("--image-gc-high-threshold", "100".to_owned()),
         ];
         for (flag, value) in host_flags.into_iter().filter(|(flag, _)| help.contains(flag)) {
             args.extend([flag.to_owned(), value]);
