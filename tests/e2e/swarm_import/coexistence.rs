@@ -53,8 +53,7 @@ fn ports_of_the_swarm_are_refused(swarm: &Swarm) {
     init("w1", ":2377").fails_with(&["2377/tcp", "2378"]);
     init("m1", " --data-path-port 4789").fails_with(&["4789/udp", "--data-path-port 7789"]);
 
-    swarm.docker("w1", "swarm leave").success();
-    swarm.docker("m1", "node rm --force w1").success();
+    swarm.remove_worker("w1");
     init("w1", "").prints(&[":2377"]);
     lab.drover("m1", &join_command(lab, "w1", 2377)).fails_with(&["4789/udp"]);
     assert_eq!(lab.drover("w1", "node ls -q").success().lines().count(), 1);
@@ -69,7 +68,8 @@ fn join_command(lab: &Lab, manager: &str, port: u16) -> String {
     format!("swarm join --token {} {}:{port}", token.trim(), lab.address(manager))
 }
 
-/// Creates a service per cluster and host, which answers with the names of both.
+/// Creates a service per cluster and host, which answers with the names of both. Its upstream DNS server refuses
+/// queries, so that an unknown name is an error and not a timeout.
 fn create_services(swarm: &Swarm) {
     swarm.load("busybox");
     swarm.lab.load_on_all_hosts(&image_archive("busybox"));
@@ -79,7 +79,7 @@ fn create_services(swarm: &Swarm) {
             let create = format!(
                 "{client} service create -d --no-resolve-image --name on-{host} --network net --endpoint-mode dnsrr \
                  --constraint node.hostname=={host} --restart-delay 1s -p mode=host,published={port},target=80 \
-                 busybox sh -c 'echo {client} {host} >/index.html; exec httpd -f -h /'"
+                 --dns 127.0.0.1 busybox sh -c 'echo {client} {host} >/index.html; exec httpd -f -h /'"
             );
             swarm.sh("m1", &create).success();
         }

@@ -10,6 +10,8 @@ use crate::support::{CommandOutput, Lab, PYTHON, eventually, image_archive, test
 
 /// The address of dockerd on each host.
 pub const DOCKER_HOST: &str = "unix:///run/docker.sock";
+/// The number of errors per dockerd that a failed test prints.
+const LOG_LINES: usize = 30;
 
 /// A lab whose hosts are also the nodes of a swarm, with the same roles.
 pub struct Swarm {
@@ -64,6 +66,19 @@ impl Swarm {
         self.lab.run_program(host, script.to_str().unwrap(), flags).success();
     }
 
+    /// Removes a worker from the swarm, and restarts its dockerd.
+    ///
+    /// If its leave broadcast times out, dockerd keeps port 7946 open. Its next join then succeeds without gossip, and
+    /// no other node learns of its tasks.
+    pub fn remove_worker(&self, host: &str) {
+        self.docker(host, "swarm leave").success();
+        self.docker("m1", &format!("node rm --force {host}")).success();
+        let stop =
+            "pid=$(cat /run/docker.pid) && kill $pid && while [ -e /proc/$pid/exe ]; do sleep 0.1; done";
+        self.lab.sh(host, stop).success();
+        self.start_dockerd(host, "");
+    }
+
     /// Runs the `docker` client against dockerd. Words are split like in a shell, with single quotes.
     pub fn docker(&self, host: &str, args: &str) -> CommandOutput {
         self.lab.docker(host, &format!("-H {DOCKER_HOST} {args}"))
@@ -109,6 +124,25 @@ impl Swarm {
                 scope.spawn(|| action(host));
             }
         });
+    }
+}
+
+impl Drop for Swarm {
+    fn drop(&mut self) {
+        if !thread::panicking() {
+            return;
+        }
+        // The namespace of a host lacks some kernel parameters, which dockerd reports for each container.
+        let is_relevant = |line: &&str| line.contains("level=error") && !line.contains("kernel parameter");
+        for host in self.lab.hosts() {
+            let log =
+                std::fs::read_to_string(self.lab.host_dir(host).join("dockerd.log")).unwrap_or_default();
+            let errors: Vec<&str> = log.lines().filter(is_relevant).collect();
+            eprintln!(
+                "--- dockerd of {host}:\n{}",
+                errors[errors.len().saturating_sub(LOG_LINES)..].join("\n")
+            );
+        }
     }
 }
 
