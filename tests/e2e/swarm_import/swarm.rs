@@ -125,6 +125,19 @@ impl Swarm {
             }
         });
     }
+
+    /// Kills `swarm import` when it reports a step. If a former command has already taken that step, it must succeed or
+    /// reach its monitoring period, and is killed there.
+    pub fn kill_at(&self, arguments: &str, step: &str) {
+        let script = format!(
+            "exec 3< <(exec drover swarm import {arguments})
+            while read -r line <&3; do
+                if [[ $line == '{step}'* || $line == Checking* ]]; then kill -9 $!; wait $!; exit 0; fi
+            done
+            wait $!"
+        );
+        self.lab.run("m1", &["bash", "-c", &script]).success();
+    }
 }
 
 impl Drop for Swarm {

@@ -138,17 +138,8 @@ fn import(swarm: &Swarm, arguments: &str) -> CommandOutput {
     swarm.lab.drover("m1", &format!("swarm import {arguments}"))
 }
 
-/// Kills a command when it reports a step. If a former command has already taken that step, it must succeed or
-/// reach its monitoring period, and is killed there.
 fn kill_at(swarm: &Swarm, verb: &str, step: &str) {
-    let script = format!(
-        "exec 3< <(exec drover swarm import {verb} shop --timeout 1m)
-        while read -r line <&3; do
-            if [[ $line == '{step}'* || $line == Checking* ]]; then kill -9 $!; wait $!; exit 0; fi
-        done
-        wait $!"
-    );
-    swarm.lab.run("m1", &["bash", "-c", &script]).success();
+    swarm.kill_at(&format!("{verb} shop --timeout 1m"), step);
 }
 
 /// Increments a counter in the database, and returns the reply.

@@ -34,6 +34,7 @@ fn pinned_service_starts_on_any_node_without_its_registry(swarm: &Swarm) -> Stri
     swarm.wait_until_running("box", 1);
     drop(registry);
 
+    swarm.kill_at("prepare 2>&1", "Preparing image");
     lab.drover("m1", "swarm import switch box").success();
 
     wait_for_task(swarm, "box", &format!("w1 {image} Running"));
@@ -117,6 +118,7 @@ fn aborted_overlap_leaves_the_service_in_swarm(swarm: &Swarm, image: &str) {
     swarm.docker("m1", &format!("service create --name crash {ON_WORKER} {image} {program}")).success();
     swarm.wait_until_running("crash", 1);
 
+    swarm.kill_at("switch --overlap crash", "Creating crash");
     swarm
         .lab
         .drover("m1", "swarm import switch --overlap --timeout 0s crash")
