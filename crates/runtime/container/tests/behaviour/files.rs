@@ -9,7 +9,7 @@ use nix::fcntl::{OFlag, OpenHow, ResolveFlag};
 use nix::sys::stat::Mode;
 use path_resolution::openat2;
 
-use crate::host::TestHost;
+use crate::host::{MountTable, TestHost};
 
 fn open(root: &File, path: &str, flags: OFlag) -> nix::Result<File> {
     let open_how = OpenHow::new().flags(flags).resolve(ResolveFlag::RESOLVE_IN_ROOT);
@@ -44,8 +44,7 @@ pub fn rootfs_is_accessible_in_every_phase(host: &TestHost) {
         InlineFile { target: "/etc/hosts".into(), contents: "names".into(), mode: 0o644, read_only: false };
     let script = "echo mine > /mine; echo written; sleep 1000";
     let spec = Spec { mounts, files: vec![hosts], ..host.script("seen", script) };
-    let table = || fs::read_to_string("/proc/self/mountinfo").unwrap();
-    let mounts_before = table();
+    let mounts_before = MountTable::read();
     let read_files = |root: &File| {
         let contents =
             ["/mine", "/vol/data", "/vol/out", "/etc/hosts", "/../../etc/hosts"].map(|path| read(root, path));
@@ -75,7 +74,7 @@ pub fn rootfs_is_accessible_in_every_phase(host: &TestHost) {
         assert_eq!(seen, expected("mine\n"));
     }
     assert!(volume.join("new").exists());
-    assert_eq!(table(), mounts_before);
+    mounts_before.assert_nothing_added();
 }
 
 pub fn start_waits_while_the_rootfs_of_a_stopped_container_is_accessed(host: &TestHost) {

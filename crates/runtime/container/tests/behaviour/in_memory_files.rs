@@ -4,14 +4,14 @@ use std::fs;
 
 use container::{InMemoryFile, Spec};
 
-use crate::host::TestHost;
+use crate::host::{MountTable, TestHost};
 
 fn file(target: &str, content: &str, uid: u32, mode: u32) -> InMemoryFile {
     InMemoryFile { target: target.into(), content: content.into(), uid, gid: 34, mode }
 }
 
 pub fn in_memory_files_are_visible_only_in_the_container(host: &TestHost) {
-    let before = fs::read_to_string("/proc/self/mountinfo").unwrap();
+    let before = MountTable::read();
     let files =
         vec![file("/run/secrets/key", "hunter2\n", 33, 0o400), file("/etc/app.conf", "x=1\n", 0, 0o444)];
     let script = "cat /run/secrets/key /etc/app.conf; busybox stat -c '%u %g %a' /run/secrets/key; \
@@ -28,7 +28,7 @@ pub fn in_memory_files_are_visible_only_in_the_container(host: &TestHost) {
 
     host.wait_for_log("given", "hunter2\nx=1\n33 34 400\n");
     host.wait_for_log("given", "Read-only file system\n1\n");
-    assert_eq!(fs::read_to_string("/proc/self/mountinfo").unwrap(), before, "the host has no trace of them");
+    before.assert_nothing_added();
     let record = fs::read_to_string(host.dir.path().join("root/given/container.json")).unwrap();
     assert!(!record.contains("hunter2") && record.contains("/run/secrets/key"), "{record}");
     // The root file system of a stopped container can be mounted without them.
@@ -36,7 +36,7 @@ pub fn in_memory_files_are_visible_only_in_the_container(host: &TestHost) {
 }
 
 pub fn in_memory_files_are_removed_without_a_container(host: &TestHost) {
-    let before = fs::read_to_string("/proc/self/mountinfo").unwrap();
+    let before = MountTable::read();
     let containers = host.handle();
 
     host.runtime.block_on(async {
@@ -46,5 +46,5 @@ pub fn in_memory_files_are_removed_without_a_container(host: &TestHost) {
         containers.remove_in_memory_files("never").await;
     });
 
-    assert_eq!(fs::read_to_string("/proc/self/mountinfo").unwrap(), before);
+    before.assert_nothing_added();
 }

@@ -57,6 +57,22 @@ pub fn unshare_mounts() {
     mount(None::<&str>, "/", None::<&str>, private, None::<&str>).unwrap();
 }
 
+/// The mounts of this process at one time.
+pub struct MountTable(String);
+
+impl MountTable {
+    pub fn read() -> Self {
+        Self(fs::read_to_string("/proc/self/mountinfo").unwrap())
+    }
+
+    /// Inherited mounts may be gone, since the kernel detaches them when another test deletes their mount points.
+    pub fn assert_nothing_added(&self) {
+        for mount in Self::read().0.lines() {
+            assert!(self.0.lines().any(|known| known == mount), "a mount was added: {mount}");
+        }
+    }
+}
+
 /// The environment of a test, which is cleaned up when dropped.
 pub struct TestHost {
     pub dir: tempfile::TempDir,
