@@ -123,10 +123,13 @@ pub fn clean_up(cluster: &mut Cluster) {
         });
         assert!(has_host(cluster, node) || is_known, "node {node} is a voter, and its host has forgotten it");
     }
+    let is_joining = |node: NodeId| {
+        !members.is_empty() && !members.iter().any(|it| it.is_voter() && it.node_id == node.to_string())
+    };
     for node in history::with(|history| history.latest_view()).nodes() {
         if !has_host(cluster, node.id) {
             remove(cluster, node.id);
-        } else if has_lost_all_managers(node.id) {
+        } else if has_lost_all_managers(node.id, is_joining) {
             let has_error = |host: &Host| {
                 host.membership()
                     .is_some_and(|status| status.node == Some(node.id) && !status.error.is_empty())
@@ -140,11 +143,13 @@ pub fn clean_up(cluster: &mut Cluster) {
     }
 }
 
-/// Returns `true` if all managers that a node knows were demoted or removed while it was cut off.
-fn has_lost_all_managers(node: NodeId) -> bool {
+/// Returns `true` if all managers that a node knows were demoted or removed while it was cut off, or have not completed
+/// their join.
+fn has_lost_all_managers(node: NodeId, is_joining: impl Fn(NodeId) -> bool) -> bool {
     history::with(|history| {
         let view = history.latest_view();
-        let is_manager = |id: &NodeId| view.node(*id).is_some_and(|node| node.role == Role::Manager);
+        let is_manager =
+            |id: &NodeId| view.node(*id).is_some_and(|node| node.role == Role::Manager) && !is_joining(*id);
         history.assigned_managers.get(&node).is_some_and(|managers| !managers.iter().any(is_manager))
     })
 }
