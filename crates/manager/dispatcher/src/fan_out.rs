@@ -1,7 +1,6 @@
 //! The loop that computes assignments for all sessions of this manager, and wakes only those that they concern.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use model::NodeId;
 use store::View;
@@ -17,8 +16,6 @@ use crate::session;
 
 /// The number of events that a session may lag behind. Beyond it, its subscription ends.
 const EVENT_QUEUE_CAPACITY: usize = 256;
-/// The interval at which accumulating joins are checked for other changes.
-const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a session has to pass on to its agent, in this order.
 #[derive(Debug)]
@@ -97,13 +94,13 @@ impl FanOut {
         mut managers: watch::Receiver<ManagerAddresses>,
     ) {
         let mut pacing = Pacing::new(Instant::now());
-        let mut joins_due_at = Instant::now();
+        let mut deadline = Instant::now();
         loop {
             let view = views.borrow_and_update().clone();
             let addresses = managers.borrow_and_update().clone();
             let messages = self.round(view, addresses);
             let pause = pacing.record(messages, self.sessions.len(), Instant::now());
-            joins_due_at = joins_due_at.max(Instant::now() + pacing::join_pause(messages));
+            deadline = deadline.max(Instant::now() + pacing::debounce_limit(messages));
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
@@ -112,18 +109,26 @@ impl FanOut {
                 changed = managers.changed() => if changed.is_err() { return },
                 Some(request) = self.requests.recv() => self.waiting.push(request),
             }
-            while Instant::now() + JOIN_CHECK_INTERVAL < joins_due_at && self.has_only_joins(&views) {
-                tokio::time::sleep(JOIN_CHECK_INTERVAL).await;
-            }
+            self.debounce(&views, deadline).await;
         }
     }
 
-    /// Returns `true` if no node with tasks waits for a response, and no change but joins for its publication.
-    fn has_only_joins(&mut self, views: &watch::Receiver<View>) -> bool {
-        self.waiting.extend(std::iter::from_fn(|| self.requests.try_recv().ok()));
-        let view = views.borrow().clone();
-        self.waiting.iter().all(|request| view.tasks_on_node(request.session.node).next().is_none())
-            && pacing::has_only_joins(self.publisher.view(), &view)
+    /// Waits while many nodes or tasks are added, unless a node with tasks needs a lease or its complete assignments.
+    async fn debounce(&mut self, views: &watch::Receiver<View>, deadline: Instant) {
+        let mut checked = self.publisher.view().clone();
+        while Instant::now() < deadline {
+            self.waiting.extend(std::iter::from_fn(|| self.requests.try_recv().ok()));
+            let view = views.borrow().clone();
+            let is_urgent =
+                self.waiting.iter().any(|request| view.tasks_on_node(request.session.node).next().is_some());
+            match pacing::debounce(self.publisher.view(), &checked, &view) {
+                Some(pause) if !is_urgent && Instant::now() + pause < deadline => {
+                    tokio::time::sleep(pause).await
+                }
+                Some(_) | None => return,
+            }
+            checked = view;
+        }
     }
 
     /// Publishes a state, answers the requests that it satisfies, and returns the number of differences sent.

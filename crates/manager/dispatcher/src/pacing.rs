@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use model::{Node, NodeState};
+use model::{Node, NodeState, TaskState};
 use store::{Difference, Object, View};
 use tokio::time::Instant;
 
@@ -15,9 +15,15 @@ const MESSAGE_INTERVAL: Duration = Duration::from_millis(1);
 const BURST_PER_SESSION: usize = 3;
 /// Bounds the delay of assignments and leases on a manager with thousands of sessions.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// The interval of messages, and the longest pause, while the only changes are joins. Each join concerns all nodes.
-const JOIN_MESSAGE_INTERVAL: Duration = Duration::from_millis(8);
-const JOIN_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The interval of messages, and the longest pause, while many nodes or tasks are added. Their assignments would otherwise
+/// take the CPU time that the remaining additions need.
+const DEBOUNCE_PER_MESSAGE: Duration = Duration::from_millis(8);
+const DEBOUNCE_MAX: Duration = Duration::from_secs(5);
+/// The interval at which accumulating joins are checked for other changes.
+const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// New tasks accumulate for as long as each such interval adds this many.
+const TASK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const TASKS_PER_CHECK_MIN: usize = 100;
 
 pub(crate) struct Pacing {
     /// The time at which the bucket is full again.
@@ -38,13 +44,38 @@ impl Pacing {
     }
 }
 
-/// Returns the time for which joins accumulate after a round with this many messages.
-pub(crate) fn join_pause(messages: usize) -> Duration {
-    (JOIN_MESSAGE_INTERVAL * u32::try_from(messages).unwrap_or(u32::MAX)).min(JOIN_PAUSE_MAX)
+/// Returns the longest time for which additions accumulate after a round with this many messages.
+pub(crate) fn debounce_limit(messages: usize) -> Duration {
+    (DEBOUNCE_PER_MESSAGE * u32::try_from(messages).unwrap_or(u32::MAX)).min(DEBOUNCE_MAX)
 }
 
-/// Returns `true` if two views differ, and only in nodes that are joining.
-pub(crate) fn has_only_joins(before: &View, after: &View) -> bool {
+/// Returns the time until the next check if the changes since the last one are only additions, and more are likely to follow.
+pub(crate) fn debounce(published: &View, checked: &View, latest: &View) -> Option<Duration> {
+    if !published.has_same_nodes(latest) {
+        return has_only_joins(published, latest).then_some(JOIN_CHECK_INTERVAL);
+    }
+    let has_many_new_tasks = latest.task_count() >= checked.task_count() + TASKS_PER_CHECK_MIN;
+    (has_many_new_tasks && store::differences(checked, latest).iter().all(is_addition))
+        .then_some(TASK_CHECK_INTERVAL)
+}
+
+/// Returns `true` for new objects, their allocation and the start of tasks. No node must go on using what has ended.
+fn is_addition(difference: &Difference) -> bool {
+    match difference.sides() {
+        (None, _) | (_, Some(Object::Revision(_))) => true,
+        (Some(Object::Task(old)), Some(Object::Task(new))) => {
+            new.desired_state <= TaskState::Running
+                && !new.status.state.is_terminal()
+                && (new.is_ready() || !old.is_ready())
+        }
+        (Some(Object::Service(old)), Some(Object::Service(new))) => old.spec == new.spec,
+        (Some(Object::Network(old)), Some(Object::Network(new))) => old.attachments == new.attachments,
+        (Some(_), _) => false,
+    }
+}
+
+/// Returns `true` if two views differ only in nodes that are joining.
+fn has_only_joins(before: &View, after: &View) -> bool {
     let is_joining = |node: &Node| {
         node.status.state == NodeState::Unknown || node.number.is_none() || node.description.is_none()
     };
@@ -53,14 +84,13 @@ pub(crate) fn has_only_joins(before: &View, after: &View) -> bool {
         (Some(Object::Node(old)), Some(_)) => is_joining(old),
         (_, _) => false,
     };
-    if before.has_same_nodes(after) || before.task_count() != after.task_count() {
-        return false;
-    }
-    store::differences(before, after).iter().all(is_join)
+    before.task_count() == after.task_count() && store::differences(before, after).iter().all(is_join)
 }
 
 #[cfg(test)]
 mod tests {
+    use model::{Task, TaskId};
+
     use super::*;
 
     #[test]
@@ -77,6 +107,28 @@ mod tests {
             model::Version(0),
         ));
         assert!(!has_only_joins(&before, &after));
+    }
+
+    #[test]
+    fn new_tasks_accumulate_only_while_many_follow_and_nothing_ends() {
+        let before = testkit::notation::parse("node a | web x1 : 1→a running");
+        let old = Task::clone(before.tasks_on_node(before.node_ids().next().unwrap()).next().unwrap());
+        let is_delayed = |new_tasks: u32, change: fn(&mut Task)| {
+            let (mut after, mut changed) = (before.clone(), old.clone());
+            change(&mut changed);
+            let new = (2..2 + new_tasks).map(|slot| Task {
+                id: TaskId::from_bits(slot.into()),
+                slot,
+                ..old.clone()
+            });
+            new.chain([changed]).for_each(|task| after.apply_unchecked(&store::Change::Put(task.into())));
+            debounce(&before, &before, &after).is_some()
+        };
+
+        assert!(is_delayed(100, |_| ()));
+        assert!(!is_delayed(99, |_| ()));
+        assert!(!is_delayed(100, |task| task.desired_state = TaskState::Shutdown));
+        assert!(!is_delayed(100, |task| task.status.state = TaskState::Failed));
     }
 
     #[test]
