@@ -24,7 +24,7 @@ use crate::unreachable_nodes::UnreachableNodes;
 /// The maximum number of commands that wait for the session.
 const COMMANDS_CAPACITY: usize = 256;
 const KEEP_CAPACITY: usize = 1024;
-/// The time limit for finding an image by its name.
+/// The time for which a query waits for a leader.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Access to the content of other nodes. Clones share the same state.
@@ -173,6 +173,18 @@ impl Connection {
         self.commands.send(Command::FindImage { name, image }).await.ok()?;
         answer.await.ok()?
     }
+
+    /// Waits until there has been no session for longer than a change of the leader takes.
+    async fn wait_until_leader_is_lost(&self) {
+        let limit = QUERY_TIMEOUT + Timing::idle(self.nodes.borrow().len()).reconnect_delay_max();
+        let mut disconnected_since = self.disconnected_since.clone();
+        while disconnected_since.wait_for(Option::is_some).await.is_ok() {
+            let reconnected = async { disconnected_since.wait_for(Option::is_none).await.is_ok() };
+            if !self.tls.latency().timeout(limit, reconnected).await.unwrap_or(false) {
+                return;
+            }
+        }
+    }
 }
 
 impl std::fmt::Debug for ContentExchange {
@@ -192,8 +204,11 @@ impl Peers for ContentExchange {
 
     async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
         let connection = self.connection()?;
-        let limit = QUERY_TIMEOUT + Timing::idle(connection.nodes.borrow().len()).query_delay_max();
-        connection.tls.latency().timeout(limit, connection.find_image(name.to_string())).await.ok()?
+        // A new leader keeps the query until the nodes have reported, and limits that time itself.
+        tokio::select! {
+            image = connection.find_image(name.to_string()) => image,
+            () = connection.wait_until_leader_is_lost() => None,
+        }
     }
 
     /// Without a leader it returns at once: the next session starts with a report. An idle node of a large cluster, which

@@ -1,5 +1,5 @@
 //! When a node probes the leader, and when it reconnects. The times of idle nodes grow with the cluster, so that the
-//! leader's load does not. A new leader waits for the sum of the times per node (`content-tracker`).
+//! leader's load does not. A new leader waits for longer than their sum (`content-tracker`).
 
 use std::time::Duration;
 
@@ -10,8 +10,6 @@ const PROBE_INTERVAL_PER_NODE: Duration = Duration::from_millis(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT_PER_NODE: Duration = Duration::from_millis(1);
 const RECONNECT_DELAY_PER_NODE: Duration = Duration::from_millis(3);
-/// The wait of a new leader beside the times per node, with the interval of its checks.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timing {
@@ -37,10 +35,9 @@ impl Timing {
         PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.further_nodes
     }
 
-    /// Returns the time for which a new leader may keep a query, while it waits for the reports of nodes.
-    pub fn query_delay_max(self) -> Duration {
-        let per_node = PROBE_INTERVAL_PER_NODE + PROBE_TIMEOUT_PER_NODE + RECONNECT_DELAY_PER_NODE;
-        if self.further_nodes == 0 { Duration::ZERO } else { REPORT_TIMEOUT + per_node * self.further_nodes }
+    /// Returns the time over which the nodes of a lost leader reconnect.
+    pub fn reconnect_delay_max(self) -> Duration {
+        RECONNECT_DELAY_PER_NODE * self.further_nodes
     }
 
     /// Returns the delay after the loss of a session and `failures` attempts to open the next; `random` is in [0, 1).
@@ -53,7 +50,7 @@ impl Timing {
             3 => 2,
             _ => 1,
         };
-        (RECONNECT_DELAY_PER_NODE * self.further_nodes / divisor).mul_f64(0.25 + 0.75 * random)
+        (self.reconnect_delay_max() / divisor).mul_f64(0.25 + 0.75 * random)
     }
 }
 

@@ -95,7 +95,7 @@ impl TagTimes {
         })
     }
 
-    /// Returns the images with a tag on this node that was neither pulled from a registry nor pushed to one.
+    /// Returns the images with a tag on this node, in a repository that they were neither pulled from nor pushed to.
     pub(crate) fn locally_tagged(&self, tables: &Tables) -> BTreeSet<Digest> {
         let tags = tables.references.keys().filter_map(|name| self.own_tag(tables, name));
         tags.filter(|image| !image.is_from_registry).map(|image| image.id).collect()

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus::Proposer;
 use futures_util::{Stream, StreamExt};
+use identity::Latency;
 use image_reference::Digest;
 use model::{NodeId, NodeState};
 use store::{Key, View};
@@ -29,13 +30,11 @@ const MESSAGE_BYTES_MAX: usize = 16 << 20;
 const NAME_BYTES_MAX: usize = 1024;
 /// The interval in which leadership and the copies of images are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which nodes that have not reported to a new leader do not delay requests any more. Those of earlier
-/// versions never report.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The further time for each node above [`SMALL_CLUSTER_NODES`], in which nodes notice the loss of a leader and reconnect:
-/// the sum of the times per node in `timing.rs` of `content-exchange`.
-const REPORT_TIMEOUT_PER_NODE: Duration = Duration::from_millis(8);
-const SMALL_CLUSTER_NODES: usize = 100;
+/// The time after which ready nodes that have not reported to a new leader do not delay requests any more. Those of earlier
+/// versions never report. It covers two attempts to reconnect, with the times in `timing.rs` of `content-exchange`.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+const REPORT_TIMEOUT_PER_NODE: Duration = Duration::from_millis(10);
+const REPORT_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
 /// The interval after which nodes are told again which images to keep.
 const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -58,8 +57,7 @@ struct Leadership {
     announced_at: Instant,
     /// A ready node that has not reported. While that is so, the others need no check.
     awaited: Option<NodeId>,
-    /// Nodes take long to report, so that queries for tags wait for all of them.
-    is_large_cluster: bool,
+    latency: Latency,
     /// The view of the last periodic check.
     checked_view: View,
     /// Nodes or their content have changed since the copies of all services were planned.
@@ -112,7 +110,7 @@ impl ContentTracker {
         if !status.is_leader() {
             *leadership = None;
         } else if leadership.as_ref().is_none_or(|leadership| leadership.term != status.term) {
-            *leadership = Some(Leadership::new(status.term, &self.proposer.view()));
+            *leadership = Some(Leadership::new(status.term, self.proposer.raft().latency().clone()));
         }
         leadership
     }
@@ -143,7 +141,7 @@ impl ContentTracker {
 }
 
 impl Leadership {
-    fn new(term: u64, view: &View) -> Self {
+    fn new(term: u64, latency: Latency) -> Self {
         let now = Instant::now();
         Self {
             term,
@@ -154,7 +152,7 @@ impl Leadership {
             announced: AnnouncedCopies::default(),
             announced_at: now,
             awaited: None,
-            is_large_cluster: view.node_count() > SMALL_CLUSTER_NODES,
+            latency,
             checked_view: View::default(),
             are_copies_stale: true,
         }
@@ -211,9 +209,7 @@ impl Leadership {
 
     /// Answers a query, or keeps it while the node with the newest image may not have reported. One without a name is a probe.
     fn answer_query(&mut self, node: NodeId, query: pb::ImageNameQuery) {
-        let may_wait = self.is_large_cluster
-            && !self.tracker.is_complete()
-            && (1..=NAME_BYTES_MAX).contains(&query.name.len());
+        let may_wait = !self.tracker.is_complete() && (1..=NAME_BYTES_MAX).contains(&query.name.len());
         match self.sessions.get_mut(&node).filter(|_| may_wait) {
             Some(session) if session.waiting_queries.len() < OUTBOX_CAPACITY => {
                 session.waiting_queries.push(query)
@@ -259,10 +255,13 @@ impl Leadership {
         let has_reported = |id: &NodeId| self.sessions.get(id).is_some_and(|session| session.has_reported);
         let is_awaited = |id: &NodeId| !has_reported(id) && state_of(view, *id) == Some(NodeState::Ready);
         self.awaited = self.awaited.filter(is_awaited).or_else(|| view.node_ids().find(is_awaited));
-        let further_nodes = view.node_count().saturating_sub(SMALL_CLUSTER_NODES) as u32;
-        let timeout = REPORT_TIMEOUT + REPORT_TIMEOUT_PER_NODE * further_nodes;
-        self.is_large_cluster = further_nodes > 0;
+        let timeout = REPORT_TIMEOUT
+            + REPORT_TIMEOUT_PER_NODE * view.node_count() as u32
+            + self.latency.to_any_node() * REPORT_ROUND_TRIPS;
         if self.awaited.is_none() || self.since.elapsed() >= timeout {
+            if let Some(node) = self.awaited {
+                tracing::warn!(%node, "a ready node has not reported its images, so that lookups lack its tags");
+            }
             let answers = self.tracker.set_complete();
             self.send(answers);
             let sessions = self.sessions.iter_mut();
@@ -381,18 +380,15 @@ mod tests {
 
     use super::*;
 
-    fn large_cluster() -> View {
-        notation::parse(&(0..1000).map(|number| format!("node n{number}\n")).collect::<String>())
-    }
-
     fn query(name: &str) -> pb::ImageNameQuery {
         pb::ImageNameQuery { id: 1, name: name.into() }
     }
 
     #[test]
-    fn new_leader_of_a_large_cluster_resolves_tags_only_after_all_reports() {
-        let view = large_cluster();
-        let (mut leadership, node) = (Leadership::new(1, &view), view.node_ids().next().unwrap());
+    fn new_leader_resolves_tags_only_after_all_reports() {
+        let view = notation::parse("node a | node b");
+        let (mut leadership, node) =
+            (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
         let (outbox, notices) = mpsc::channel(2);
         view.node_ids().for_each(|node| _ = leadership.connect(node, outbox.clone()));
 
@@ -409,9 +405,23 @@ mod tests {
     }
 
     #[test]
+    fn new_leader_waits_until_an_idle_or_distant_node_can_have_reconnected() {
+        let is_complete = [(0, 5), (0, 11), (400, 11), (400, 23)].map(|(round_trip_ms, seconds)| {
+            let mut leadership = Leadership::new(1, Latency::default());
+            leadership.latency.record_any_node(Duration::from_millis(round_trip_ms));
+            leadership.since -= Duration::from_secs(seconds);
+            leadership.check_reports(&notation::parse("node a"));
+            leadership.tracker.is_complete()
+        });
+
+        assert_eq!(is_complete, [false, true, false, true]);
+    }
+
+    #[test]
     fn node_with_too_many_waiting_queries_loses_its_session() {
-        let view = large_cluster();
-        let (mut leadership, node) = (Leadership::new(1, &view), view.node_ids().next().unwrap());
+        let view = notation::parse("node a | node b");
+        let (mut leadership, node) =
+            (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
         let session = leadership.connect(node, mpsc::channel(1).0);
 
         let refused = (0..=OUTBOX_CAPACITY).find(|_| {
@@ -425,7 +435,7 @@ mod tests {
     #[test]
     fn node_is_disconnected_when_it_goes_down_and_can_return_before_it_is_ready() {
         let (mut leadership, node) =
-            (Leadership::new(1, &View::default()), NodeId::from_bits(notation::id_bits("a")));
+            (Leadership::new(1, Latency::default()), NodeId::from_bits(notation::id_bits("a")));
 
         let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
             let session = leadership.connect(node, mpsc::channel(1).0);
