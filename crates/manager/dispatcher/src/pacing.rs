@@ -81,7 +81,9 @@ fn has_only_joins(before: &View, after: &View) -> bool {
     };
     let is_join = |difference: &Difference| match difference.sides() {
         (None, Some(Object::Node(_))) => true,
-        (Some(Object::Node(old)), Some(_)) => is_joining(old),
+        (Some(Object::Node(old)), Some(Object::Node(new))) => {
+            is_joining(old) && new.status.state != NodeState::Down
+        }
         (_, _) => false,
     };
     before.task_count() == after.task_count() && store::differences(before, after).iter().all(is_join)
@@ -107,6 +109,14 @@ mod tests {
             model::Version(0),
         ));
         assert!(!has_only_joins(&before, &after));
+    }
+
+    #[test]
+    fn failure_of_a_joining_node_does_not_wait_for_joins() {
+        let [joining, ready, down] =
+            ["node a unknown", "node a", "node a down"].map(testkit::notation::parse);
+
+        assert!(has_only_joins(&joining, &ready) && !has_only_joins(&joining, &down));
     }
 
     #[test]
