@@ -8,7 +8,7 @@
 //!
 //! | Command | Effect |
 //! |---|---|
-//! | `join NODES TOKEN MANAGER…` | starts the nodes |
+//! | `join NODES TOKEN MANAGER…` | starts the nodes, which use only these managers |
 //! | `progress` | returns counters |
 //! | `watch SERVICE_ID` | lets all nodes count the serving endpoints of a service that has none yet |
 //! | `freeze` | stops every tenth node without closing its connections, and returns their host names |
