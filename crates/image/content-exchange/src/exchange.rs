@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use identity::Tls;
-use image::{ContentRequest, Digest, Fallback, NoRequest, Peers, Reference, TaggedImage};
+use image::{ContentRequest, Digest, Fallback, NoLeader, NoRequest, Peers, Reference, TaggedImage};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -168,10 +168,10 @@ impl Connection {
         self.last_request.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    async fn find_image(&self, name: String) -> Option<TaggedImage> {
+    async fn find_image(&self, name: String) -> Result<Option<TaggedImage>, NoLeader> {
         let (image, answer) = oneshot::channel();
-        self.commands.send(Command::FindImage { name, image }).await.ok()?;
-        answer.await.ok()?
+        self.commands.send(Command::FindImage { name, image }).await.map_err(|_| NoLeader)?;
+        answer.await.map_err(|_| NoLeader)
     }
 
     /// Waits until there has been no session for longer than a change of the leader takes.
@@ -202,12 +202,12 @@ impl Peers for ContentExchange {
         }
     }
 
-    async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
-        let connection = self.connection()?;
+    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        let Some(connection) = self.connection() else { return Ok(None) };
         // A new leader keeps the query until the nodes have reported, and limits that time itself.
         tokio::select! {
             image = connection.find_image(name.to_string()) => image,
-            () = connection.wait_until_leader_is_lost() => None,
+            () = connection.wait_until_leader_is_lost() => Err(NoLeader),
         }
     }
 
@@ -221,7 +221,7 @@ impl Peers for ContentExchange {
         let reported = async {
             connection.commands.send(Command::ReportInventory).await.ok()?;
             // Reports are not acknowledged, but the leader handles them in order, and answers every query.
-            connection.find_image(String::new()).await
+            connection.find_image(String::new()).await.ok()
         };
         connection.tls.latency().timeout(QUERY_TIMEOUT, reported).await.is_ok()
     }

@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::image::Image;
 use crate::image_source::ImageSource;
 use crate::inventory::TaggedImage;
+use crate::peers::NoLeader;
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, no_such_image, run_blocking};
 use crate::tag_source::{KnownTag, TagSource, pulled_by_task};
@@ -28,7 +29,10 @@ impl ImageStore {
     /// The task of one user must not change what a name means for others. It therefore moves no tag of this node, and
     /// adds only those of registries, which hide no later image from services.
     pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
-        let known = self.known_tag(name).await;
+        let known = self.known_tag(name).await.unwrap_or_else(|error| {
+            tracing::warn!(image = name.familiar(), %error, "a task may get an earlier image");
+            KnownTag { own: self.own_tag(name), newest: self.announced_tag(name) }
+        });
         let source = match known.source_for_task() {
             TagSource::Nodes(image) => return self.copy_for_task(name, image).await,
             TagSource::Registry { fallback: None } => self.resolve_in_registry(name, auth).await?,
@@ -101,13 +105,13 @@ impl ImageStore {
     }
 
     /// Looks a tag up on this node and, unless it is that of the embedded image, on the others.
-    pub(crate) async fn known_tag(&self, name: &Reference) -> KnownTag {
+    pub(crate) async fn known_tag(&self, name: &Reference) -> Result<KnownTag, NoLeader> {
         let text = name.to_string();
         let is_embedded = self.inner.lock_state().index.tables().embedded.contains_key(&text);
-        let elsewhere = if is_embedded { None } else { self.inner.config.peers.find_image(name).await };
+        let elsewhere = if is_embedded { None } else { self.inner.config.peers.find_image(name).await? };
         let newest =
             self.announced_tag(name).into_iter().chain(elsewhere).max_by_key(|image| image.tagged_at_ms);
-        KnownTag { own: self.own_tag(name), newest }
+        Ok(KnownTag { own: self.own_tag(name), newest })
     }
 
     pub(crate) fn own_tag(&self, name: &Reference) -> Option<TaggedImage> {
@@ -149,7 +153,7 @@ impl ImageStore {
         }
         let mut outranked = Vec::new();
         for (name, id) in tags.into_iter().filter(|(name, _)| name.digest().is_none()).collect::<Vec<_>>() {
-            let Some(newest) = peers.find_image(&name).await else { break };
+            let Ok(Some(newest)) = peers.find_image(&name).await else { break };
             if newest.id != id {
                 let tagged_at_ms = newest.tagged_at_ms.saturating_add(1).max(timestamp::now_ms());
                 outranked.push((name, TaggedImage { id, tagged_at_ms, is_from_registry: false }));

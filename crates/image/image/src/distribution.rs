@@ -34,7 +34,15 @@ impl ImageStore {
         name: &Reference,
         auth: Option<&Auth>,
     ) -> Result<DistributionInfo, Error> {
-        let known = if name.digest().is_none() { self.known_tag(name).await } else { KnownTag::default() };
+        let known =
+            if name.digest().is_none() { self.known_tag(name).await } else { Ok(KnownTag::default()) };
+        // Without a leader, only a registry can tell what a tag means.
+        let known = match known {
+            Err(error) if self.own_tag(name).is_some_and(|own| !own.is_from_registry) => {
+                return Err(error.into());
+            }
+            known => known.unwrap_or_default(),
+        };
         let fallback = match known.source_for_pinning() {
             TagSource::Nodes(image) => {
                 return self

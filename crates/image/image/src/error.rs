@@ -11,6 +11,8 @@ use crate::{disk, image_archive, index, unpack};
 pub enum Error {
     #[error("a node has the image {} with this tag, but the registry may have another", .fallback.short())]
     UnresolvedTag { fallback: registry_client::Digest, source: Box<Error> },
+    #[error(transparent)]
+    NoLeader(#[from] crate::NoLeader),
     #[error("No such image: {0}")]
     NoSuchImage(String),
     /// The image's configuration or layers cannot be read. It counts as not found, so that clients pull it again.
@@ -131,7 +133,7 @@ impl Error {
             | Self::Reference(_)
             | Self::Document(_) => ErrorKind::Invalid,
             Self::Registry(error) => registry_error_kind(error),
-            Self::ReadFromNode { .. } => ErrorKind::Unavailable,
+            Self::ReadFromNode { .. } | Self::NoLeader(_) => ErrorKind::Unavailable,
             Self::Unpack { source, .. } | Self::Archive(image_archive::Error::Read(source)) => {
                 unpack_error_kind(source)
             }

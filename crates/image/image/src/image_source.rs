@@ -84,7 +84,7 @@ impl ImageStore {
             match self.manifest_of_tag(&registry).await {
                 Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
                 Err(error) => {
-                    let newest = self.inner.config.peers.find_image(name).await;
+                    let newest = self.inner.config.peers.find_image(name).await.ok().flatten();
                     let known = KnownTag { own: self.own_tag(name), newest };
                     let Some(image) = known.fallback_for_pull() else { return Err(error) };
                     tracing::info!(image = %name, %error, "using an image of another node instead of its registry");

@@ -62,7 +62,7 @@ pub use image_gc::Watermark;
 pub use import::ImportOptions;
 pub use inventory::{Inventory, TaggedImage};
 pub use load::LoadedImage;
-pub use peers::{ContentRequest, ContentSource, Fallback, NoPeers, NoRequest, Peers};
+pub use peers::{ContentRequest, ContentSource, Fallback, NoLeader, NoPeers, NoRequest, Peers};
 pub use progress::{Progress, ProgressDetail, ProgressReporter, PushResult};
 pub use registry_client::Config as RegistryConfig;
 pub use registry_client::LocalRegistry;

@@ -15,11 +15,16 @@ pub trait Peers: Debug + Send + Sync {
     fn request(&self, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest>;
 
     /// Returns the image that was last tagged with a name on any node.
-    async fn find_image(&self, name: &Reference) -> Option<TaggedImage>;
+    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader>;
 
     /// Waits until other nodes can find the images that this host has now. Returns `false` if no leader answers.
     async fn announce(&self) -> bool;
 }
+
+/// An error returned when the tags of other nodes are unknown.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("the cluster has no reachable leader, and another node may have a newer image with this tag")]
+pub struct NoLeader;
 
 /// Asks other nodes for content, unless their protocol cannot name it: it has only SHA-256.
 pub(crate) fn request(peers: &dyn Peers, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
@@ -64,8 +69,8 @@ impl Peers for NoPeers {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, _name: &Reference) -> Option<TaggedImage> {
-        None
+    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        Ok(None)
     }
 
     async fn announce(&self) -> bool {

@@ -4,27 +4,28 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use image::{
-    ContentRequest, Digest, Fallback, Image, NoRequest, Peers, ProgressReporter, Reference, TaggedImage,
+    ContentRequest, Digest, Fallback, Image, NoLeader, NoRequest, Peers, ProgressReporter, Reference,
+    TaggedImage,
 };
 
 use crate::peers::{Corruption, pull, store_beside};
 use crate::support::proxy::{Interruptions, Proxy};
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive};
 
-/// A cluster in which a node with a wrong clock has every tag.
+/// A cluster that has the same answer for every tag.
 #[derive(Debug)]
-struct ClockSkew;
+struct FixedAnswer(Result<Option<TaggedImage>, NoLeader>);
 
 const IN_A_CENTURY_MS: u64 = 5_000_000_000_000;
 
 #[async_trait]
-impl Peers for ClockSkew {
+impl Peers for FixedAnswer {
     fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, _name: &Reference) -> Option<TaggedImage> {
-        Some(TaggedImage { id: Digest::of(b"other"), tagged_at_ms: IN_A_CENTURY_MS, is_from_registry: false })
+    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        self.0
     }
 
     async fn announce(&self) -> bool {
@@ -86,7 +87,12 @@ async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
     let (_registry, name) = unpublished_name();
-    let store = TestStore::open_with(|config| config.peers = Arc::new(ClockSkew)).await;
+    let answer = Ok(Some(TaggedImage {
+        id: Digest::of(b"other"),
+        tagged_at_ms: IN_A_CENTURY_MS,
+        is_from_registry: false,
+    }));
+    let store = TestStore::open_with(|config| config.peers = Arc::new(FixedAnswer(answer))).await;
 
     let id = store.load(archive(&name, "new")).await.unwrap()[0].id;
 
@@ -242,4 +248,15 @@ async fn service_is_not_pinned_to_the_build_of_another_node_if_the_registry_fail
 
     let error = pinned(&manager, &name).await.unwrap_err().error_chain();
     assert!(error.contains(&format!("a node has the image {}", built.short())), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_leader_a_local_image_starts_tasks_but_pins_no_service() {
+    let (_registry, name) = unpublished_name();
+    let store = TestStore::open_with(|config| config.peers = Arc::new(FixedAnswer(Err(NoLeader)))).await;
+
+    store.load(archive(&name, "old")).await.unwrap();
+
+    assert!(matches!(pinned(&store, &name).await, Err(image::Error::NoLeader(_))));
+    assert_eq!(version(&task(&store, &name).await), "old");
 }

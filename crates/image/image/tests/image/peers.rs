@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use image::{
-    Content, ContentRequest, ContentSource, Digest, ErrorKind, Fallback, Image, ImageStore, NoRequest, Peers,
-    ProgressReporter, PruneFilter, Reference, TaggedImage,
+    Content, ContentRequest, ContentSource, Digest, ErrorKind, Fallback, Image, ImageStore, NoLeader,
+    NoRequest, Peers, ProgressReporter, PruneFilter, Reference, TaggedImage,
 };
 
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive, host_architecture};
@@ -42,8 +42,8 @@ impl Peers for OtherNode {
         Box::new(Request { images, corruption, digest, fallback, is_repeated: false })
     }
 
-    async fn find_image(&self, name: &Reference) -> Option<TaggedImage> {
-        self.images.inventory().tagged.remove(&name.to_string())
+    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        Ok(self.images.inventory().tagged.remove(&name.to_string()))
     }
 
     async fn announce(&self) -> bool {
@@ -61,8 +61,8 @@ impl Peers for Leader {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, _name: &Reference) -> Option<TaggedImage> {
-        None
+    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        Ok(None)
     }
 
     async fn announce(&self) -> bool {
