@@ -9,7 +9,7 @@ use consensus::Proposer;
 use futures_util::{Stream, StreamExt};
 use identity::Latency;
 use image_reference::Digest;
-use model::{NodeId, NodeState};
+use model::{FormatVersion, NodeId, NodeState};
 use store::{Key, View};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -71,6 +71,8 @@ struct Session {
     outbox: mpsc::Sender<Box<Notice>>,
     /// The first inventory has arrived.
     has_reported: bool,
+    /// Nodes of earlier versions give up on a query after 5 s, and are better served by a partial answer.
+    can_wait: bool,
     waiting_queries: Vec<pb::ImageNameQuery>,
 }
 
@@ -116,7 +118,7 @@ impl ContentTracker {
     }
 
     fn connect(&self, node: NodeId, outbox: &mpsc::Sender<Box<Notice>>) -> Option<u64> {
-        Some(self.lock_current().as_mut()?.connect(node, outbox.clone()))
+        Some(self.lock_current().as_mut()?.connect(&self.proposer.view(), node, outbox.clone()))
     }
 
     /// Handles the messages of a node until its session ends.
@@ -159,7 +161,8 @@ impl Leadership {
     }
 
     /// Starts a session, which replaces the node's former one, and returns its number.
-    fn connect(&mut self, node: NodeId, outbox: mpsc::Sender<Box<Notice>>) -> u64 {
+    fn connect(&mut self, view: &View, node: NodeId, outbox: mpsc::Sender<Box<Notice>>) -> u64 {
+        let version = view.node(node).and_then(|node| node.format_version());
         self.last_session += 1;
         let number = self.last_session;
         let answers = self.tracker.connect(node);
@@ -168,6 +171,7 @@ impl Leadership {
             address: String::new(),
             outbox,
             has_reported: false,
+            can_wait: version.is_none_or(|version| version >= FormatVersion::V4),
             waiting_queries: Vec::new(),
         };
         self.sessions.insert(node, session);
@@ -210,7 +214,7 @@ impl Leadership {
     /// Answers a query, or keeps it while the node with the newest image may not have reported. One without a name is a probe.
     fn answer_query(&mut self, node: NodeId, query: pb::ImageNameQuery) {
         let may_wait = !self.tracker.is_complete() && (1..=NAME_BYTES_MAX).contains(&query.name.len());
-        match self.sessions.get_mut(&node).filter(|_| may_wait) {
+        match self.sessions.get_mut(&node).filter(|session| may_wait && session.can_wait) {
             Some(session) if session.waiting_queries.len() < OUTBOX_CAPACITY => {
                 session.waiting_queries.push(query)
             }
@@ -386,11 +390,11 @@ mod tests {
 
     #[test]
     fn new_leader_resolves_tags_only_after_all_reports() {
-        let view = notation::parse("node a | node b");
+        let view = notation::parse("node a format=4 | node b format=4");
         let (mut leadership, node) =
             (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
         let (outbox, notices) = mpsc::channel(2);
-        view.node_ids().for_each(|node| _ = leadership.connect(node, outbox.clone()));
+        view.node_ids().for_each(|node| _ = leadership.connect(&view, node, outbox.clone()));
 
         leadership.answer_query(node, query("shop:1"));
         leadership.answer_query(node, query(""));
@@ -418,11 +422,23 @@ mod tests {
     }
 
     #[test]
-    fn node_with_too_many_waiting_queries_loses_its_session() {
-        let view = notation::parse("node a | node b");
+    fn node_of_an_earlier_version_is_answered_at_once() {
+        let (view, (outbox, notices)) = (notation::parse("node a format=3"), mpsc::channel(1));
         let (mut leadership, node) =
             (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
-        let session = leadership.connect(node, mpsc::channel(1).0);
+        leadership.connect(&view, node, outbox);
+
+        leadership.answer_query(node, query("shop:1"));
+
+        assert_eq!(notices.len(), 1);
+    }
+
+    #[test]
+    fn node_with_too_many_waiting_queries_loses_its_session() {
+        let view = notation::parse("node a format=4 | node b format=4");
+        let (mut leadership, node) =
+            (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
+        let session = leadership.connect(&view, node, mpsc::channel(1).0);
 
         let refused = (0..=OUTBOX_CAPACITY).find(|_| {
             leadership.answer_query(node, query("shop:1"));
@@ -438,8 +454,9 @@ mod tests {
             (Leadership::new(1, Latency::default()), NodeId::from_bits(notation::id_bits("a")));
 
         let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
-            let session = leadership.connect(node, mpsc::channel(1).0);
-            leadership.check(&notation::parse(cluster), Scope::All);
+            let view = notation::parse(cluster);
+            let session = leadership.connect(&view, node, mpsc::channel(1).0);
+            leadership.check(&view, Scope::All);
             leadership.has_session(node, session)
         });
 
