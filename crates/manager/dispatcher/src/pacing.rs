@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use model::{Node, NodeState, TaskState};
+use model::{Cluster, Node, NodeState, TaskState};
 use store::{Difference, Object, View};
 use tokio::time::Instant;
 
@@ -70,6 +70,9 @@ fn is_addition(difference: &Difference) -> bool {
         }
         (Some(Object::Service(old)), Some(Object::Service(new))) => old.spec == new.spec,
         (Some(Object::Network(old)), Some(Object::Network(new))) => old.attachments == new.attachments,
+        (Some(Object::Cluster(old)), Some(Object::Cluster(new))) => {
+            Cluster { meta: new.meta, last_vni: new.last_vni, ..Cluster::clone(old) } == **new
+        }
         (Some(_), _) => false,
     }
 }
@@ -139,6 +142,20 @@ mod tests {
         assert!(!is_delayed(99, |_| ()));
         assert!(!is_delayed(100, |task| task.desired_state = TaskState::Shutdown));
         assert!(!is_delayed(100, |task| task.status.state = TaskState::Failed));
+    }
+
+    #[test]
+    fn allocation_of_a_vni_is_the_only_addition_to_the_cluster() {
+        let before = testkit::notation::parse("node a");
+        let is_added = |change: fn(&mut Cluster)| {
+            let (mut after, mut cluster) = (before.clone(), Cluster::clone(before.cluster().unwrap()));
+            change(&mut cluster);
+            after.apply_unchecked(&store::Change::Put(cluster.into()));
+            store::differences(&before, &after).iter().all(is_addition)
+        };
+
+        assert!(is_added(|cluster| cluster.last_vni = Some(5000)));
+        assert!(!is_added(|cluster| cluster.spec.heartbeat_period *= 2));
     }
 
     #[test]
