@@ -71,7 +71,8 @@ fn is_addition(difference: &Difference) -> bool {
         (Some(Object::Service(old)), Some(Object::Service(new))) => old.spec == new.spec,
         (Some(Object::Network(old)), Some(Object::Network(new))) => old.attachments == new.attachments,
         (Some(Object::Cluster(old)), Some(Object::Cluster(new))) => {
-            Cluster { meta: new.meta, last_vni: new.last_vni, ..Cluster::clone(old) } == **new
+            let Cluster { meta, last_subnet, last_vni, .. } = **new;
+            Cluster { meta, last_subnet, last_vni, ..Cluster::clone(old) } == **new
         }
         (Some(_), _) => false,
     }
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn allocation_of_a_vni_is_the_only_addition_to_the_cluster() {
+    fn allocation_of_a_network_is_the_only_addition_to_the_cluster() {
         let before = testkit::notation::parse("node a");
         let is_added = |change: fn(&mut Cluster)| {
             let (mut after, mut cluster) = (before.clone(), Cluster::clone(before.cluster().unwrap()));
@@ -155,6 +156,9 @@ mod tests {
         };
 
         assert!(is_added(|cluster| cluster.last_vni = Some(5000)));
+        assert!(is_added(
+            |cluster| cluster.last_subnet = Some(model::Subnet { base: [10, 9, 0, 0].into(), prefix: 24 })
+        ));
         assert!(!is_added(|cluster| cluster.spec.heartbeat_period *= 2));
     }
 
