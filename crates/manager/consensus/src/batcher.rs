@@ -27,7 +27,7 @@ pub(crate) struct Batcher<P> {
 
 /// The result of adding a proposal.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Pushed {
+pub(crate) enum PushResult {
     Queued,
     /// The proposal has made the batch due.
     BatchDue,
@@ -39,12 +39,12 @@ impl<P> Batcher<P> {
         Self { queued: Vec::new(), target: 1, deadline: None, concurrency: 0 }
     }
 
-    pub fn push(&mut self, proposal: P) -> Pushed {
+    pub fn push(&mut self, proposal: P) -> PushResult {
         if self.queued.len() >= QUEUE_MAX {
-            return Pushed::QueueFull;
+            return PushResult::QueueFull;
         }
         self.queued.push(proposal);
-        if self.queued.len() == self.target { Pushed::BatchDue } else { Pushed::Queued }
+        if self.queued.len() == self.target { PushResult::BatchDue } else { PushResult::Queued }
     }
 
     /// Returns the time at which [`take_due`](Self::take_due) must be called, even if nothing is queued yet.
@@ -84,7 +84,7 @@ mod tests {
         let now = Instant::now();
         let mut batcher = after_batch(CONCURRENCY_MIN - 1, now);
 
-        assert_eq!(batcher.push(1), Pushed::BatchDue);
+        assert_eq!(batcher.push(1), PushResult::BatchDue);
         assert_eq!(batcher.take_due(0, now), [1]);
     }
 
@@ -94,11 +94,11 @@ mod tests {
         let mut batcher = after_batch(9, now);
 
         for proposal in 1..6 {
-            assert_eq!(batcher.push(proposal), Pushed::Queued);
+            assert_eq!(batcher.push(proposal), PushResult::Queued);
             assert!(batcher.take_due(0, now).is_empty());
         }
 
-        assert_eq!(batcher.push(6), Pushed::BatchDue);
+        assert_eq!(batcher.push(6), PushResult::BatchDue);
         assert_eq!(batcher.take_due(0, now), [1, 2, 3, 4, 5, 6]);
     }
 
@@ -111,7 +111,7 @@ mod tests {
 
             assert_eq!(batcher.deadline(), Some(now + INTERVAL_MAX));
             assert_eq!(batcher.take_due(0, now + INTERVAL_MAX).len(), size);
-            assert_eq!((batcher.deadline(), batcher.push(1)), (None, Pushed::BatchDue));
+            assert_eq!((batcher.deadline(), batcher.push(1)), (None, PushResult::BatchDue));
         }
     }
 
@@ -119,7 +119,7 @@ mod tests {
     fn full_queue_rejects_proposals() {
         let mut batcher = Batcher::new();
 
-        let rejected = (0..=QUEUE_MAX).find(|proposal| batcher.push(*proposal) == Pushed::QueueFull);
+        let rejected = (0..=QUEUE_MAX).find(|proposal| batcher.push(*proposal) == PushResult::QueueFull);
 
         assert_eq!(rejected, Some(QUEUE_MAX));
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use wire::pb::raft_client::RaftClient;
 
-use crate::batcher::{Batcher, Pushed};
+use crate::batcher::{Batcher, PushResult};
 use crate::command::{ChangeRefused, Command, Origin, Proposal};
 use crate::config::{Config, Start};
 use crate::error::{DataKeyError, MemberError, ProposeError, ReadError, StartError};
@@ -148,9 +148,9 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
         let pushed = self.inner.commands.try_reserve().map(|permit| (proposals.push(proposal), permit));
         drop(proposals);
         match pushed {
-            Ok((Pushed::Queued, _)) => {}
-            Ok((Pushed::BatchDue, permit)) => permit.send(Command::BatchDue),
-            Ok((Pushed::QueueFull, _)) | Err(TrySendError::Full(())) => return Err(CommandNotSent::Full),
+            Ok((PushResult::Queued, _)) => {}
+            Ok((PushResult::BatchDue, permit)) => permit.send(Command::BatchDue),
+            Ok((PushResult::QueueFull, _)) | Err(TrySendError::Full(())) => return Err(CommandNotSent::Full),
             Err(TrySendError::Closed(())) => return Err(CommandNotSent::Stopped(self.stop_reason())),
         }
         Ok(())
