@@ -1,7 +1,7 @@
 //! The queue of proposals, which forms the batches of the group commit. Pure.
 //!
 //! Each batch costs a sync on every manager and a round of messages, whatever its size. So while many proposals are
-//! outstanding, the next batch waits until it has most of that number, or until an interval since the previous batch has
+//! outstanding, the next batch waits until it has a share of that number, or until an interval since the previous batch has
 //! passed. Proposals of few writers, and those after a pause, are not delayed.
 
 use std::time::{Duration, Instant};
@@ -10,10 +10,14 @@ use std::time::{Duration, Instant};
 const QUEUE_MAX: usize = 4096;
 /// The number of outstanding proposals from which batches wait.
 const CONCURRENCY_MIN: usize = 8;
-/// The largest size that a batch waits for.
+/// The largest size that a batch waits for, before scaling.
 const TARGET_MAX: usize = 128;
 const INTERVAL_PER_PROPOSAL: Duration = Duration::from_micros(300);
 const INTERVAL_MAX: Duration = Duration::from_millis(10);
+/// The size and the interval grow with each multiple of this number of outstanding proposals. So many writers wait longer
+/// for each other than for their batch.
+const CONCURRENCY_PER_SCALE: usize = 2 * TARGET_MAX;
+const SCALE_MAX: usize = 4;
 
 pub(crate) struct Batcher<P> {
     queued: Vec<P>,
@@ -61,8 +65,11 @@ impl<P> Batcher<P> {
         let Self { queued, concurrency, .. } = std::mem::replace(self, Self::new());
         if concurrency >= CONCURRENCY_MIN && !queued.is_empty() {
             // The remaining third keeps the processors busy during the commit.
-            self.target = (concurrency * 2 / 3).min(TARGET_MAX);
-            self.deadline = Some(now + (INTERVAL_PER_PROPOSAL * self.target as u32).min(INTERVAL_MAX));
+            let target = (concurrency * 2 / 3).min(TARGET_MAX);
+            let interval = (INTERVAL_PER_PROPOSAL * target as u32).min(INTERVAL_MAX);
+            let scale = (concurrency / CONCURRENCY_PER_SCALE).clamp(1, SCALE_MAX);
+            self.target = target * scale;
+            self.deadline = Some(now + interval * scale as u32);
         }
         queued
     }
@@ -106,12 +113,27 @@ mod tests {
     fn deadline_releases_a_smaller_batch_and_ends_the_waiting() {
         for size in [0, 2] {
             let now = Instant::now();
-            let mut batcher = after_batch(1000, now);
+            let mut batcher = after_batch(500, now);
             (0..size).for_each(|proposal| _ = batcher.push(proposal));
 
             assert_eq!(batcher.deadline(), Some(now + INTERVAL_MAX));
             assert_eq!(batcher.take_due(0, now + INTERVAL_MAX).len(), size);
             assert_eq!((batcher.deadline(), batcher.push(1)), (None, PushResult::BatchDue));
+        }
+    }
+
+    #[test]
+    fn size_and_interval_grow_with_hundreds_of_writers() {
+        for (writers, size, milliseconds) in
+            [(64, 42, 10), (511, 128, 10), (512, 256, 20), (QUEUE_MAX, 512, 40)]
+        {
+            let now = Instant::now();
+            let mut batcher = after_batch(writers, now);
+
+            let due_at = (1..=writers).find(|proposal| batcher.push(*proposal) == PushResult::BatchDue);
+
+            assert_eq!(due_at, Some(size));
+            assert_eq!(batcher.deadline(), Some(now + Duration::from_millis(milliseconds)));
         }
     }
 

@@ -376,7 +376,11 @@ fn decode_base(from: &mut Reader<'_>) -> Option<Base> {
 }
 
 fn encode_batch(hard: &HardState, entries: &[Entry]) -> Vec<u8> {
-    let mut writer = Writer::default();
+    // The batch and each entry have five numbers.
+    const HEADER_BYTES: usize = 5 * size_of::<u64>();
+    let bytes: usize =
+        entries.iter().map(|entry| HEADER_BYTES + entry.data.len() + entry.context.len()).sum();
+    let mut writer = Writer(Vec::with_capacity(HEADER_BYTES + bytes));
     writer.number(FRAME_BATCH);
     encode_hard(&mut writer, hard);
     writer.number(entries.len() as u64);
