@@ -2,9 +2,9 @@
 
 use std::convert::Infallible;
 
+use axum::Router;
 use axum::handler::Handler;
 use axum::routing::{self, MethodRouter};
-use axum::{Extension, Router};
 use http::Method;
 use percent_encoding::percent_decode_str;
 
@@ -62,12 +62,6 @@ impl Routes {
     pub fn merge(mut self, other: Self) -> Self {
         self.router = self.router.merge(other.router);
         self.declared.extend(other.declared);
-        self
-    }
-
-    /// Gives the handlers of all routes a value.
-    pub fn with_extension<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
-        self.router = self.router.layer(Extension(value));
         self
     }
 

@@ -1,6 +1,5 @@
 //! Routes for secrets and configs.
 
-use axum::Extension;
 use control::find;
 use engine_json as json;
 use http::StatusCode;
@@ -15,19 +14,24 @@ pub(super) fn routes() -> Routes {
     SecretKind::ALL.into_iter().map(routes_of).fold(Routes::default(), Routes::merge)
 }
 
+/// The handlers capture the kind: an extension would need a layer, which is cloned and boxed for each request.
 fn routes_of(kind: SecretKind) -> Routes {
+    let list = move |app: App, query: Query| list(kind, app, query);
+    let create = move |app: App, spec: Json<json::SecretSpec>| create(kind, app, spec);
+    let inspect = move |app: App, id: Name| inspect(kind, app, id);
+    let remove = move |app: App, id: Name| remove(kind, app, id);
+    let update = move |app: App, id: Name, query: Query, spec: Json<json::SecretSpec>| {
+        update(kind, app, id, query, spec)
+    };
     Routes::default()
         .get(Permission::Read(Content::Stack), &format!("/{kind}s"), list)
         .post(Permission::Write, &format!("/{kind}s/create"), create)
         .get(Permission::Read(Content::Stack), &format!("/{kind}s/{{id}}"), inspect)
         .delete(Permission::Write, &format!("/{kind}s/{{id}}"), remove)
         .post(Permission::Write, &format!("/{kind}s/{{id}}/update"), update)
-        .with_extension(kind)
 }
 
-type Kind = Extension<SecretKind>;
-
-async fn list(Extension(kind): Kind, app: App, query: Query) -> RouteResult {
+async fn list(kind: SecretKind, app: App, query: Query) -> RouteResult {
     let control = app.control()?;
     let filters = match kind {
         SecretKind::Secret => query.filters(&["id", "name", "names", "label"])?,
@@ -45,18 +49,18 @@ async fn list(Extension(kind): Kind, app: App, query: Query) -> RouteResult {
     Ok(respond::ok(&secrets.map(|secret| json::Secret::new(secret)).collect::<Vec<_>>()))
 }
 
-async fn inspect(Extension(kind): Kind, app: App, Name(id): Name) -> RouteResult {
+async fn inspect(kind: SecretKind, app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     Ok(respond::ok(&json::Secret::new(find::secret(&view, kind, &id)?)))
 }
 
-async fn create(Extension(kind): Kind, app: App, Json(spec): Json<json::SecretSpec>) -> RouteResult {
+async fn create(kind: SecretKind, app: App, Json(spec): Json<json::SecretSpec>) -> RouteResult {
     let id = app.control()?.create_secret(kind, spec.try_into()?).await?;
     Ok(respond::json(StatusCode::CREATED, &json::SecretCreated { id: id.to_string() }))
 }
 
 async fn update(
-    Extension(kind): Kind,
+    kind: SecretKind,
     app: App,
     Name(id): Name,
     query: Query,
@@ -68,7 +72,7 @@ async fn update(
     Ok(respond::empty())
 }
 
-async fn remove(Extension(kind): Kind, app: App, Name(id): Name) -> RouteResult {
+async fn remove(kind: SecretKind, app: App, Name(id): Name) -> RouteResult {
     app.control()?.remove_secret(kind, &id).await?;
     Ok(respond::no_content())
 }
