@@ -12,7 +12,9 @@ use engine_json::{AuditRecord, ErrorBody, Time};
 use futures_util::{StreamExt, stream};
 use http::{Method, StatusCode, Uri};
 use http_body_util::BodyExt;
+use serde::Deserialize;
 use serde_json::Value;
+use store::View;
 use tokio::net::unix::UCred;
 
 use crate::access::Access;
@@ -144,7 +146,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
         (_, Some("json") | None) => (first, "read"),
         (_, Some(verb)) => (first, verb),
     };
-    let action = format!("{} {verb}", kind.strip_suffix('s').unwrap_or(kind));
+    let action = [kind.strip_suffix('s').unwrap_or(kind), verb].join(" ");
     let mut parameters = route.parameters.iter().map(String::as_str);
     let value = |segment: &'_ &str| {
         if segment.starts_with('{') {
@@ -184,13 +186,15 @@ pub(crate) async fn record(
     handle: impl AsyncFnOnce(Request) -> Response,
 ) -> Response {
     let (method, uri, time) = (request.method().clone(), request.uri().clone(), Time::now());
+    let latest_view = || backend.control().map(|control| control.view());
     let new_record = || {
         let ((action, object), (mut user, mut source)) = (describe(&method, route, &uri), client.describe());
         // Such a client may run as any user, and must not displace the records of that one.
         if access == Access::ReadOnly {
             (user, source) = (READ_ONLY_USER.to_owned(), format!("{source} of {user}"));
         }
-        let name = find_name(&**backend, &action, &object).unwrap_or_default();
+        let view = if object.is_empty() { None } else { latest_view() };
+        let name = view.and_then(|view| find_name(&view, &action, &object)).unwrap_or_default();
         AuditRecord { time, user, source, action, object, name, ..AuditRecord::default() }
     };
     let started = route.filter(|route| route.permission.is_recorded()).map(|_| new_record());
@@ -200,12 +204,14 @@ pub(crate) async fn record(
     let Some(mut record) = started.or_else(|| is_refused.then(new_record)) else { return response };
     record.status = response.status().as_u16();
     let response = add_result(&mut record, response).await;
-    if response.status() == StatusCode::CREATED {
-        record.name = find_name(&**backend, &record.action, &record.object).unwrap_or_default();
-    }
-    let kind = record.action.split(' ').next().unwrap_or_default();
-    if CLUSTER_KINDS.contains(&kind) && response.status().is_success() {
-        record.log_index = backend.control().map(|control| control.view().index());
+    if response.status().is_success()
+        && let Some(view) = latest_view()
+    {
+        if response.status() == StatusCode::CREATED {
+            record.name = find_name(&view, &record.action, &record.object).unwrap_or_default();
+        }
+        let kind = record.action.split(' ').next().unwrap_or_default();
+        record.log_index = CLUSTER_KINDS.contains(&kind).then(|| view.index());
     }
     let has_progress = response.status() == StatusCode::OK
         && route.is_some_and(|route| PROGRESS_ROUTES.contains(&route.pattern));
@@ -245,15 +251,24 @@ fn progress_error(lines: &[u8]) -> Option<String> {
 }
 
 /// Returns the name of an object of the cluster with this id, which says nothing once the object is removed.
-fn find_name(backend: &dyn Backend, action: &str, id: &str) -> Option<String> {
-    let view = || backend.control().map(|control| control.view());
+fn find_name(view: &View, action: &str, id: &str) -> Option<String> {
     match action.split(' ').next()? {
-        "service" => id.parse().ok().and_then(|id| Some(view()?.service(id)?.spec.name.clone())),
-        "secret" | "config" => id.parse().ok().and_then(|id| Some(view()?.secret(id)?.spec.name.clone())),
-        "network" => id.parse().ok().and_then(|id| Some(view()?.network(id)?.spec.name.clone())),
-        "node" => id.parse().ok().and_then(|id| Some(view()?.node(id)?.name())),
+        "service" => Some(view.service(id.parse().ok()?)?.spec.name.clone()),
+        "secret" | "config" => Some(view.secret(id.parse().ok()?)?.spec.name.clone()),
+        "network" => Some(view.network(id.parse().ok()?)?.spec.name.clone()),
+        "node" => Some(view.node(id.parse().ok()?)?.name()),
         _ => None,
     }
+}
+
+/// The fields of a response that identify a new object.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Created {
+    id: Option<String>,
+    #[serde(rename = "ID")]
+    swarm_id: Option<String>,
+    name: Option<String>,
 }
 
 /// Adds the id of a new object, or the error. These responses are short.
@@ -269,11 +284,10 @@ async fn add_result(record: &mut AuditRecord, response: Response) -> Response {
     if is_error {
         record.error =
             serde_json::from_slice::<ErrorBody>(&bytes).map(|body| body.message).unwrap_or_default();
-    } else if let Ok(created) = serde_json::from_slice::<Value>(&bytes)
-        && record.object.is_empty()
+    } else if record.object.is_empty()
+        && let Ok(created) = serde_json::from_slice::<Created>(&bytes)
     {
-        let id = ["Id", "ID", "Name"].iter().find_map(|field| created[field].as_str());
-        record.object = id.unwrap_or_default().to_owned();
+        record.object = created.id.or(created.swarm_id).or(created.name).unwrap_or_default();
     }
     Response::from_parts(parts, Body::from(bytes))
 }
@@ -298,6 +312,19 @@ mod tests {
             assert!(ended.try_recv().is_err());
             assert_eq!(body.collect().await.unwrap().to_bytes().split(|byte| *byte == b'\n').count(), 3);
             assert_eq!(ended.try_recv().unwrap(), expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn new_object_is_recorded_by_its_id_or_else_its_name() {
+        for body in [r#"{"Name":"b","Id":"a"}"#, r#"{"ID":"a","Warnings":[]}"#, r#"{"Name":"a"}"#] {
+            let mut record = AuditRecord::default();
+            let response = crate::respond::typed(StatusCode::CREATED, "application/json", Body::from(body));
+
+            let response = add_result(&mut record, response).await;
+
+            assert_eq!(record.object, "a");
+            assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), body);
         }
     }
 
