@@ -26,7 +26,7 @@ pub(crate) enum Command {
     // Another member rejects this one as removed. Former versions send no `fork_point`.
     Refused { by: u64, fork_point: Option<Position> },
     SnapshotSent { raft_id: u64, is_delivered: bool },
-    SnapshotWritten(SnapshotMeta),
+    SnapshotWritten { meta: SnapshotMeta, size_bytes: usize },
     SnapshotFailed,
     ReplaceDataKey { reply: oneshot::Sender<Result<(), crate::DiskError>> },
     Stop,

@@ -129,6 +129,8 @@ pub(crate) struct Replica<S: StateMachine> {
     completed: Vec<(Token, Result<Applied, LostProposal>)>,
     reads: ReadIndexQueue,
     is_writing_snapshot: bool,
+    /// The size of the state in the newest snapshot; zero until this process has written or installed one.
+    snapshot_bytes: usize,
     next_snapshot_tick: u64,
     ticks: u64,
     /// The tick at which each member last sent a message.
@@ -169,6 +171,7 @@ impl<S: StateMachine> Replica<S> {
             completed: Vec::new(),
             reads,
             is_writing_snapshot: false,
+            snapshot_bytes: 0,
             next_snapshot_tick: 0,
             ticks: 0,
             last_contact: BTreeMap::new(),

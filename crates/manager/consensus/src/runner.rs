@@ -291,7 +291,9 @@ impl<S: StateMachine> Runner<S> {
             Command::SnapshotSent { raft_id, is_delivered } => {
                 self.replica.snapshot_sent(raft_id, is_delivered);
             }
-            Command::SnapshotWritten(meta) => self.replica.snapshot_written(meta, &mut self.store),
+            Command::SnapshotWritten { meta, size_bytes } => {
+                self.replica.snapshot_written(meta, size_bytes, &mut self.store)
+            }
             Command::SnapshotFailed => self.replica.snapshot_failed(),
             Command::Refused { by, fork_point } => {
                 self.is_removed |= self.replica.record_refusal(by, fork_point)

@@ -214,7 +214,7 @@ impl Transport {
             let CapturedState { meta, encode } = capture;
             let state = encode();
             match snapshot_store.write_snapshot(&meta, &state) {
-                Ok(()) => Command::SnapshotWritten(meta),
+                Ok(()) => Command::SnapshotWritten { meta, size_bytes: state.len() },
                 Err(error) => {
                     tracing::warn!(%error, raft_id, "a snapshot could not be written; the log grows until one can");
                     Command::SnapshotFailed

@@ -11,13 +11,17 @@ use crate::state_machine::{SnapshotPolicy, StateMachine};
 
 /// The number of ticks before writing a snapshot is retried.
 const RETRY_TICKS: u64 = 50;
+/// The size of the log that triggers a snapshot, as a multiple of the previous snapshot. With a fixed size, the cost of
+/// snapshots per entry would grow with the state.
+const LOG_EXPANSION_FACTOR: usize = 2;
 
 impl<S: StateMachine> Replica<S> {
     pub(super) fn take_snapshot_if_due(&mut self, outbox: &mut impl Outbox<S::View>) {
         let log = self.node.store();
         let before = log.snapshot.as_ref().map_or(0, |meta| meta.position.index);
+        let log_bytes_max = log_bytes_max(&self.config, self.snapshot_bytes);
         let is_long = self.applied.index - before >= self.snapshot_policy().snapshot_every
-            || log.bytes() >= self.config.snapshot_log_bytes && self.applied.index > before;
+            || log.bytes() >= log_bytes_max && self.applied.index > before;
         let is_due = is_long || log.snapshot_requested.get();
         if !is_due
             || self.is_writing_snapshot
@@ -34,7 +38,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Records a snapshot that was written and compacts the log, except for the entries that slow followers
     /// may need.
-    pub fn snapshot_written<D: Disk>(&mut self, meta: SnapshotMeta, disk: &mut D) {
+    pub fn snapshot_written<D: Disk>(&mut self, meta: SnapshotMeta, size_bytes: usize, disk: &mut D) {
         self.is_writing_snapshot = false;
         let index = meta.position.index;
         let policy = self.snapshot_policy();
@@ -43,6 +47,7 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         log.snapshot = Some(meta);
+        self.snapshot_bytes = size_bytes;
         log.compact(index.saturating_sub(policy.keep_for_slow_followers));
         if log.bytes() >= self.config.snapshot_log_bytes {
             log.compact(index);
@@ -92,6 +97,7 @@ impl<S: StateMachine> Replica<S> {
         disk.install(&self.hard_state, &meta, state)?;
         self.persisted_hard_state = self.hard_state.clone();
         self.applied = meta.position;
+        self.snapshot_bytes = state.len();
         self.membership = meta.membership.clone();
         let old = self.snapshot_policy().old_snapshots;
         let log = self.node.mut_store();
@@ -104,5 +110,24 @@ impl<S: StateMachine> Replica<S> {
             .extend(completed.into_values().map(|waiter| (waiter.token, Err(LostProposal::Unknown))));
         self.publish(outbox);
         Ok(())
+    }
+}
+
+/// Returns the size of the log at which the next snapshot is due.
+fn log_bytes_max(config: &Config, snapshot_bytes: usize) -> usize {
+    config.snapshot_log_bytes.max(snapshot_bytes.saturating_mul(LOG_EXPANSION_FACTOR))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_grows_in_proportion_to_a_large_snapshot() {
+        let config = Config { snapshot_log_bytes: 100, ..Config::default() };
+
+        let limits = [0, 50, 400].map(|snapshot_bytes| log_bytes_max(&config, snapshot_bytes));
+
+        assert_eq!(limits, [100, 100, 800]);
     }
 }

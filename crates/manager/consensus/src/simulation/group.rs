@@ -366,14 +366,13 @@ impl Group {
     }
 
     fn write_snapshot(&mut self, id: u64, CapturedState { meta, encode }: CapturedState) -> CheckResult {
+        let state = encode();
         let is_written = self.attempt(id, |host| {
             let store = host.process.as_ref().map(|process| process.store.snapshot_store());
-            Ok(store.is_some_and(|store| store.write_snapshot(&meta, &encode()).is_ok()))
+            Ok(store.is_some_and(|store| store.write_snapshot(&meta, &state).is_ok()))
         })?;
-        self.enqueue(
-            id,
-            if is_written == Some(true) { Command::SnapshotWritten(meta) } else { Command::SnapshotFailed },
-        );
+        let written = Command::SnapshotWritten { meta, size_bytes: state.len() };
+        self.enqueue(id, if is_written == Some(true) { written } else { Command::SnapshotFailed });
         Ok(())
     }
 

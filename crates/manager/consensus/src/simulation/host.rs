@@ -60,7 +60,7 @@ pub(super) enum Command {
     Add(u64),
     Remove(u64),
     SnapshotSent { to: u64, is_delivered: bool },
-    SnapshotWritten(SnapshotMeta),
+    SnapshotWritten { meta: SnapshotMeta, size_bytes: usize },
     SnapshotFailed,
 }
 
@@ -230,7 +230,9 @@ impl Process {
                 }
             }
             Command::SnapshotSent { to, is_delivered } => replica.snapshot_sent(to, is_delivered),
-            Command::SnapshotWritten(meta) => replica.snapshot_written(meta, &mut self.store),
+            Command::SnapshotWritten { meta, size_bytes } => {
+                replica.snapshot_written(meta, size_bytes, &mut self.store)
+            }
             Command::SnapshotFailed => replica.snapshot_failed(),
         }
     }
