@@ -121,7 +121,10 @@ impl View {
     /// Returns the metadata of the object to be changed, if it exists, or the reason why the change is refused.
     fn check(&self, change: &Change) -> Result<Option<Meta>, Conflict> {
         let (key, based_on) = (change.key(), change.based_on());
-        let current = self.get(key).map(|object| object.meta());
+        let current = match change {
+            Change::Put(Object::Task(task)) => self.tasks.get_stored(task).map(|stored| stored.meta),
+            Change::Put(_) | Change::Delete(..) => self.get(key).map(|object| object.meta()),
+        };
         match (change, current) {
             (Change::Put(_), None) if based_on == Version(0) => {}
             (Change::Put(_), Some(_)) if based_on == Version(0) => return Err(Conflict::AlreadyExists(key)),

@@ -99,7 +99,12 @@ impl Tasks {
         self.get_by_key(&TaskKey { service, slot, id })
     }
 
-    fn get_by_key(&self, key: &TaskKey) -> Option<&Arc<Task>> {
+    /// Returns the stored task with the id of this one, which usually has the same position.
+    pub(crate) fn get_stored(&self, task: &Task) -> Option<&Arc<Task>> {
+        self.get_by_key(&TaskKey::of(task)).or_else(|| self.get(task.id))
+    }
+
+    pub(crate) fn get_by_key(&self, key: &TaskKey) -> Option<&Arc<Task>> {
         let block = self.blocks.get(&key.block())?;
         block.find(key).ok().map(|at| &block.tasks[at])
     }

@@ -66,6 +66,11 @@ impl View {
         self.tasks.get(id)
     }
 
+    /// Returns the task at this position, which is faster than by its id.
+    pub fn task_by_key(&self, key: &crate::TaskKey) -> Option<&Arc<Task>> {
+        self.tasks.get_by_key(key)
+    }
+
     /// Returns the network with this id.
     pub fn network(&self, id: NetworkId) -> Option<&Arc<Network>> {
         self.networks.get(&id)
