@@ -19,6 +19,7 @@ pub(crate) struct NodeIndex(Set<(Attribute, NodeId)>);
 pub(crate) enum Attribute {
     Manager,
     Down,
+    NotReady,
     Number(u32),
     HostNetwork(Subnet),
     /// A port beside those that every daemon reserves.
@@ -49,6 +50,7 @@ fn entries(node: &Node) -> BTreeSet<(Attribute, NodeId)> {
     let mut attributes: Vec<_> = host_networks.copied().map(Attribute::HostNetwork).collect();
     attributes.extend([node.role, node.spec.role].contains(&Role::Manager).then_some(Attribute::Manager));
     attributes.extend((node.status.state == NodeState::Down).then_some(Attribute::Down));
+    attributes.extend((node.status.state != NodeState::Ready).then_some(Attribute::NotReady));
     attributes.extend(node.number.map(Attribute::Number));
     attributes
         .extend(reserved.difference(&DaemonPorts::default().reserved).copied().map(Attribute::ReservedPort));
@@ -66,6 +68,11 @@ impl View {
     /// Returns the nodes that are down, ordered by id.
     pub fn down_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes_with(Attribute::Down)
+    }
+
+    /// Returns the nodes in any state but `Ready`, ordered by id.
+    pub fn unready_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes_with(Attribute::NotReady)
     }
 
     /// Returns the numbers of nodes, ordered.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use consensus::Proposer;
 use futures_util::{Stream, stream};
 use identity::Tls;
-use model::{NodeId, NodeState};
+use model::NodeId;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -120,8 +120,8 @@ impl AppliedIndexes {
             own_report.clone_from(&report);
             differs
         });
-        let ready_nodes =
-            view.nodes().filter(|node| node.status.state == NodeState::Ready).map(|node| node.id);
+        let unready: BTreeSet<_> = view.unready_nodes().map(|node| node.id).collect();
+        let ready_nodes = view.node_ids().filter(|node| !unready.contains(node));
         let reports: Vec<_> = reports.values().chain([&report]).collect();
         let known = *self.applied_by_all.borrow();
         let applied = applied_by_nodes(known, ready_nodes, &reports).unwrap_or(view.index());

@@ -1,6 +1,6 @@
 //! Failure detection: the leader determines the liveness of nodes from their heartbeats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -84,8 +84,26 @@ impl Liveness {
     /// Returns the nodes whose heartbeat is overdue, or was a moment ago.
     pub(crate) fn silent_nodes(&mut self, view: &View, now: Timestamp) -> SilentNodes {
         self.recent_silences.retain(|_, silence| now < silence.end.plus(CATCH_UP_TIME));
-        let overdue = view.nodes().filter_map(|node| Some((node.id, self.overdue_since(node.id, now)?)));
+        let late = self.nodes_without_heartbeat(view, self.period.unwrap_or(PERIOD_MIN), now);
+        let overdue = late.filter_map(|node| Some((node, self.overdue_since(node, now)?)));
         overdue.chain(self.recent_silences.iter().map(|(node, silence)| (*node, silence.start))).collect()
+    }
+
+    /// Returns the nodes without a heartbeat within the last period. It merges two ordered lists, since lookups of all nodes
+    /// would be much of the work of an idle leader.
+    fn nodes_without_heartbeat(
+        &self,
+        view: &View,
+        period: Duration,
+        now: Timestamp,
+    ) -> impl Iterator<Item = NodeId> {
+        let mut heartbeats = self.last_heartbeats.iter().peekable();
+        view.node_ids().filter(move |node| {
+            while heartbeats.next_if(|(id, _)| *id < node).is_some() {}
+            heartbeats
+                .next_if(|(id, _)| *id == node)
+                .is_none_or(|(_, last)| now.duration_since(*last) > period)
+        })
     }
 
     /// Returns the time of a node's last heartbeat if the next one is overdue; 0 if this leader has received none.
@@ -98,14 +116,17 @@ impl Liveness {
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
-        let new_nodes = view.nodes().filter(|node| is_new(node));
+        let new_nodes = view.unready_nodes().filter(|node| is_new(node));
         self.admitted_at =
             new_nodes.map(|node| (node.id, *self.admitted_at.get(&node.id).unwrap_or(&now))).collect();
         let silent_managers: Vec<(NodeId, Duration)> = view
-            .nodes()
+            .managers()
             .filter_map(|node| Some((node.id, self.manager_silence(node, period, now)?)))
             .collect();
-        let changed_nodes = view.nodes().filter_map(|node| {
+        let unready = view.unready_nodes().map(|node| node.id);
+        let candidates: BTreeSet<_> =
+            self.nodes_without_heartbeat(view, period, now).chain(unready).collect();
+        let changed_nodes = candidates.into_iter().filter_map(|id| view.node(id)).filter_map(|node| {
             let failover_timeout =
                 period * MISSED_HEARTBEATS_MAX_FAILOVER + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
             let is_failover = !self.last_heartbeats.contains_key(&node.id)
@@ -121,7 +142,7 @@ impl Liveness {
             };
             self.update_state(node, period, timeout, now).map(Object::from)
         });
-        let lost_nodes = view.nodes().filter(|node| is_lost(node, now));
+        let lost_nodes = view.down_nodes().filter(|node| is_lost(node, now));
         changed_nodes
             .chain(lost_nodes.flat_map(|node| orphans(view, node.id, now)))
             .map(Change::Put)
