@@ -14,7 +14,6 @@ use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::assignment::ManagerAddresses;
 use crate::log_cursor::LogCursor;
-use crate::report_batcher::is_assigned_to;
 
 /// The capacity of each queue of log lines; a line has at most 16 KiB.
 pub(crate) const LINE_QUEUE_CAPACITY: usize = 64;
@@ -297,4 +296,8 @@ async fn read_from_manager(
     {
         let _reader_gone = events.send(event).await;
     }
+}
+
+fn is_assigned_to(view: &store::View, task: TaskId, node: NodeId) -> bool {
+    view.task(task).is_some_and(|task| task.node == Some(node))
 }

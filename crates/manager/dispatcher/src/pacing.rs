@@ -1,4 +1,4 @@
-//! The pause between two rounds of assignments. Pure.
+//! The pauses between two rounds of assignments, and between two batches of statuses. Pure.
 //!
 //! A message costs about the same for one change and for hundreds. So under sustained writes, a token bucket limits the rate
 //! of messages, and changes accumulate meanwhile. Occasional changes are sent at once.
@@ -24,6 +24,10 @@ const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// New tasks accumulate for as long as each such interval adds this many.
 const TASK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const TASKS_PER_CHECK_MIN: usize = 100;
+/// The number of nodes in a batch of statuses that causes no pause, the pause for each further one, and its limit.
+const REPORT_BURST: usize = 16;
+const PAUSE_PER_REPORT: Duration = Duration::from_millis(2);
+const REPORT_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 pub(crate) struct Pacing {
     /// The time at which the bucket is full again.
@@ -42,6 +46,13 @@ impl Pacing {
         self.full_at = (self.full_at.max(now) + time_for(messages)).min(limit + PAUSE_MAX);
         self.full_at.saturating_duration_since(limit)
     }
+}
+
+/// Returns the pause after a batch with the statuses of this many nodes. The leader plans each service of a batch, whether
+/// one of its tasks has changed or many.
+pub(crate) fn pause_after_reports(reports: usize) -> Duration {
+    let further = u32::try_from(reports.saturating_sub(REPORT_BURST)).unwrap_or(u32::MAX);
+    (PAUSE_PER_REPORT * further).min(REPORT_PAUSE_MAX)
 }
 
 /// Returns the longest time for which additions accumulate after a round with this many messages.
@@ -70,12 +81,15 @@ fn is_addition(difference: &Difference) -> bool {
         }
         (Some(Object::Service(old)), Some(Object::Service(new))) => old.spec == new.spec,
         (Some(Object::Network(old)), Some(Object::Network(new))) => old.attachments == new.attachments,
-        (Some(Object::Cluster(old)), Some(Object::Cluster(new))) => {
-            let Cluster { meta, last_subnet, last_vni, .. } = **new;
-            Cluster { meta, last_subnet, last_vni, ..Cluster::clone(old) } == **new
-        }
+        (Some(Object::Cluster(old)), Some(Object::Cluster(new))) => is_allocation(old, new),
         (Some(_), _) => false,
     }
+}
+
+/// Returns `true` if a write of the cluster object only records the allocation of a network.
+pub(crate) fn is_allocation(old: &Cluster, new: &Cluster) -> bool {
+    let Cluster { meta, last_subnet, last_vni, .. } = *new;
+    Cluster { meta, last_subnet, last_vni, ..old.clone() } == *new
 }
 
 /// Returns `true` if two views differ only in nodes that are joining.
@@ -98,6 +112,14 @@ mod tests {
     use model::{Task, TaskId};
 
     use super::*;
+
+    #[test]
+    fn statuses_wait_only_after_large_batches_and_for_at_most_250_ms() {
+        assert_eq!(
+            [1, 16, 66, 5000].map(|reports| pause_after_reports(reports).as_millis()),
+            [0, 0, 100, 250]
+        );
+    }
 
     #[test]
     fn removal_of_a_node_does_not_wait_for_joins() {

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Proposer;
-use model::{NodeDescription, NodeId, TaskId, TaskStatus};
-use store::{Change, Object, View};
+use model::{NodeDescription, NodeId, TaskStatus};
+use store::{Change, Object, TaskKey, View};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+
+use crate::pacing;
 
 /// The maximum number of queued reports. When the queue is full, sessions wait and stop reading, also heartbeats. So it has
 /// room for a description and a batch of statuses from each node of a large cluster.
@@ -25,7 +27,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 #[expect(clippy::large_enum_variant, reason = "a full queue takes 13 MB")]
 pub(crate) enum Report {
     /// The statuses of tasks. `stored` is notified when they are committed.
-    Statuses { node: NodeId, statuses: Vec<(TaskId, TaskStatus)>, stored: oneshot::Sender<()> },
+    Statuses { node: NodeId, statuses: Vec<(TaskKey, TaskStatus)>, stored: oneshot::Sender<()> },
     /// The description of the node.
     Hello { node: NodeId, description: NodeDescription, address: Option<std::net::IpAddr> },
 }
@@ -50,7 +52,8 @@ pub(crate) struct ReportBatcher {
 /// The reports collected since the last proposal.
 #[derive(Default)]
 struct Batch {
-    statuses: BTreeMap<TaskId, (NodeId, TaskStatus)>,
+    /// In the order of the store, so that an entry writes few of its blocks, and the leader plans few services for it.
+    statuses: BTreeMap<TaskKey, (NodeId, TaskStatus)>,
     hellos: BTreeMap<NodeId, (NodeDescription, Option<std::net::IpAddr>)>,
     waiting: Vec<oneshot::Sender<()>>,
     /// Released when the batch is stored.
@@ -82,8 +85,10 @@ impl ReportBatcher {
                 batch.add(more);
             }
             self.store(&batch).await;
-            for stored in batch.waiting {
-                let _session_gone = stored.send(());
+            let pause = pacing::pause_after_reports(batch.waiting.len());
+            batch.acknowledge();
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
             }
         }
     }
@@ -125,9 +130,15 @@ impl Batch {
         }
     }
 
+    fn acknowledge(self) {
+        for stored in self.waiting {
+            let _session_gone = stored.send(());
+        }
+    }
+
     fn changes(&self, view: &View) -> Vec<Change> {
         let statuses =
-            self.statuses.iter().filter_map(|(id, (node, status))| status_change(view, *id, *node, status));
+            self.statuses.iter().filter_map(|(key, (node, status))| status_change(view, key, *node, status));
         // Includes the earlier reports of this batch, so that two nodes do not get the same key.
         let mut updated = view.clone();
         let hellos = self.hellos.iter().filter_map(|(id, (description, address))| {
@@ -151,11 +162,6 @@ fn channel() -> (ReportSender, mpsc::Receiver<(Report, OwnedSemaphorePermit)>) {
     (ReportSender { sender, capacity: Arc::new(Semaphore::new(QUEUE_KIB_MAX as usize)) }, waiting)
 }
 
-/// Returns `true` if the task is assigned to the node. Only then may the node report its status.
-pub(crate) fn is_assigned_to(view: &View, task: TaskId, node: NodeId) -> bool {
-    view.task(task).is_some_and(|task| task.node == Some(node))
-}
-
 fn has_valid_size(change: &Change) -> bool {
     let size = wire::entry::size_of(change);
     if size > OBJECT_BYTES_MAX {
@@ -166,8 +172,8 @@ fn has_valid_size(change: &Change) -> bool {
 
 /// Returns the change with a task's new status, or `None` if the task is not assigned to the node or its state is
 /// already later.
-fn status_change(view: &View, id: TaskId, node: NodeId, status: &TaskStatus) -> Option<Change> {
-    let task = view.task(id)?;
+fn status_change(view: &View, key: &TaskKey, node: NodeId, status: &TaskStatus) -> Option<Change> {
+    let task = view.task_by_key(key)?;
     let is_owner = task.node == Some(node) || mutant::is_active("foreign-status-stored");
     if !is_owner || status.state < task.status.state || *status == task.status {
         return None;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use consensus::Proposer;
 use model::{NodeId, NodeState, TaskId, TaskStatus};
-use store::View;
+use store::{TaskKey, View};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tonic::{Status, Streaming};
@@ -205,12 +205,15 @@ impl Session {
 
     /// Returns the statuses of tasks that are assigned to the node. Statuses of other tasks must not compete with
     /// those from the tasks' own nodes.
-    fn filter_own_tasks(&self, mut statuses: Vec<(TaskId, TaskStatus)>) -> Vec<(TaskId, TaskStatus)> {
-        if mutant::is_active("foreign-status-queued") || mutant::is_active("foreign-status-stored") {
-            return statuses;
-        }
+    fn filter_own_tasks(&self, statuses: Vec<(TaskId, TaskStatus)>) -> Vec<(TaskKey, TaskStatus)> {
+        let accepts_all =
+            mutant::is_active("foreign-status-queued") || mutant::is_active("foreign-status-stored");
         let (view, count) = (self.views.borrow().clone(), statuses.len());
-        statuses.retain(|(task, _)| report_batcher::is_assigned_to(&view, *task, self.id.node));
+        let own_task = |id| view.task(id).filter(|task| task.node == Some(self.id.node) || accepts_all);
+        let statuses: Vec<_> = statuses
+            .into_iter()
+            .filter_map(|(id, status)| Some((TaskKey::of(own_task(id)?), status)))
+            .collect();
         if statuses.len() < count {
             let refused = count - statuses.len();
             tracing::debug!(node = %self.id.node, refused, "ignored reports on tasks that are not assigned to the node");
