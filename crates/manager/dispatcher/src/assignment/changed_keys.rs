@@ -9,9 +9,10 @@ use wire::assignment::ItemKey;
 use super::data_path;
 use super::index::Index;
 use super::own_items::{is_equivalent, task_keys};
-use super::snapshot::{Snapshot, ingress_ports, is_active, is_assigned, networks_of};
+use super::snapshot::{EndpointStatus, Snapshot, ingress_ports, is_active, is_assigned, networks_of};
 use super::topic::Topic;
 use crate::liveness::heartbeat_period;
+use crate::pacing::is_allocation;
 
 pub(super) type Keys = BTreeSet<ItemKey>;
 
@@ -33,7 +34,14 @@ pub(super) struct ChangedKeys {
     pub has_node_settings: bool,
 }
 
+/// What the sessions of this manager receive. Other keys may be left out, since a new subscriber gets all items.
+pub(super) struct Interest<'a> {
+    pub is_subscribed: &'a dyn Fn(NodeId) -> bool,
+    pub has_subscribers: &'a dyn Fn(Topic) -> bool,
+}
+
 struct Collector<'a> {
+    interest: Interest<'a>,
     before: &'a Snapshot,
     after: &'a Snapshot,
     index: &'a Index,
@@ -45,9 +53,16 @@ struct Collector<'a> {
 
 impl ChangedKeys {
     /// Takes time in proportion to the differences. The index has to cover both snapshots.
-    pub fn between(before: &Snapshot, after: &Snapshot, differences: &[Difference], index: &Index) -> Self {
+    pub fn between(
+        before: &Snapshot,
+        after: &Snapshot,
+        differences: &[Difference],
+        index: &Index,
+        interest: Interest<'_>,
+    ) -> Self {
         let (keys, changed_volumes) = Default::default();
-        let mut collector = Collector { before, after, index, keys, has_secrets: false, changed_volumes };
+        let mut collector =
+            Collector { interest, before, after, index, keys, has_secrets: false, changed_volumes };
         differences.iter().for_each(|difference| collector.add(difference));
         collector.finish()
     }
@@ -58,13 +73,6 @@ impl ChangedKeys {
 
     pub fn of_node(&mut self, node: NodeId) -> &mut Keys {
         self.own.entry(node).or_default()
-    }
-
-    fn add_endpoints(&mut self, task: &Task) {
-        for address in task.addresses.iter() {
-            self.of_topic(Topic::Network(address.network))
-                .insert(ItemKey::Endpoint(address.network, task.id));
-        }
     }
 
     fn add_peer(&mut self, node: NodeId) {
@@ -79,7 +87,15 @@ impl<'a> Collector<'a> {
         if let (Some(Object::Task(old)), Some(Object::Task(new))) = (old, new)
             && is_status_report(old, new)
         {
-            return self.keys.add_endpoints(new);
+            if EndpointStatus::of(old) != EndpointStatus::of(new) {
+                self.add_endpoints(new);
+            }
+            return;
+        }
+        if let (Some(Object::Cluster(old)), Some(Object::Cluster(new))) = (old, new)
+            && is_allocation(old, new)
+        {
+            return;
         }
         let definitions = route_resolution::changed_definitions(old, new);
         let dependents = route_resolution::dependents(&self.after.view, definitions);
@@ -111,9 +127,17 @@ impl<'a> Collector<'a> {
         }
     }
 
+    fn add_endpoints(&mut self, task: &Task) {
+        for network in task.addresses.iter().map(|address| address.network) {
+            if (self.interest.has_subscribers)(Topic::Network(network)) {
+                self.keys.of_topic(Topic::Network(network)).insert(ItemKey::Endpoint(network, task.id));
+            }
+        }
+    }
+
     fn add_task(&mut self, task: &Task, is_new: bool) {
-        self.keys.add_endpoints(task);
-        let Some(node) = task.node else { return };
+        self.add_endpoints(task);
+        let Some(node) = task.node.filter(|node| (self.interest.is_subscribed)(*node)) else { return };
         let keys = [self.before, self.after].into_iter().flat_map(|side| task_keys(&side.view, task));
         self.keys.of_node(node).extend(keys);
         let ingress = self.after.view.ingress_network().map(|network| network.id);
@@ -129,7 +153,7 @@ impl<'a> Collector<'a> {
         self.keys.add_peer(node);
         self.keys.subscriptions.insert(node);
         // What the node has only in the earlier snapshot is a difference of its own.
-        self.after.view.tasks_on_node(node).for_each(|task| self.keys.add_endpoints(task));
+        self.after.view.tasks_on_node(node).for_each(|task| self.add_endpoints(task));
         self.keys.networks.extend(self.after.attached_networks(node));
     }
 
@@ -148,8 +172,8 @@ impl<'a> Collector<'a> {
     fn add_network(&mut self, network: &Network, affects_all_items: bool) {
         self.keys.networks.insert(network.id);
         self.keys.subscriptions.extend(network.attachments.iter().map(|attachment| attachment.node));
-        if affects_all_items {
-            let topic = Topic::Network(network.id);
+        let topic = Topic::Network(network.id);
+        if affects_all_items && (self.interest.has_subscribers)(topic) {
             let items = [self.before, self.after].into_iter().flat_map(|side| side.items(topic, self.index));
             self.keys.of_topic(topic).extend(items.map(|item| item.key()));
         }
@@ -162,7 +186,7 @@ impl<'a> Collector<'a> {
     }
 
     fn finish(self) -> ChangedKeys {
-        let Self { before, after, index: _, mut keys, has_secrets, changed_volumes } = self;
+        let Self { interest: _, before, after, index: _, mut keys, has_secrets, changed_volumes } = self;
         keys.has_node_settings |= heartbeat_period(&before.view) != heartbeat_period(&after.view);
         if has_secrets {
             let services = after

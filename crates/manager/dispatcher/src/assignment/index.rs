@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{NetworkId, SecretId, ServiceId};
-use store::Object;
+use store::{Difference, Object};
 
 #[derive(Default)]
 pub(super) struct Index {
@@ -17,12 +17,14 @@ pub(super) struct Index {
 pub(super) struct Users<Id>(BTreeMap<(Id, ServiceId), i64>);
 
 impl Index {
-    pub fn insert(&mut self, object: &Object) {
-        self.count(object, 1);
+    /// Adds the later side of each difference.
+    pub fn insert_new(&mut self, differences: &[Difference]) {
+        relevant(differences).filter_map(|it| it.sides().1).for_each(|object| self.count(object, 1));
     }
 
-    pub fn remove(&mut self, object: &Object) {
-        self.count(object, -1);
+    /// Removes the earlier side of each difference.
+    pub fn remove_old(&mut self, differences: &[Difference]) {
+        relevant(differences).filter_map(|it| it.sides().0).for_each(|object| self.count(object, -1));
     }
 
     fn count(&mut self, object: &Object, delta: i64) {
@@ -35,6 +37,13 @@ impl Index {
             mounts.for_each(|mount| self.secrets.count(mount.id, template.id.service, delta));
         }
     }
+}
+
+fn relevant(differences: &[Difference]) -> impl Iterator<Item = &Difference> {
+    differences.iter().filter(|difference| {
+        !matches!(difference.sides(), (Some(Object::Task(old)), Some(Object::Task(new)))
+            if old.service == new.service && old.addresses == new.addresses)
+    })
 }
 
 impl<Id> Default for Users<Id> {

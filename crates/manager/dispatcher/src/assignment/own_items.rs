@@ -1,6 +1,6 @@
 //! The items that are computed for a single node.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 
 use model::{Attachment, NetworkId, NodeId, SecretId, Task, TaskTemplateId};
@@ -21,11 +21,13 @@ pub(super) struct OwnItems<'a> {
     node: NodeId,
     topics: &'a BTreeSet<Topic>,
     secrets: OnceCell<BTreeSet<SecretId>>,
+    /// The templates of the tasks returned so far, which need no search for a task that uses them.
+    used_templates: RefCell<BTreeSet<TaskTemplateId>>,
 }
 
 impl<'a> OwnItems<'a> {
     pub fn new(snapshot: &'a Snapshot, node: NodeId, topics: &'a BTreeSet<Topic>) -> Self {
-        Self { snapshot, node, topics, secrets: OnceCell::new() }
+        Self { snapshot, node, topics, secrets: OnceCell::new(), used_templates: RefCell::default() }
     }
 
     pub fn all(&self) -> Vec<AssignmentItem> {
@@ -42,11 +44,13 @@ impl<'a> OwnItems<'a> {
         let view = &self.snapshot.view;
         match key {
             ItemKey::Task(id) => {
-                view.task(id).filter(|task| self.has_task(task)).cloned().map(AssignmentItem::Task)
+                let task = view.task(id).filter(|task| self.has_task(task))?;
+                self.used_templates.borrow_mut().insert(task.template_id());
+                Some(AssignmentItem::Task(task.clone()))
             }
             ItemKey::TaskTemplate(id) => view
                 .template(id)
-                .filter(|_| self.uses_template(id))
+                .filter(|_| self.used_templates.borrow().contains(&id) || self.uses_template(id))
                 .cloned()
                 .map(AssignmentItem::TaskTemplate),
             ItemKey::Network(id) => self.network(id),

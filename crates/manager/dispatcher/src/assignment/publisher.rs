@@ -9,7 +9,7 @@ use wire::assignment::{Assignment, AssignmentItem, ItemKey};
 use wire::framing::encode_items;
 
 use super::ManagerAddresses;
-use super::changed_keys::{ChangedKeys, Keys};
+use super::changed_keys::{ChangedKeys, Interest, Keys};
 use super::index::Index;
 use super::own_items::{OwnItems, is_equivalent};
 use super::snapshot::Snapshot;
@@ -43,6 +43,8 @@ pub(crate) struct Update {
 }
 
 type Updates = BTreeMap<NodeId, Update>;
+/// The task templates of one snapshot that were encoded so far.
+type EncodedTemplates = BTreeMap<ItemKey, Bytes>;
 
 impl Publisher {
     pub fn view(&self) -> &View {
@@ -55,7 +57,7 @@ impl Publisher {
         let mut update = Update { affects_networks: true, affects_welcome: true, ..Update::default() };
         topics.iter().for_each(|topic| update.add_shared(self.join(node, *topic)));
         let put = OwnItems::new(&self.snapshot, node, &topics).all();
-        update.add_own(&Assignment { put, ..Assignment::default() });
+        update.add_own(Assignment { put, ..Assignment::default() }, &mut EncodedTemplates::new());
         self.subscriptions.insert(node, topics);
         update
     }
@@ -69,13 +71,18 @@ impl Publisher {
         let before = std::mem::replace(&mut self.snapshot, Snapshot::new(view, managers));
         let differences = store::differences(&before.view, &self.snapshot.view);
         // In between, the index covers both snapshots.
-        differences.iter().filter_map(|it| it.sides().1).for_each(|object| self.index.insert(object));
+        self.index.insert_new(&differences);
         let updates = if self.subscriptions.is_empty() {
             Updates::new()
         } else {
-            self.updates(&before, ChangedKeys::between(&before, &self.snapshot, &differences, &self.index))
+            let interest = Interest {
+                is_subscribed: &|node| self.subscriptions.contains_key(&node),
+                has_subscribers: &|topic| self.topics.contains_key(&topic),
+            };
+            let keys = ChangedKeys::between(&before, &self.snapshot, &differences, &self.index, interest);
+            self.updates(&before, keys)
         };
-        differences.iter().filter_map(|it| it.sides().0).for_each(|object| self.index.remove(object));
+        self.index.remove_old(&differences);
         updates
     }
 
@@ -99,13 +106,14 @@ impl Publisher {
                 updates.entry(*node).or_default().add_shared(self.join(*node, topic));
             }
         }
+        let mut templates = EncodedTemplates::new();
         for (node, keys) in self.own_keys(keys) {
             let Some(topics) = self.subscriptions.get(&node) else { continue };
             let old = OwnItems::new(before, node, former_topics.get(&node).unwrap_or(topics));
             let new = OwnItems::new(&self.snapshot, node, topics);
             let old_item = |key| old.item(key).filter(|_| !overwritten.contains(&key));
             let update = updates.entry(node).or_default();
-            update.add_own(&difference(&keys, old_item, |key| new.item(key)));
+            update.add_own(difference(&keys, old_item, |key| new.item(key)), &mut templates);
             update.affects_welcome = keys.contains(&ItemKey::Node(node));
         }
         updates
@@ -205,9 +213,13 @@ impl Update {
         }
     }
 
-    fn add_own(&mut self, items: &Assignment) {
+    fn add_own(&mut self, mut items: Assignment, templates: &mut EncodedTemplates) {
         self.affects_networks |= items.affects_networks();
         self.has_stopping_tasks |= items.has_stopping_tasks();
+        for item in items.put.extract_if(.., |item| matches!(item, AssignmentItem::TaskTemplate(_))) {
+            self.parts
+                .push(templates.entry(item.key()).or_insert_with(|| encode_items(&[item], &[])).clone());
+        }
         self.parts.extend(Some(encode_items(&items.put, &items.removed)).filter(|part| !part.is_empty()));
     }
 }

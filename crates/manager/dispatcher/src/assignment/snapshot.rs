@@ -155,19 +155,15 @@ impl Snapshot {
         let view = &self.view;
         let address = task.addresses.iter().find(|address| address.network == network)?.address;
         let host = task.node?;
-        let is_assigned_and_live = task.status.state >= TaskState::Assigned
-            && (!task.status.state.is_terminal() || mutant::is_active("endpoint-of-ended-task"));
+        let status = EndpointStatus::of(task)?;
         let on = view.network(network)?;
-        if !is_assigned_and_live {
-            return None;
-        }
         let spec = view.template(task.template_id()).filter(|_| !on.spec.ingress);
         let is_node_live = self.is_live(host);
         let serving = is_node_live
-            && task.status.state == TaskState::Running
+            && status.is_running
             && task.desired_state <= TaskState::Complete
             // Elsewhere a task has its DNS names before it is ready, since replicas may need them to start.
-            && (task.is_ready() || !on.spec.ingress);
+            && (status.is_ready || !on.spec.ingress);
         Some(AssignmentItem::Endpoint(AssignedEndpoint {
             network,
             task: task.id,
@@ -175,7 +171,7 @@ impl Snapshot {
             address,
             node: host,
             serving,
-            is_waiting: serving && !task.is_ready(),
+            is_waiting: serving && !status.is_ready,
             name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
             is_node_down: !is_node_live,
@@ -228,6 +224,23 @@ impl Snapshot {
             }
             ports
         })
+    }
+}
+
+/// The part of a task's status on which its endpoints depend.
+#[derive(PartialEq, Eq)]
+pub(super) struct EndpointStatus {
+    is_running: bool,
+    is_ready: bool,
+}
+
+impl EndpointStatus {
+    /// Returns `None` if the task has no endpoints.
+    pub fn of(task: &Task) -> Option<Self> {
+        let has_endpoints =
+            is_active(task) || is_assigned(task) && mutant::is_active("endpoint-of-ended-task");
+        has_endpoints
+            .then(|| Self { is_running: task.status.state == TaskState::Running, is_ready: task.is_ready() })
     }
 }
 
