@@ -5,6 +5,9 @@ use std::str::FromStr;
 
 /// The length of a written id in characters.
 const WIDTH: usize = 25;
+/// The number of digits that fit into 64 bits.
+const GROUP_WIDTH: usize = 12;
+const GROUP_BASE: u128 = 36u128.pow(GROUP_WIDTH as u32);
 const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 
 /// An error returned when a text is not a valid id.
@@ -15,9 +18,14 @@ pub struct NotAnId(pub String);
 fn write(bits: u128, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let mut text = [b'0'; WIDTH];
     let mut rest = bits;
-    for digit in text.iter_mut().rev() {
-        *digit = DIGITS[(rest % 36) as usize];
-        rest /= 36;
+    // Divisions of 128 bits are slow, so there is one for each group of digits.
+    for digits in text.rchunks_mut(GROUP_WIDTH) {
+        let mut group = (rest % GROUP_BASE) as u64;
+        rest /= GROUP_BASE;
+        for digit in digits.iter_mut().rev() {
+            *digit = DIGITS[(group % 36) as usize];
+            group /= 36;
+        }
     }
     f.write_str(std::str::from_utf8(&text).expect("every digit is ASCII"))
 }
