@@ -2,7 +2,7 @@
 
 use engine_json::UpdateStatus;
 use extension_json::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};
-use model::{Mode, Node, STACK_LABEL, Service, Task};
+use model::{Mode, Node, STACK_LABEL, Service, Task, Timestamp};
 use store::{Difference, Object, View};
 
 const NANOSECONDS_PER_MILLISECOND: i64 = 1_000_000;
@@ -21,9 +21,13 @@ pub fn snapshot(view: &View, time: i64) -> WatchEvent {
 
 /// Returns the difference between two states. The cost is proportional to the changes.
 pub fn changes(before: &View, after: &View, time: i64) -> WatchEvent {
+    event_of(store::differences(before, after).iter(), time)
+}
+
+pub(crate) fn event_of<'a>(differences: impl Iterator<Item = &'a Difference>, time: i64) -> WatchEvent {
     let mut event = WatchEvent { time, ..WatchEvent::default() };
-    for difference in store::differences(before, after) {
-        let object = match &difference {
+    for difference in differences {
+        let object = match difference {
             Difference::Added(object) | Difference::Changed { after: object, .. } => object,
             Difference::Removed(object) => {
                 event.removed.extend(id(object));
@@ -130,12 +134,16 @@ fn task_entry(task: &Task) -> TaskEntry {
         node: task.node.map(|node| node.to_string()).unwrap_or_default(),
         state: task.status.state.as_str().to_owned(),
         desired_state: task.desired_state.as_str().to_owned(),
-        since: task.status.at.0 / NANOSECONDS_PER_MILLISECOND,
+        since: milliseconds(task.status.at),
         version: task.meta.version.0,
         spec_version: task.spec_version.0,
         error: task.status.err.to_string(),
         restarts: task.restarts.total,
     }
+}
+
+pub(crate) fn milliseconds(time: Timestamp) -> i64 {
+    time.0 / NANOSECONDS_PER_MILLISECOND
 }
 
 #[cfg(test)]

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use extension_json::WatchEvent;
 use model::{ServiceId, Timestamp};
 use store::{Difference, Object, View};
 use tokio::sync::watch;
 
 use crate::EventLog;
-use crate::changes::{changes, snapshot};
+use crate::change_record::{ChangeRecord, line};
+use crate::changes::{milliseconds, snapshot};
 
 /// The time that is covered.
 const DURATION: Duration = Duration::from_secs(60 * 60);
@@ -18,7 +18,7 @@ const DURATION: Duration = Duration::from_secs(60 * 60);
 const SEGMENT_DURATION: Duration = Duration::from_secs(5 * 60);
 /// Changes within this time are combined.
 const RESOLUTION: Duration = Duration::from_secs(1);
-/// The limit for all changes. An update of 10,000 tasks takes about 15 MB.
+/// The limit for all changes as JSON. An update of 10,000 tasks takes about 15 MB.
 const BYTES_MAX: usize = 64 << 20;
 /// The size from which the next segment begins early, since only whole segments are removed.
 const SEGMENT_BYTES_MAX: usize = BYTES_MAX / 4;
@@ -41,8 +41,7 @@ struct State {
 struct Segment {
     began_at: Timestamp,
     view: View,
-    /// Events as lines of JSON.
-    lines: Vec<Arc<str>>,
+    records: Vec<Arc<ChangeRecord>>,
     bytes: usize,
 }
 
@@ -70,22 +69,22 @@ impl StateHistory {
 
     /// Forgets everything, and begins with a state.
     fn begin(&self, view: View, now: Timestamp) {
-        let segment = Segment { began_at: now, view, lines: Vec::new(), bytes: 0 };
+        let segment = Segment { began_at: now, view, records: Vec::new(), bytes: 0 };
         *self.state() = State { segments: [segment].into(), restarts: BTreeMap::new() };
     }
 
     fn add(&self, before: &View, after: &View, now: Timestamp) {
-        let event = changes(before, after, milliseconds(now));
-        let restarted = restarts(before, after);
+        let differences = store::differences(before, after);
+        let record = ChangeRecord::new(&differences, milliseconds(now));
+        let restarted = restarts(&differences, after);
         let mut state = self.state();
         restarted.into_iter().for_each(|service| *state.restarts.entry(service).or_default() += 1);
         state.restarts.retain(|service, _| after.service(*service).is_some());
-        if !event.is_empty()
+        if let Some(record) = record
             && let Some(segment) = state.segments.back_mut()
         {
-            let line: Arc<str> = line(&event).into();
-            segment.bytes += line.len();
-            segment.lines.push(line);
+            segment.bytes += record.size_bytes;
+            segment.records.push(Arc::new(record));
         }
         state.expire(after, now);
     }
@@ -97,11 +96,11 @@ impl StateHistory {
         let first = state.segments.partition_point(|segment| segment.began_at <= time).saturating_sub(1);
         let Some(segment) = state.segments.get(first) else { return Vec::new() };
         let (view, began_at) = (segment.view.clone(), segment.began_at);
-        let lines: Vec<Arc<str>> =
-            state.segments.iter().skip(first).flat_map(|segment| &segment.lines).cloned().collect();
+        let records: Vec<Arc<ChangeRecord>> =
+            state.segments.iter().skip(first).flat_map(|segment| &segment.records).cloned().collect();
         drop(state);
         let snapshot = line(&snapshot(&view, milliseconds(began_at)));
-        [snapshot.into()].into_iter().chain(lines).collect()
+        [snapshot].into_iter().chain(records.iter().map(|record| record.line())).collect()
     }
 
     /// Returns how often tasks of each service were restarted, as far as this manager has seen it.
@@ -123,7 +122,7 @@ impl State {
             self.segments.push_back(Segment {
                 began_at: now,
                 view: view.clone(),
-                lines: Vec::new(),
+                records: Vec::new(),
                 bytes: 0,
             });
         }
@@ -137,29 +136,20 @@ impl State {
 }
 
 /// Returns the service of each task that has ended without a request. Tasks of jobs are meant to end.
-fn restarts(before: &View, after: &View) -> Vec<ServiceId> {
-    let ended = |difference: Difference| {
+fn restarts(differences: &[Difference], after: &View) -> Vec<ServiceId> {
+    let ended = |difference: &Difference| {
         let Difference::Changed { before, after: Object::Task(task) } = difference else { return None };
         let Object::Task(former) = before else { return None };
         let has_ended = task.status.state.is_unrequested_end() && !former.status.state.is_unrequested_end();
-        let is_job = after.service(task.service).is_none_or(|service| service.spec.mode.is_job());
-        (has_ended && !is_job && !former.desired_state.is_stop()).then_some(task.service)
+        let is_job = || after.service(task.service).is_none_or(|service| service.spec.mode.is_job());
+        (has_ended && !former.desired_state.is_stop() && !is_job()).then_some(task.service)
     };
-    store::differences(before, after).into_iter().filter_map(ended).collect()
-}
-
-fn line(event: &WatchEvent) -> String {
-    let mut line = serde_json::to_string(event).expect("strings and numbers are always JSON");
-    line.push('\n');
-    line
-}
-
-fn milliseconds(time: Timestamp) -> i64 {
-    time.0 / 1_000_000
+    differences.iter().filter_map(ended).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use extension_json::WatchEvent;
     use testkit::TestCluster;
 
     use super::*;

@@ -9,6 +9,7 @@
 //! Every manager has all of this from its own copy of the log.
 
 mod activity;
+mod change_record;
 mod changes;
 mod event;
 mod event_log;
