@@ -124,6 +124,13 @@ pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
         && !target_ports(&replicas.service.spec).is_empty()
 }
 
+/// Returns `true` if the status of each live task whose sockets are observed lists all target ports.
+pub(crate) fn has_opened_target_ports(replicas: &Replicas<'_>) -> bool {
+    target_ports(&replicas.service.spec).into_iter().all(|port| {
+        replicas.live().filter_map(|task| task.status.listeners.as_ref()).all(|it| contains(&it.open, port))
+    })
+}
+
 fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<Observed<'a>> {
     let opened = &task.status.listeners.as_ref()?.open;
     let sockets = reports.get(&task.node?).map(|report| &report.tasks.sockets).filter(|all| !all.is_empty());

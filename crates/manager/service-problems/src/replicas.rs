@@ -65,8 +65,7 @@ impl<'a> Replicas<'a> {
 
     /// Returns the tasks of each slot, of which there is at least one. Nodes that a global service has left are no slots.
     pub fn slots(&self) -> impl Iterator<Item = &[&'a Task]> {
-        let slots = self.tasks.chunk_by(|a, b| slot_of(self.service, a) == slot_of(self.service, b));
-        slots.filter(|slot| {
+        self.all_slots().filter(|slot| {
             self.service.spec.mode.has_slots()
                 || !slot[0].desired_state.is_stop()
                 || self.has_lasting_failure(slot[0])
@@ -74,6 +73,11 @@ impl<'a> Replicas<'a> {
                     .node(slot[0])
                     .is_some_and(|node| scheduler::is_available(node) && self.may_run_on(node))
         })
+    }
+
+    /// Returns the tasks of each slot, and of each node that a global service has left.
+    pub fn all_slots(&self) -> impl Iterator<Item = &[&'a Task]> {
+        self.tasks.chunk_by(|a, b| slot_of(self.service, a) == slot_of(self.service, b))
     }
 
     /// Returns `true` for a failure that counts although its node takes no tasks: that of a job, or on a paused node.
