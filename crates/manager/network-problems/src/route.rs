@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use control::{RouteFault, RouteProblem, RouteStatus};
 use engine_json::Time;
-use model::{Service, Timestamp};
+use model::Service;
 use problem::{Detected, Object, ObjectKind, Remedy, Severity};
 use store::View;
 
 /// A deployment changes the services of a URL one after the other.
 const DELAY: Duration = Duration::from_secs(3);
 
-pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
-    let statuses = control::route_statuses(view, now);
+pub(crate) fn problems(view: &View, statuses: &[RouteStatus<'_>]) -> Vec<Detected> {
     let served = statuses.iter().filter(|status| !is_stopped(status.service));
     let served: BTreeSet<String> = served.map(|status| status.route.to_string()).collect();
     // The routes of a host share their certificate, and those of a service their tasks.

@@ -363,3 +363,17 @@ fn renewal_is_not_advised_during_a_rate_limit() {
         assert!(cluster.expect("refused").remedy.text.contains(advice));
     }
 }
+
+#[test]
+fn detector_follows_changes_of_the_view() {
+    let (healthy, mut routed) = (Cluster::new("web x0"), Cluster::new("web x0"));
+    routed.route("web", "http://a.test");
+    let mixed = Cluster::new("node d address=fd00::1");
+    let mut detector = network_problems::Detector::default();
+
+    for cluster in [&healthy, &routed, &routed, &healthy, &mixed, &mixed, &healthy] {
+        let found = detector.problems(&cluster.view, &cluster.reports, NOW);
+
+        assert_eq!(found, network_problems::problems(&cluster.view, &cluster.reports, NOW));
+    }
+}
