@@ -11,5 +11,21 @@ use store::View;
 
 type Detector = fn(&View, &Reports, Timestamp) -> Vec<Detected>;
 
-pub(crate) const DETECTORS: &[Detector] =
-    &[node::problems, host::problems, service_problems::problems, network_problems::problems];
+const DETECTORS: &[Detector] = &[node::problems, host::problems];
+
+/// All detectors, with the results that they reuse while their input is unchanged.
+#[derive(Default)]
+pub(crate) struct Detectors {
+    services: service_problems::Detector,
+    networks: network_problems::Detector,
+}
+
+impl Detectors {
+    pub fn problems(&mut self, view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+        let mut found: Vec<Detected> =
+            DETECTORS.iter().flat_map(|detect| detect(view, reports, now)).collect();
+        found.extend(self.services.problems(view, reports, now));
+        found.extend(self.networks.problems(view, reports, now));
+        found
+    }
+}

@@ -9,7 +9,7 @@ use network_problems::{FIREWALL_DROP, is_under_maintenance};
 use problem::{Detected, NODE_UNREPORTED, ObjectKind, Problem, ProblemList, name_some};
 use store::View;
 
-use crate::detectors::{DETECTORS, host, manager, node};
+use crate::detectors::{Detectors, host, manager, node};
 use crate::limits;
 use crate::reports::Coverage;
 use crate::tracker::Tracker;
@@ -26,12 +26,16 @@ pub(crate) struct Observation {
 }
 
 /// Runs the detectors, and returns the problems that are open then.
-pub(crate) fn evaluate(tracker: &mut Tracker, observation: &Observation) -> ProblemList {
+pub(crate) fn evaluate(
+    detectors: &mut Detectors,
+    tracker: &mut Tracker,
+    observation: &Observation,
+) -> ProblemList {
     let Observation { view, nodes, members, delivery_problem, now, elapsed } = observation;
     let managers = manager::entries(view, members);
-    let detected = DETECTORS
-        .iter()
-        .flat_map(|detect| detect(view, &nodes.reports, *now))
+    let detected = detectors
+        .problems(view, &nodes.reports, *now)
+        .into_iter()
         .chain(manager::unreachable(view, &nodes.reports, &managers))
         .chain(node::unreported(view, nodes))
         .chain(delivery_problem.clone());

@@ -9,6 +9,7 @@ use node_client::NodeClient;
 use tokio::time::{Instant, sleep};
 
 use crate::ProblemMonitor;
+use crate::detectors::Detectors;
 use crate::evaluation::{Observation, evaluate};
 use crate::reports::ReportCache;
 use crate::tracker::Tracker;
@@ -50,6 +51,7 @@ impl Leader<'_> {
 
     async fn evaluate_repeatedly(&self, term: u64) -> Infallible {
         let ProblemMonitor { proposer, state, file, .. } = self.monitor;
+        let mut detectors = Box::<Detectors>::default();
         let mut tracker = Tracker::resume(&state.snapshot.borrow());
         loop {
             let (view, elapsed) = (proposer.view(), self.elected_at.elapsed());
@@ -61,9 +63,9 @@ impl Leader<'_> {
                 now: proposer.now(),
                 elapsed,
             };
-            let work = move || (evaluate(&mut tracker, &observation), tracker);
+            let work = move || (evaluate(&mut detectors, &mut tracker, &observation), detectors, tracker);
             let list;
-            (list, tracker) = file_system::unblock(&*file.file_system, work).await;
+            (list, detectors, tracker) = file_system::unblock(&*file.file_system, work).await;
             state.update(|snapshot| {
                 snapshot.term = term;
                 snapshot.reporters = tracker.reporters(&list.problems);

@@ -62,10 +62,17 @@ impl ReportCache {
     pub fn coverage(&mut self, view: &View, now: Duration) -> Coverage {
         let is_up = |id: &NodeId| view.node(*id).is_some_and(|node| node.status.state != NodeState::Down);
         let validity = validity(view);
-        self.confirmed.retain(|id, (_, at)| is_up(id) && now.saturating_sub(*at) <= validity);
+        let down: BTreeSet<NodeId> = view.down_nodes().map(|node| node.id).collect();
+        let (mut up, mut missing) =
+            (view.node_ids().filter(|id| !down.contains(id)).peekable(), Vec::<NodeId>::new());
+        // Both are ordered by id, so that a merge needs no lookup per node.
+        self.confirmed.retain(|id, (_, at)| {
+            missing.extend(std::iter::from_fn(|| up.next_if(|other| other < id)));
+            now.saturating_sub(*at) <= validity && up.next_if_eq(id).is_some()
+        });
         self.errors.retain(|id, _| is_up(id));
         Arc::make_mut(&mut self.reports).retain(|id, _| self.confirmed.contains_key(id));
-        let missing = view.node_ids().filter(|id| !self.confirmed.contains_key(id) && is_up(id));
+        let missing = missing.into_iter().chain(up);
         Coverage {
             reports: self.reports.clone(),
             missing: missing.map(|id| (id, self.errors.get(&id).cloned())).collect(),
@@ -106,6 +113,21 @@ mod tests {
 
         assert_eq!(fetches, [0, 1, 0, 1, 0]);
         assert!(cache.reports.is_empty());
+    }
+
+    #[test]
+    fn nodes_that_are_up_have_a_valid_report_or_are_missing() {
+        let view = parse("node a | node b | node c | node d down | node f | node g");
+        let mut cache = ReportCache::default();
+        for (name, second) in [("b", 0), ("c", 20), ("d", 20), ("e", 20), ("f", 20)] {
+            cache.record_fetch(node(name).id, Ok((NodeReport::default(), 7)), Duration::from_secs(second));
+        }
+
+        let Coverage { reports, missing } = cache.coverage(&view, Duration::from_secs(20));
+
+        let ids = |names: &str| names.split(' ').map(|name| node(name).id).collect::<BTreeSet<_>>();
+        assert_eq!(reports.keys().copied().collect::<BTreeSet<_>>(), ids("c f"));
+        assert_eq!(missing.into_keys().collect::<BTreeSet<_>>(), ids("a b g"));
     }
 
     #[test]

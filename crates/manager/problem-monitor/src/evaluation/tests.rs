@@ -33,6 +33,10 @@ fn observe(cluster: &str, host: Option<HostReport>) -> Observation {
     }
 }
 
+fn evaluate(tracker: &mut Tracker, observation: &Observation) -> ProblemList {
+    super::evaluate(&mut Detectors::default(), tracker, observation)
+}
+
 /// Returns the list after the same was observed for longer than all delays.
 fn settle(tracker: &mut Tracker, observation: Observation) -> ProblemList {
     evaluate(tracker, &observation);
