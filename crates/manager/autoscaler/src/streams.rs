@@ -23,6 +23,8 @@ pub(crate) struct Streams {
     reader: Reader,
     tasks: JoinSet<()>,
     by_node: BTreeMap<NodeId, AbortHandle>,
+    /// The view of the last reconciliation, while there is something to measure.
+    view: Option<View>,
 }
 
 #[derive(Clone)]
@@ -36,7 +38,7 @@ struct Reader {
 impl Streams {
     pub fn new(client: NodeClient, reports: mpsc::Sender<(NodeId, ReceivedReport)>, epoch: Instant) -> Self {
         let reader = Reader { client, query: Arc::default(), reports, epoch };
-        Self { reader, tasks: JoinSet::new(), by_node: BTreeMap::new() }
+        Self { reader, tasks: JoinSet::new(), by_node: BTreeMap::new(), view: None }
     }
 
     /// Opens and closes streams, so that each node that can answer the query does.
@@ -44,8 +46,12 @@ impl Streams {
         let has_services = !query.services.is_empty();
         let is_asked = |node: &Node| node.status.state != NodeState::Down && !is_too_old_to_report(node);
         let is_new_query = *self.reader.query != query;
+        let has_same_nodes = self.view.as_ref().is_some_and(|last| last.has_same_nodes(view));
+        self.view = has_services.then(|| view.clone());
         if is_new_query {
             self.reader.query = Arc::new(query);
+        } else if has_same_nodes {
+            return;
         }
         let is_obsolete = |id: NodeId| is_new_query || !view.node(id).is_some_and(|node| is_asked(node));
         self.by_node.extract_if(.., |id, _| is_obsolete(*id)).for_each(|(_, task)| task.abort());
