@@ -29,7 +29,7 @@ pub struct Config {
     /// The number of entries applied since the last snapshot that triggers the next one.
     pub snapshot_every: u64,
     /// The size of the log in memory that triggers a snapshot before `snapshot_every` is reached. The log must
-    /// also have twice the size of the previous snapshot.
+    /// also have the size of the previous snapshot.
     pub snapshot_log_bytes: usize,
     /// The number of entries that compaction leaves before a snapshot, so that a slow follower needs no
     /// snapshot.

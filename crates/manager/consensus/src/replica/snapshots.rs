@@ -11,15 +11,13 @@ use crate::state_machine::{SnapshotPolicy, StateMachine};
 
 /// The number of ticks before writing a snapshot is retried.
 const RETRY_TICKS: u64 = 50;
-/// The size of the log that triggers a snapshot, as a multiple of the previous snapshot. With a fixed size, the cost of
-/// snapshots per entry would grow with the state.
-const LOG_EXPANSION_FACTOR: usize = 2;
 
 impl<S: StateMachine> Replica<S> {
     pub(super) fn take_snapshot_if_due(&mut self, outbox: &mut impl Outbox<S::View>) {
         let log = self.node.store();
         let before = log.snapshot.as_ref().map_or(0, |meta| meta.position.index);
-        let log_bytes_max = log_bytes_max(&self.config, self.snapshot_bytes);
+        // With a fixed size, the cost of snapshots per entry would grow with the state.
+        let log_bytes_max = self.config.snapshot_log_bytes.max(self.snapshot_bytes);
         let is_long = self.applied.index - before >= self.snapshot_policy().snapshot_every
             || log.bytes() >= log_bytes_max && self.applied.index > before;
         let is_due = is_long || log.snapshot_requested.get();
@@ -110,24 +108,5 @@ impl<S: StateMachine> Replica<S> {
             .extend(completed.into_values().map(|waiter| (waiter.token, Err(LostProposal::Unknown))));
         self.publish(outbox);
         Ok(())
-    }
-}
-
-/// Returns the size of the log at which the next snapshot is due.
-fn log_bytes_max(config: &Config, snapshot_bytes: usize) -> usize {
-    config.snapshot_log_bytes.max(snapshot_bytes.saturating_mul(LOG_EXPANSION_FACTOR))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn log_grows_in_proportion_to_a_large_snapshot() {
-        let config = Config { snapshot_log_bytes: 100, ..Config::default() };
-
-        let limits = [0, 50, 400].map(|snapshot_bytes| log_bytes_max(&config, snapshot_bytes));
-
-        assert_eq!(limits, [100, 100, 800]);
     }
 }
