@@ -29,6 +29,17 @@ struct Version2Cgroup {
 }
 
 impl JoinableCgroups {
+    /// Does the part of [`JoinableCgroups::create`] that does not depend on limits, which shortens a later call of it.
+    pub fn create_directories(cgroups: &Cgroups) -> Result<(), Error> {
+        for cgroup in cgroups.version_1().into_iter().chain(cgroups.version_2()) {
+            create_cgroup(cgroup.dir)?;
+            if cgroup.controllers.iter().any(|name| name == "cpuset") {
+                inherit_cpusets(&cgroup)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Creates the cgroups of both versions and sets their limits.
     pub fn create(
         cgroups: &Cgroups,
@@ -43,9 +54,7 @@ impl JoinableCgroups {
             let file = open(&path).or_else(|_| create_cgroup(cgroup.dir).and_then(|()| open(&path)))?;
             for controller in cgroup.controllers {
                 match controller.as_str() {
-                    "cpuset" => ["cpuset.cpus", "cpuset.mems"]
-                        .iter()
-                        .try_for_each(|name| inherit_cpuset(cgroup.mount, cgroup.dir, name).map(drop))?,
+                    "cpuset" => inherit_cpusets(&cgroup)?,
                     "devices" => limit_devices(cgroup.dir, devices)?,
                     _ => {}
                 }
@@ -130,6 +139,12 @@ fn limit_devices(dir: &Path, devices: &DevicePolicy) -> Result<(), Error> {
     write(&dir.join("devices.deny"), ALL_DEVICES)?;
     let file = open(&allow)?;
     rules.iter().try_for_each(|rule| write_to(&allow, &file, &rule.to_string()))
+}
+
+fn inherit_cpusets(cgroup: &Cgroup<'_>) -> Result<(), Error> {
+    ["cpuset.cpus", "cpuset.mems"]
+        .iter()
+        .try_for_each(|name| inherit_cpuset(cgroup.mount, cgroup.dir, name).map(drop))
 }
 
 /// Copies the parent's value if a cpuset has none: a cgroup without CPUs or memory nodes accepts no process.

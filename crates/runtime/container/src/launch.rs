@@ -1,5 +1,6 @@
 //! Starts shims and waits until their containers are created.
 
+use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -77,14 +78,18 @@ pub(crate) fn restore_exit(paths: &ContainerPaths, previous_exit: Option<Exit>) 
 
 /// A shim that was just executed.
 pub(crate) struct SpawnedShim {
-    child: Child,
-    control: UnixStream,
+    pub child: Child,
+    pub control: UnixStream,
 }
 
 /// Executes the shim.
-pub(crate) fn spawn(binary: &ShimBinary, paths: &ContainerPaths) -> Result<SpawnedShim, Error> {
+pub(crate) fn spawn(
+    binary: &ShimBinary,
+    paths: &ContainerPaths,
+    options: &[&OsStr],
+) -> Result<SpawnedShim, Error> {
     let io_error = |doing| Error::io(doing, binary.path());
-    let (mut command, _mount) = binary.command().map_err(io_error("create a read-only mount of"))?;
+    let (mut command, _mount) = binary.command(options).map_err(io_error("create a read-only mount of"))?;
     let (control, shim_end) = UnixStream::pair().map_err(io_error("create a socket for"))?;
     control.set_nonblocking(true).map_err(io_error("create a socket for"))?;
     let stderr_path = paths.shim_stderr();

@@ -15,6 +15,7 @@ mod changes;
 mod check;
 mod containers;
 mod control_files;
+mod early_shim;
 mod entry;
 mod error;
 mod exec;

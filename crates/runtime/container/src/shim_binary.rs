@@ -3,7 +3,7 @@
 //! The processes of a container begin as copies of the shim. A container that gets hold of their `/proc/PID/exe` could
 //! otherwise overwrite the binary of the host once nothing executes it (CVE-2019-5736).
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -43,17 +43,24 @@ impl ShimBinary {
     }
 
     /// Returns the command without the container's directory, and the mount, which must stay open until it is executed.
-    pub(crate) fn command(&self) -> io::Result<(Command, Arc<OwnedFd>)> {
+    ///
+    /// Options are refused unless this process runs the same binary, since another version might ignore them.
+    pub(crate) fn command(&self, options: &[&OsStr]) -> io::Result<(Command, Arc<OwnedFd>)> {
         let mount = self.current_mount()?;
-        let mut command = Command::new(format!("/proc/self/fd/{}", mount.as_raw_fd()));
-        command.arg0(&self.path).args(&self.args).arg(&self.path);
+        let program = format!("/proc/self/fd/{}", mount.as_raw_fd());
+        if !options.is_empty()
+            && identity(fs::metadata(&program)?) != identity(fs::metadata("/proc/self/exe")?)
+        {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
+        let mut command = Command::new(program);
+        command.arg0(&self.path).args(&self.args).args(options).arg(&self.path);
         Ok((command, mount))
     }
 
     /// Returns a mount of the file that has the path now. After an upgrade that is the new binary, since the shim mounts
     /// itself as `docker-init`, and a deleted file cannot be mounted.
     fn current_mount(&self) -> io::Result<Arc<OwnedFd>> {
-        let identity = |meta: fs::Metadata| (meta.dev(), meta.ino());
         let present = fs::metadata(&self.path).map(identity).ok();
         let mut mount = self.mount.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(mount) = mount.as_ref().filter(|mount| present.is_none_or(|file| file == mount.file)) {
@@ -64,4 +71,8 @@ impl ShimBinary {
         *mount = Some(BinaryMount { file: identity(file.metadata()?), fd: fd.clone() });
         Ok(fd)
     }
+}
+
+fn identity(metadata: fs::Metadata) -> (u64, u64) {
+    (metadata.dev(), metadata.ino())
 }

@@ -88,7 +88,9 @@ impl Engine {
     ) -> Result<(), Error> {
         self.wait_for_stopping_writers(entry).await;
         let record = entry.record().clone();
-        match self.start_process(&record, secrets).await {
+        let start = Box::pin(self.start_process(&record, secrets));
+        let result = self.containers().with_early_shim(&entry.id, start).await;
+        match result {
             Ok(started) => {
                 self.records().update(entry, |record| {
                     record.failure = None;

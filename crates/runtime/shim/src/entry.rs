@@ -4,20 +4,20 @@
 //! disk, removes the cgroups and exits; its mounts disappear with its mount namespace.
 
 use std::ffi::{CString, OsString};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use cgroup::Cgroups;
+use cgroup::{Cgroups, JoinableCgroups, Scope};
 
 use crate::paths::ContainerPaths;
-use crate::protocol::Message;
+use crate::protocol::{EARLY_OPTION, Message};
 use crate::{diagnostic, event_loop, kernel, prepare, shim_lock};
 
 /// Runs the shim. The arguments are the path of this binary, which earlier daemons omit, and the container's directory.
-/// Standard input is the control connection to the daemon.
+/// [`EARLY_OPTION`] may precede them. Standard input is the control connection to the daemon.
 ///
 /// Must be called before any thread is started.
 pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -43,9 +43,17 @@ fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
     if !shim_lock::try_lock_file(io::stderr())? {
         return Err(io::Error::other("another process has locked the container"));
     }
+    let early = match args.as_slice() {
+        [option, cgroup] if option.as_os_str() == EARLY_OPTION => {
+            let Some(cgroups) = wait_for_record(&mut control, cgroup)? else { return Ok(()) };
+            Some((cgroup, cgroups))
+        }
+        _ => None,
+    };
     let launch = ContainerPaths { dir, socket: PathBuf::new() }.read_launch()?;
+    let cgroups = early.filter(|(cgroup, _)| **cgroup == launch.cgroup).map(|(_, cgroups)| cgroups);
 
-    let prepared = match prepare::prepare(&launch, &binary) {
+    let prepared = match prepare::prepare(&launch, &binary, cgroups) {
         Ok(prepared) => prepared,
         Err(failure) => {
             // The daemon kills what is left in them.
@@ -63,6 +71,21 @@ fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
             diagnostic::warn(format_args!("clean up {}: {error}", cgroup.display()));
         }
     })
+}
+
+/// Creates the cgroups, and waits until the daemon has written the container's record. If the daemon exits instead,
+/// removes them and returns `None`.
+fn wait_for_record(control: &mut UnixStream, cgroup: &Path) -> io::Result<Option<Cgroups>> {
+    let cgroups = Cgroups::find(cgroup)?;
+    // A scope is created by systemd.
+    if Scope::of(cgroup).is_none() {
+        // The creation of the container repeats a step that fails, and reports the error.
+        let _ = JoinableCgroups::create_directories(&cgroups);
+    }
+    match control.read_exact(&mut [0]) {
+        Ok(()) => Ok(Some(cgroups)),
+        Err(_) => cgroups.remove().map(|()| None),
+    }
 }
 
 /// Names this process after its binary, instead of the number of the descriptor that it was executed from.

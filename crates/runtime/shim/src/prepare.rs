@@ -34,8 +34,13 @@ pub(crate) struct PreparedContainer {
     pub forwarder: Option<Forwarder>,
 }
 
-/// Creates the container, up to the execution of its program. `binary` is the path of this binary.
-pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedContainer, Failure> {
+/// Creates the container, up to the execution of its program. `binary` is the path of this binary, and `cgroups`
+/// are those of the container if they have been looked up already.
+pub(crate) fn prepare(
+    launch: &LaunchConfig,
+    binary: &Path,
+    cgroups: Option<Cgroups>,
+) -> Result<PreparedContainer, Failure> {
     let spec = &launch.spec;
     // systemd creates the scope while the mounts are prepared. The shim kills its container before systemd does.
     let scope = Scope::of(&launch.cgroup)
@@ -70,8 +75,9 @@ pub(crate) fn prepare(launch: &LaunchConfig, binary: &Path) -> Result<PreparedCo
         let pairs = pairs.map_err(|error| setup_failure(format!("read the secret variables: {error}")))?;
         pairs.split('\0').for_each(|pair| process.set_variable(pair));
     }
-    let cgroups =
-        Cgroups::find(&launch.cgroup).map_err(|error| setup_failure(format!("find the cgroups: {error}")))?;
+    let cgroups = cgroups
+        .map_or_else(|| Cgroups::find(&launch.cgroup), Ok)
+        .map_err(|error| setup_failure(format!("find the cgroups: {error}")))?;
     mounts::mount_defaults(&rootfs, spec, &cgroups, shm.as_ref())?;
     mounts::attach_all(&rootfs, &early)?;
     device_nodes::create(&rootfs, &nodes)?;

@@ -68,7 +68,7 @@ pub fn process_that_joined_the_cgroups_ends_with_the_container(host: &TestHost) 
 }
 
 /// Returns the PIDs of all shims of this test, found by their command line.
-fn shims(host: &TestHost) -> Vec<i32> {
+pub fn shims(host: &TestHost) -> Vec<i32> {
     let dir = host.dir.path().join("root");
     let is_shim = |pid: &i32| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();

@@ -1,0 +1,70 @@
+//! Early shims, which are executed while the daemon still acquires the resources of a run, such as its network.
+//!
+//! An early shim creates empty cgroups and waits. It changes neither the record nor the status of its container.
+
+use std::ffi::OsStr;
+use std::io::Write;
+use std::path::PathBuf;
+
+use blocking_task::spawn_blocking;
+use cgroup::Cgroups;
+use shim::protocol::EARLY_OPTION;
+
+use crate::Containers;
+use crate::launch::{SpawnedShim, spawn};
+
+/// A shim that waits for the record of its container.
+pub(crate) struct EarlyShim {
+    shim: SpawnedShim,
+    cgroup: PathBuf,
+}
+
+impl Containers {
+    /// Executes the shim of a stopped container concurrently with `start`, which is expected to start the container.
+    /// If it does not, the shim is killed.
+    pub async fn with_early_shim<T>(&self, id: &str, start: impl Future<Output = T>) -> T {
+        let Ok(entry) = self.entry(id) else { return start.await };
+        let mut slot = entry.prepare_lock.lock().await;
+        let needs_shim = slot.is_none() && entry.calls().is_none();
+        let (shared, paths, cgroup) = (self.shared.clone(), entry.paths.clone(), entry.cgroup.clone());
+        let execute = move || {
+            // After an error, the start executes a shim itself and reports its own error.
+            let shim =
+                spawn(&shared.shim_binary, &paths, &[OsStr::new(EARLY_OPTION), cgroup.as_os_str()]).ok()?;
+            Some(EarlyShim { shim, cgroup })
+        };
+        let fill_slot = async move {
+            if needs_shim {
+                *slot = spawn_blocking(execute).await.expect("executing a shim does not panic");
+            }
+            drop(slot);
+        };
+        let ((), output) = tokio::join!(fill_slot, start);
+        let mut slot = entry.prepare_lock.lock().await;
+        if let Some(unused) = slot.take() {
+            spawn_blocking(move || unused.kill()).await.expect("killing a shim does not panic");
+        }
+        output
+    }
+}
+
+impl EarlyShim {
+    /// Lets the shim read the record and create the container. Returns `None` if the shim has exited.
+    pub(crate) fn resume(mut self) -> Option<SpawnedShim> {
+        if self.shim.control.write_all(b"\n").is_ok() {
+            return Some(self.shim);
+        }
+        self.kill();
+        None
+    }
+
+    /// Kills the shim, waits for its exit, and removes its cgroups.
+    pub(crate) fn kill(self) {
+        let EarlyShim { mut shim, cgroup } = self;
+        let killed = shim.child.kill().and_then(|()| shim.child.wait());
+        let removed = Cgroups::find(&cgroup).and_then(|cgroups| cgroups.remove());
+        if let Err(error) = killed.and(removed) {
+            tracing::warn!(%error, "clean up after the unused shim of {}", cgroup.display());
+        }
+    }
+}
