@@ -11,7 +11,7 @@ use crate::user::User;
 
 /// Switches to the user of the process and limits its capabilities.
 ///
-/// `CAP_SYS_ADMIN` remains until [`restrict`] is called if loading the seccomp filter requires it.
+/// `CAP_SYS_ADMIN` remains until [`drop_admin`] is called if loading the seccomp filter requires it.
 pub(crate) fn switch_user(plan: &ProcessPlan<'_>) -> io::Result<()> {
     let User { uid, gid, groups, home: _ } = &plan.user;
     let (uid, gid) = (Uid::from_raw(*uid), Gid::from_raw(*gid));
@@ -28,10 +28,14 @@ pub(crate) fn switch_user(plan: &ProcessPlan<'_>) -> io::Result<()> {
     kernel::limit_capabilities(if requires_admin(plan) { held.with("SYS_ADMIN") } else { held })
 }
 
-/// Loads the seccomp filter, and drops the capability that this required.
-pub(crate) fn restrict(plan: &ProcessPlan<'_>) -> io::Result<()> {
+/// Loads the seccomp filter.
+pub(crate) fn load_filter(plan: &ProcessPlan<'_>) -> io::Result<()> {
     let Some(filter) = &plan.seccomp_filter else { return Ok(()) };
-    kernel::load_filter(filter)?;
+    kernel::load_filter(filter)
+}
+
+/// Drops the capability that [`load_filter`] required.
+pub(crate) fn drop_admin(plan: &ProcessPlan<'_>) -> io::Result<()> {
     // With `no_new_privs`, a filter need not allow more system calls than the program makes, as in runc.
     if requires_admin(plan) { kernel::limit_capabilities(plan.capabilities.effective) } else { Ok(()) }
 }

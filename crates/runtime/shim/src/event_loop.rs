@@ -56,12 +56,6 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
     let PreparedContainer { cgroups, pid, process, listener, monitor, ends, joinable, forwarder } = prepared;
     let writer = (!launch.spec.discard_log).then(|| LogWriter::open(launch.paths.log(), &launch.spec.log));
     let recorder = Recorder::new(writer.transpose()?, forwarder);
-    if let Err(error) = launch.paths.reserve_exit_space() {
-        diagnostic::warn(format_args!(
-            "reserve disk space for the exit status of {}: {error}",
-            launch.spec.id
-        ));
-    }
     let input_ends = if launch.spec.stdin_once { StdinClose::AfterFirstWriter } else { StdinClose::Never };
     let mut shim = Shim {
         launch,

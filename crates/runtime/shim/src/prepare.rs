@@ -18,7 +18,9 @@ use crate::setup::InitSetup;
 use crate::setup_channel::SetupMonitor;
 use crate::spawn::{Destination, spawn};
 use crate::stdio::{ParentStdio, create_pipes, create_terminal};
-use crate::{device_nodes, devices, image_mount, init, kernel, mounts, prepared_mount, rootfs, setup, user};
+use crate::{
+    device_nodes, devices, diagnostic, image_mount, init, kernel, mounts, prepared_mount, rootfs, setup, user,
+};
 
 /// A created container, and the shim's ends of its standard streams.
 pub(crate) struct PreparedContainer {
@@ -129,6 +131,10 @@ fn create_init(
     };
     let (pid, mut monitor) = spawn(&destination, |reporter| setup::run_init(setup, reporter))
         .map_err(failed("create the init process"))?;
+    // The init process sets itself up meanwhile.
+    if let Err(error) = launch.paths.reserve_exit_space() {
+        diagnostic::warn(format_args!("reserve disk space for the exit status of {}: {error}", spec.id));
+    }
     let connected = monitor.wait_ready().and_then(|()| {
         let process = Pidfd::open(pid).map_err(failed("open the init process"))?;
         Ok((process, listen(launch).map_err(failed("listen on the control socket"))?))

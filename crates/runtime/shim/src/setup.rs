@@ -22,8 +22,8 @@ use crate::protocol::{Failure, setup_failure};
 use crate::setup_channel::SetupReporter;
 use crate::stdio::ChildStdio;
 use crate::{
-    Spec, UtsNamespace, credentials, exec_program, init, kernel, masked_paths, mounts, namespaces, rlimit,
-    rootfs, terminal,
+    Seccomp, Spec, UtsNamespace, credentials, exec_program, init, kernel, masked_paths, mounts, namespaces,
+    rlimit, rootfs, terminal,
 };
 
 /// The files through which `/proc` of the host changes the calling process.
@@ -54,7 +54,11 @@ pub(crate) fn run_init(setup: InitSetup<'_>, reporter: &mut SetupReporter) -> Re
     create_session(process.spec)?;
     let program = restrict_privileges(process)?;
     reporter.report_ready().map_err(failed("report to the shim"))?;
+    // The kernel compiles the filter while the daemon attaches clients. A custom profile might forbid the wait.
+    let loaded = matches!(process.spec.seccomp, Seccomp::Default).then(|| credentials::load_filter(process));
     reporter.wait_start().map_err(failed("wait for the start"))?;
+    kernel::reset_signals();
+    loaded.unwrap_or_else(|| credentials::load_filter(process)).map_err(failed("restrict the process"))?;
     run_program(process, &program)
 }
 
@@ -127,6 +131,8 @@ pub(crate) fn run_exec(
     create_session(process.spec)?;
     let program = restrict_privileges(process)?;
     reporter.report_ready().map_err(failed("report to the shim"))?;
+    kernel::reset_signals();
+    credentials::load_filter(process).map_err(failed("restrict the process"))?;
     run_program(process, &program)
 }
 
@@ -195,11 +201,10 @@ fn restrict_privileges(process: &ProcessPlan<'_>) -> Result<PathBuf, Failure> {
     exec_program::look_up(name, search_path)
 }
 
-/// Loads the seccomp filter and executes the program, with `docker-init` as its parent if the spec says so.
+/// Executes the program, with `docker-init` as its parent if the spec says so. The seccomp filter must be loaded.
 fn run_program(process: &ProcessPlan<'_>, program: &Path) -> Result<Infallible, Failure> {
     let spec = process.spec;
-    kernel::reset_signals();
-    credentials::restrict(process).map_err(failed("restrict the process"))?;
+    credentials::drop_admin(process).map_err(failed("restrict the process"))?;
     if spec.init {
         match init::fork_program(spec.tty).map_err(failed("start docker-init"))? {
             ForkRole::Program => {}
