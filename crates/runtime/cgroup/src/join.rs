@@ -16,7 +16,8 @@ const CONTROLLERS: &[&str] = &["cpu", "cpuset", "io", "memory", "pids"];
 
 /// The open files through which processes join a container's cgroups.
 pub struct JoinableCgroups {
-    /// `cgroup.procs` of each version 1 cgroup.
+    /// `tasks` of each version 1 cgroup. Unlike with `cgroup.procs`, a thread that moves itself does not take the lock
+    /// that excludes forks and exits, since Linux 6.0.
     version_1: Vec<(PathBuf, File)>,
     version_2: Option<Version2Cgroup>,
 }
@@ -49,7 +50,7 @@ impl JoinableCgroups {
         let mut version_1 = Vec::new();
         let mut version_2 = None;
         for cgroup in cgroups.version_1() {
-            let path = cgroup.dir.join("cgroup.procs");
+            let path = cgroup.dir.join("tasks");
             // The cgroup exists already if it is mounted into the container.
             let file = open(&path).or_else(|_| create_cgroup(cgroup.dir).and_then(|()| open(&path)))?;
             for controller in cgroup.controllers {
@@ -96,9 +97,10 @@ impl JoinableCgroups {
         nested.map(|nested| File::open(mount.join(nested))).transpose()
     }
 
-    /// Moves the calling process into all version 1 cgroups; its later children start there.
+    /// Moves the calling process into all version 1 cgroups; its later children start there. The process must have a
+    /// single thread.
     pub fn enter_version_1(&self) -> Result<(), Error> {
-        // The kernel takes PID 0 for the writing process.
+        // The kernel takes PID 0 for the writing thread.
         self.version_1.iter().try_for_each(|(path, file)| write_to(path, file, "0"))
     }
 }
