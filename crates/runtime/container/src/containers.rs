@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use crate::control_files::ControlFiles;
 use crate::entry::{ContainerEntry, EXIT_TIMEOUT, LINES_MAX};
+use crate::in_memory_file::discard_files;
 use crate::log::LogQuery;
 use crate::pause::{is_paused, resume_if_paused, unpauses};
 use crate::recovery::{DirectoryContent, ShimSearch, find_shim, inspect_directory};
@@ -271,12 +272,13 @@ impl Containers {
 
     /// Removes everything that a container without a shim has left, and releases its ID.
     pub(crate) async fn discard(&self, paths: ContainerPaths, cgroup: PathBuf) {
-        if let Some(id) = paths.dir.file_name() {
-            self.remove_in_memory_files(&id.to_string_lossy()).await;
-        }
+        let in_memory_dir = paths.dir.file_name().map(|id| self.in_memory_dir(&id.to_string_lossy()));
         let number = self.shared.trash.fetch_add(1, Ordering::Relaxed);
         let trash = self.shared.config.root.join(format!("{TRASH_PREFIX}{number:x}"));
         let task = spawn_blocking(move || {
+            if let Some(dir) = in_memory_dir {
+                discard_files(&dir);
+            }
             determine_exit(&paths, &cgroup);
             if let Err(error) = Cgroups::find(&cgroup).and_then(|cgroups| cgroups.destroy(KILL_TIMEOUT)) {
                 tracing::warn!(%error, "remove the cgroups of {}", paths.dir.display());

@@ -90,13 +90,10 @@ impl Containers {
     /// Removes the in-memory files from the host. A container whose program runs keeps them. Idempotent.
     pub async fn remove_in_memory_files(&self, id: &str) {
         let dir = self.in_memory_dir(id);
-        let result = spawn_blocking(move || remove_files(&dir)).await.expect("removing files does not panic");
-        if let Err(error) = result {
-            tracing::warn!(container = id, %error, "remove the in-memory files of a container");
-        }
+        spawn_blocking(move || discard_files(&dir)).await.expect("removing files does not panic");
     }
 
-    fn in_memory_dir(&self, id: &str) -> PathBuf {
+    pub(crate) fn in_memory_dir(&self, id: &str) -> PathBuf {
         self.shared.config.run.join(format!("{id}.files"))
     }
 }
@@ -131,6 +128,13 @@ fn write(path: &Path, file: &InMemoryFile) -> io::Result<()> {
     output.write_all(&file.content)?;
     chown(path, Some(file.uid), Some(file.gid))?;
     fs::set_permissions(path, Permissions::from_mode(file.mode & 0o7777))
+}
+
+/// Removes a directory of in-memory files. Errors are only logged.
+pub(crate) fn discard_files(dir: &Path) {
+    if let Err(error) = remove_files(dir) {
+        tracing::warn!(%error, "remove the in-memory files of a container");
+    }
 }
 
 fn remove_files(dir: &Path) -> Result<(), Error> {
