@@ -71,6 +71,7 @@ pub fn early_shim_cleans_up_when_its_daemon_is_gone(host: &TestHost) {
         }
     });
     drop(containers);
+    host.drop_handle();
     host.reopen();
 
     wait_until(|| shims(host).is_empty());
