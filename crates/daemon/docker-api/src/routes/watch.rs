@@ -38,7 +38,9 @@ async fn watch_state(app: App, query: Query) -> RouteResult {
     if let Some(since) = query.time("since")? {
         // On a worker, this explains that it has no history.
         let _control = app.control()?;
-        let lines = app.backend.state_history(since.into());
+        let backend = app.backend.clone();
+        let lines = tokio::task::spawn_blocking(move || backend.state_history(since.into()));
+        let lines = lines.await.expect("serializing the history does not panic");
         let lines =
             stream::iter(lines).map(|line| Ok::<_, Infallible>(Bytes::copy_from_slice(line.as_bytes())));
         return Ok(respond::typed(StatusCode::OK, CONTENT_TYPE, Body::from_stream(lines)));
