@@ -10,6 +10,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod copies;
+mod disconnected;
 mod holders;
 mod service;
 mod tracker;

@@ -20,6 +20,7 @@ use wire::pb::content_report::Kind as Report;
 use wire::pb::content_tracker_server::{self, ContentTrackerServer};
 
 use crate::copies::{AnnouncedCopies, ImageCopy, Scope};
+use crate::disconnected::DisconnectedNodes;
 use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Tracker};
 
 /// The maximum number of queued messages to a node. A node that does not read them loses its session.
@@ -30,8 +31,9 @@ const MESSAGE_BYTES_MAX: usize = 16 << 20;
 const NAME_BYTES_MAX: usize = 1024;
 /// The interval in which leadership and the copies of images are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which ready nodes that have not reported to a new leader do not delay requests any more. Those of earlier
-/// versions never report. It covers two attempts to reconnect, with the times in `timing.rs` of `content-exchange`.
+/// The time after which nodes that have not reported, to a new leader or after a lost session, do not delay requests
+/// any more. Those of earlier versions never report.
+/// It covers two attempts to reconnect, with the times in `timing.rs` of `content-exchange`.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 const REPORT_TIMEOUT_PER_NODE: Duration = Duration::from_millis(10);
 const REPORT_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
@@ -52,10 +54,11 @@ struct Leadership {
     since: Instant,
     tracker: Tracker,
     sessions: BTreeMap<NodeId, Session>,
+    disconnected: DisconnectedNodes,
     last_session: u64,
     announced: AnnouncedCopies,
     announced_at: Instant,
-    /// A ready node that has not reported. While that is so, the others need no check.
+    /// An expected node that has not reported. While that is so, the others need no check.
     awaited: Option<NodeId>,
     latency: Latency,
     /// The view of the last periodic check.
@@ -150,6 +153,7 @@ impl Leadership {
             since: now,
             tracker: Tracker::default(),
             sessions: BTreeMap::new(),
+            disconnected: DisconnectedNodes::default(),
             last_session: 0,
             announced: AnnouncedCopies::default(),
             announced_at: now,
@@ -165,6 +169,7 @@ impl Leadership {
         let version = view.node(node).and_then(|node| node.format_version());
         self.last_session += 1;
         let number = self.last_session;
+        self.disconnected.insert(node, self.tracker.tags_of(node), Instant::now());
         let answers = self.tracker.connect(node);
         let session = Session {
             number,
@@ -190,6 +195,7 @@ impl Leadership {
         self.are_copies_stale |= matches!(report, Report::Inventory(_) | Report::End(_));
         let answers = match report {
             Report::Inventory(inventory) => {
+                self.disconnected.remove(node);
                 if let Some(session) = self.sessions.get_mut(&node) {
                     session.has_reported = true;
                     if !inventory.address.is_empty() {
@@ -213,15 +219,15 @@ impl Leadership {
 
     /// Answers a query, or keeps it while the node with the newest image may not have reported. One without a name is a probe.
     fn answer_query(&mut self, node: NodeId, query: pb::ImageNameQuery) {
-        let may_wait = !self.tracker.is_complete() && (1..=NAME_BYTES_MAX).contains(&query.name.len());
+        let known = self.tracker.find_image(&query.name);
+        let may_wait = (1..=NAME_BYTES_MAX).contains(&query.name.len())
+            && (!self.tracker.is_complete() || self.disconnected.have_newer_image(&query.name, known));
         match self.sessions.get_mut(&node).filter(|session| may_wait && session.can_wait) {
             Some(session) if session.waiting_queries.len() < OUTBOX_CAPACITY => {
                 session.waiting_queries.push(query)
             }
             Some(_) => self.disconnect(node),
-            None => {
-                self.notify(node, Notice::Answer(name_answer(query.id, self.tracker.find_image(&query.name))))
-            }
+            None => self.notify(node, Notice::Answer(name_answer(query.id, known))),
         }
     }
 
@@ -250,6 +256,7 @@ impl Leadership {
 
     fn disconnect(&mut self, node: NodeId) {
         self.are_copies_stale |= self.sessions.remove(&node).is_some();
+        self.disconnected.insert(node, self.tracker.tags_of(node), Instant::now());
         let answers = self.tracker.disconnect(node);
         self.send(answers);
     }
@@ -257,23 +264,41 @@ impl Leadership {
     /// Ends the wait for the reports of nodes when all have reported, or had the time for it.
     fn check_reports(&mut self, view: &View) {
         let has_reported = |id: &NodeId| self.sessions.get(id).is_some_and(|session| session.has_reported);
-        let is_awaited = |id: &NodeId| !has_reported(id) && state_of(view, *id) == Some(NodeState::Ready);
+        let is_awaited = |id: &NodeId| !has_reported(id) && is_expected(view, *id);
         self.awaited = self.awaited.filter(is_awaited).or_else(|| view.node_ids().find(is_awaited));
-        let timeout = REPORT_TIMEOUT
-            + REPORT_TIMEOUT_PER_NODE * view.node_count() as u32
-            + self.latency.to_any_node() * REPORT_ROUND_TRIPS;
-        if self.awaited.is_none() || self.since.elapsed() >= timeout {
-            if let Some(node) = self.awaited {
-                tracing::warn!(%node, "a ready node has not reported its images, so that lookups lack its tags");
-            }
+        if self.awaited.is_none() || self.since.elapsed() >= self.report_timeout(view) {
+            self.awaited.into_iter().for_each(warn_of_missing_report);
             let answers = self.tracker.set_complete();
             self.send(answers);
-            let sessions = self.sessions.iter_mut();
-            let queries: Vec<_> = sessions
-                .flat_map(|(node, it)| it.waiting_queries.drain(..).map(|query| (*node, query)))
-                .collect();
-            queries.into_iter().for_each(|(node, query)| self.answer_query(node, query));
+            self.answer_waiting_queries();
         }
+    }
+
+    /// Ends the wait for disconnected nodes that have reported again, are down, or had the time to reconnect.
+    fn check_disconnected(&mut self, view: &View, now: Instant) {
+        let timeout = self.report_timeout(view);
+        self.disconnected.retain(|node, since| {
+            let (is_expected, is_late) = (is_expected(view, node), now >= since + timeout);
+            if is_expected && is_late {
+                warn_of_missing_report(node);
+            }
+            is_expected && !is_late
+        });
+        self.answer_waiting_queries();
+    }
+
+    fn report_timeout(&self, view: &View) -> Duration {
+        REPORT_TIMEOUT
+            + REPORT_TIMEOUT_PER_NODE * view.node_count() as u32
+            + self.latency.to_any_node() * REPORT_ROUND_TRIPS
+    }
+
+    fn answer_waiting_queries(&mut self) {
+        let sessions = self.sessions.iter_mut();
+        let queries: Vec<_> = sessions
+            .flat_map(|(node, it)| it.waiting_queries.drain(..).map(|query| (*node, query)))
+            .collect();
+        queries.into_iter().for_each(|(node, query)| self.answer_query(node, query));
     }
 
     /// Ends the sessions of nodes that have gone down, whose connections may take longer to time out.
@@ -303,6 +328,7 @@ impl Leadership {
         }
         if let Scope::All = scope {
             self.check_nodes(view);
+            self.check_disconnected(view, Instant::now());
             if !std::mem::take(&mut self.are_copies_stale) {
                 scope = Scope::Written;
             }
@@ -345,6 +371,15 @@ impl content_tracker_server::ContentTracker for ContentTracker {
 
 fn state_of(view: &View, node: NodeId) -> Option<NodeState> {
     view.node(node).map(|node| node.status.state)
+}
+
+/// Returns `true` if a node may still report. After a restore, the state of healthy nodes is `Unknown`.
+fn is_expected(view: &View, node: NodeId) -> bool {
+    matches!(state_of(view, node), Some(NodeState::Ready | NodeState::Unknown))
+}
+
+fn warn_of_missing_report(node: NodeId) {
+    tracing::warn!(%node, "a node has not reported its images, so that lookups lack its tags");
 }
 
 fn digest(bytes: &[u8]) -> Result<Digest, Status> {
@@ -419,6 +454,62 @@ mod tests {
         });
 
         assert_eq!(is_complete, [false, true, false, true]);
+    }
+
+    #[test]
+    fn new_leader_waits_for_restored_nodes_until_they_are_down() {
+        let is_complete = ["node a unknown", "node a down"].map(|cluster| {
+            let mut leadership = Leadership::new(1, Latency::default());
+            leadership.check_reports(&notation::parse(cluster));
+            leadership.tracker.is_complete()
+        });
+
+        assert_eq!(is_complete, [false, true]);
+    }
+
+    fn report_tag(leadership: &mut Leadership, node: NodeId, version: u8) {
+        let (name, image) = ("shop:1".into(), vec![version; 32].into());
+        let tagged =
+            vec![pb::TaggedImage { name, image, tagged_at_ms: version.into(), is_from_registry: false }];
+        leadership
+            .apply(node, Report::Inventory(pb::ContentInventory { tagged, ..Default::default() }))
+            .unwrap();
+    }
+
+    #[test]
+    fn tag_is_not_resolved_while_the_node_with_its_newest_image_reconnects() {
+        let [a, b] = ["a", "b"].map(|name| NodeId::from_bits(notation::id_bits(name)));
+        let view = notation::parse("node a format=4 | node b");
+        // The version on b, whether it reports again, its later state, the seconds that pass, and the answer.
+        for (version, reports, later, seconds, expected) in [
+            (3, false, "node b", 5, None),
+            (3, true, "node b", 5, Some(3)),
+            (3, false, "node b down", 5, Some(2)),
+            (3, false, "node b", 60, Some(2)),
+            (1, false, "node b", 0, Some(2)),
+        ] {
+            let (mut leadership, (outbox, mut notices)) =
+                (Leadership::new(1, Latency::default()), mpsc::channel(2));
+            for (node, version) in [(a, 2), (b, version)] {
+                leadership.connect(&view, node, outbox.clone());
+                report_tag(&mut leadership, node, version);
+            }
+            leadership.check_reports(&view);
+            let (later, now) = (notation::parse(later), Instant::now());
+
+            leadership.disconnect(b);
+            leadership.answer_query(a, query("shop:1"));
+            leadership.connect(&view, b, outbox);
+            if reports {
+                report_tag(&mut leadership, b, version);
+            }
+            leadership.check_disconnected(&later, now + Duration::from_secs(seconds));
+
+            let answer = notices.try_recv().ok().map(|notice| *notice);
+            let answer =
+                answer.map(|it| if let Notice::Answer(it) = it { it.image[0] } else { panic!("{it:?}") });
+            assert_eq!(answer, expected);
+        }
     }
 
     #[test]

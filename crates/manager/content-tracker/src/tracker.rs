@@ -208,6 +208,12 @@ impl Tracker {
         self.images.get(name)?.values().max().copied()
     }
 
+    /// Returns the tags that a node has reported.
+    pub fn tags_of(&self, node: NodeId) -> BTreeMap<String, TaggedImage> {
+        let names = self.nodes.get(&node).into_iter().flat_map(|inventory| &inventory.names);
+        names.filter_map(|name| Some((name.clone(), *self.images.get(name)?.get(&node)?))).collect()
+    }
+
     /// Returns `true` if a digest is known as the id of an image, also after its tag has moved.
     pub fn is_image_id(&self, digest: Digest) -> bool {
         self.contents.get(&digest).is_some_and(|content| content.is_image_id)
