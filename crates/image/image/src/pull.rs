@@ -22,6 +22,9 @@ use crate::unpack;
 /// The interval of progress messages.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The time for which an image that is complete waits for the lookup of its tag, which a new leader may delay for a minute.
+const COPIED_TAG_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+
 impl ImageStore {
     /// Pulls an image, unless it is up to date, and assigns its name.
     ///
@@ -312,7 +315,8 @@ impl ImageStore {
     /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag.
     async fn record_copied_tag(&self, name: &Reference, id: registry_client::Digest) -> Result<(), Error> {
         let Some(name) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
-        match self.inner.config.peers.find_image(&name).await.ok().flatten() {
+        let lookup = tokio::time::timeout(COPIED_TAG_TIMEOUT, self.inner.config.peers.find_image(&name));
+        match lookup.await.ok().and_then(Result::ok).flatten() {
             Some(tagged) if tagged.id == id => self.record_copy(&name, tagged).await,
             Some(_) | None => Ok(()),
         }
