@@ -21,11 +21,11 @@ pub(crate) struct EarlyShim {
 
 impl Containers {
     /// Executes the shim of a stopped container concurrently with `start`, which is expected to start the container.
-    /// If it does not, the shim is killed.
+    /// If it does not, the shim is killed. Not cancel safe: the shim would wait until the next start or the removal.
     pub async fn with_early_shim<T>(&self, id: &str, start: impl Future<Output = T>) -> T {
         let Ok(entry) = self.entry(id) else { return start.await };
-        let mut slot = entry.prepare_lock.lock().await;
-        let needs_shim = slot.is_none() && entry.calls().is_none();
+        let mut early_shim = entry.prepare_lock.lock().await;
+        let needs_shim = early_shim.is_none() && entry.calls().is_none();
         let (shared, paths, cgroup) = (self.shared.clone(), entry.paths.clone(), entry.cgroup.clone());
         let execute = move || {
             // After an error, the start executes a shim itself and reports its own error.
@@ -33,15 +33,15 @@ impl Containers {
                 spawn(&shared.shim_binary, &paths, &[OsStr::new(EARLY_OPTION), cgroup.as_os_str()]).ok()?;
             Some(EarlyShim { shim, cgroup })
         };
-        let fill_slot = async move {
+        let spawn_shim = async move {
             if needs_shim {
-                *slot = spawn_blocking(execute).await.expect("executing a shim does not panic");
+                *early_shim = spawn_blocking(execute).await.expect("executing a shim does not panic");
             }
-            drop(slot);
+            drop(early_shim);
         };
-        let ((), output) = tokio::join!(fill_slot, start);
-        let mut slot = entry.prepare_lock.lock().await;
-        if let Some(unused) = slot.take() {
+        let ((), output) = tokio::join!(spawn_shim, start);
+        let mut early_shim = entry.prepare_lock.lock().await;
+        if let Some(unused) = early_shim.take() {
             spawn_blocking(move || unused.kill()).await.expect("killing a shim does not panic");
         }
         output
@@ -51,7 +51,8 @@ impl Containers {
 impl EarlyShim {
     /// Lets the shim read the record and create the container. Returns `None` if the shim has exited.
     pub(crate) fn resume(mut self) -> Option<SpawnedShim> {
-        if self.shim.control.write_all(b"\n").is_ok() {
+        // The write alone would succeed while another new process still holds the other end.
+        if matches!(self.shim.child.try_wait(), Ok(None)) && self.shim.control.write_all(b"\n").is_ok() {
             return Some(self.shim);
         }
         self.kill();

@@ -50,10 +50,7 @@ pub fn killed_early_shim_is_replaced(host: &TestHost) {
         let shim = Pid::from_raw(early_shim(host));
         kill(shim, Signal::SIGKILL).unwrap();
         waitid(Id::Pid(shim), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).unwrap();
-        // A child of another test may hold the shim's end of the connection until its `execve`.
-        if containers.start("web").await.is_err() {
-            containers.start("web").await.unwrap();
-        }
+        containers.start("web").await.unwrap();
     }));
 
     assert_eq!(host.wait("web").code, 3);
