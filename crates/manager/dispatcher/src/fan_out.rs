@@ -213,6 +213,24 @@ mod tests {
         std::iter::from_fn(|| events.try_recv().ok()).collect()
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn joins_accumulate_for_at_most_five_seconds_unless_a_lease_is_requested() {
+        let mut view = notation::parse("node a | node b | web : 1→a running, 2→b running");
+        let (handle, mut fan_out, [session, _]) = start(&view);
+        fan_out.round(view.clone(), ManagerAddresses::new());
+        view.apply_unchecked(&store::Change::Put(notation::node("c").into()));
+        let (_sender, views) = watch::channel(view);
+        let mut debounce_ms = async || {
+            let start = Instant::now();
+            fan_out.debounce(&views, start + pacing::debounce_limit(5000)).await;
+            start.elapsed().as_millis()
+        };
+
+        assert!((4800..=5000).contains(&debounce_ms().await));
+        handle.grant_lease(session, 0, 1);
+        assert_eq!(debounce_ms().await, 0);
+    }
+
     #[test]
     fn stalled_session_loses_its_subscription_gets_no_lease_and_delays_no_other() {
         let view = notation::parse("node a | node b");

@@ -24,7 +24,7 @@ const JOIN_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// New tasks accumulate for as long as each such interval adds this many.
 const TASK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const TASKS_PER_CHECK_MIN: usize = 100;
-/// The number of nodes in a batch of statuses that causes no pause, the pause for each further one, and its limit.
+/// The number of reports in a batch of statuses that causes no pause, the pause for each further one, and its limit.
 const REPORT_BURST: usize = 16;
 const PAUSE_PER_REPORT: Duration = Duration::from_millis(2);
 const REPORT_PAUSE_MAX: Duration = Duration::from_millis(250);
@@ -48,7 +48,7 @@ impl Pacing {
     }
 }
 
-/// Returns the pause after a batch with the statuses of this many nodes. The leader plans each service of a batch, whether
+/// Returns the pause after a batch with this many reports of nodes. The leader plans each service of a batch, whether
 /// one of its tasks has changed or many.
 pub(crate) fn pause_after_reports(reports: usize) -> Duration {
     let further = u32::try_from(reports.saturating_sub(REPORT_BURST)).unwrap_or(u32::MAX);
