@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn namesake_is_compared_by_effect_in_both_directions() {
+    fn network_with_the_same_name_is_compared_by_effect_in_both_directions() {
         let option = |name: &str, value: &str| json!({"Options": {name: value}});
         for (mut wanted, mut existing, expected) in [
             (option("encrypted", ""), option("encrypted", "true"), None),

@@ -264,10 +264,10 @@ fn find_name(view: &View, action: &str, id: &str) -> Option<String> {
 /// The fields of a response that identify a new object.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Created {
+struct CreateResponse {
     id: Option<String>,
     #[serde(rename = "ID")]
-    swarm_id: Option<String>,
+    uppercase_id: Option<String>,
     name: Option<String>,
 }
 
@@ -285,9 +285,9 @@ async fn add_result(record: &mut AuditRecord, response: Response) -> Response {
         record.error =
             serde_json::from_slice::<ErrorBody>(&bytes).map(|body| body.message).unwrap_or_default();
     } else if record.object.is_empty()
-        && let Ok(created) = serde_json::from_slice::<Created>(&bytes)
+        && let Ok(created) = serde_json::from_slice::<CreateResponse>(&bytes)
     {
-        record.object = created.id.or(created.swarm_id).or(created.name).unwrap_or_default();
+        record.object = created.id.or(created.uppercase_id).or(created.name).unwrap_or_default();
     }
     Response::from_parts(parts, Body::from(bytes))
 }

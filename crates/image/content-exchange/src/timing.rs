@@ -13,31 +13,31 @@ const RECONNECT_DELAY_PER_NODE: Duration = Duration::from_millis(3);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timing {
-    further_nodes: u32,
+    nodes_above_threshold: u32,
 }
 
 impl Timing {
     /// The times of a node that waits for an answer.
-    pub const SHORTEST: Self = Self { further_nodes: 0 };
+    pub const SHORTEST: Self = Self { nodes_above_threshold: 0 };
 
     /// Returns the times of an idle node in a cluster of this size.
     pub fn idle(nodes: usize) -> Self {
-        Self { further_nodes: nodes.saturating_sub(SMALL_CLUSTER_NODES) as u32 }
+        Self { nodes_above_threshold: nodes.saturating_sub(SMALL_CLUSTER_NODES) as u32 }
     }
 
     /// Returns the silence after which the leader is probed.
     pub fn probe_interval(self) -> Duration {
-        PROBE_INTERVAL + PROBE_INTERVAL_PER_NODE * self.further_nodes
+        PROBE_INTERVAL + PROBE_INTERVAL_PER_NODE * self.nodes_above_threshold
     }
 
     /// Returns the time for the answer to a probe in a LAN.
     pub fn probe_timeout(self) -> Duration {
-        PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.further_nodes
+        PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.nodes_above_threshold
     }
 
     /// Returns the time over which the nodes of a lost leader reconnect.
     pub fn reconnect_delay_max(self) -> Duration {
-        RECONNECT_DELAY_PER_NODE * self.further_nodes
+        RECONNECT_DELAY_PER_NODE * self.nodes_above_threshold
     }
 
     /// Returns the delay after the loss of a session and `failures` attempts to open the next; `random` is in [0, 1).

@@ -14,8 +14,8 @@ const CONCURRENCY_MIN: usize = 8;
 const TARGET_MAX: usize = 128;
 const INTERVAL_PER_PROPOSAL: Duration = Duration::from_micros(300);
 const INTERVAL_MAX: Duration = Duration::from_millis(10);
-/// The size and the interval grow with each multiple of this number of outstanding proposals. So many writers wait longer
-/// for each other than for their batch.
+/// The size and the interval grow with each multiple of this number of outstanding proposals. With this many writers,
+/// queueing takes longer than the interval.
 const CONCURRENCY_PER_SCALE: usize = 2 * TARGET_MAX;
 const SCALE_MAX: usize = 4;
 

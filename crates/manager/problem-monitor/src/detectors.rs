@@ -9,9 +9,9 @@ use node_report::Reports;
 use problem::Detected;
 use store::View;
 
-type Detector = fn(&View, &Reports, Timestamp) -> Vec<Detected>;
+type DetectFn = fn(&View, &Reports, Timestamp) -> Vec<Detected>;
 
-const DETECTORS: &[Detector] = &[node::problems, host::problems];
+const DETECTORS: &[DetectFn] = &[node::problems, host::problems];
 
 /// All detectors, with the results that they reuse while their input is unchanged.
 #[derive(Default)]

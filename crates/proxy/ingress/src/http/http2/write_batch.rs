@@ -1,6 +1,6 @@
 //! Holds back complete responses for a turn of the event loop, so that more of them share a TLS record and a packet.
 //!
-//! With eight streams per connection this saves a fifth of the writes. Three turns saved no more.
+//! With eight streams per connection this saves a fifth of the writes.
 
 use std::pin::pin;
 use std::sync::Arc;
