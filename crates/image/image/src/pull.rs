@@ -23,7 +23,7 @@ use crate::unpack;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The time for which an image that is complete waits for the lookup of its tag, which a new leader may delay for a minute.
-const COPIED_TAG_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
+const COPIED_TAG_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ImageStore {
     /// Pulls an image, unless it is up to date, and assigns its name.
