@@ -65,22 +65,25 @@ fn compare(lab: &mut Lab) -> Result<()> {
 /// Returns the endpoints of the published service and of the services on a node, each of which has its own network.
 fn expected_endpoints(client: &mut EngineClient, node: &str) -> Result<BTreeSet<String>> {
     let is_running = |task: &&Value| task["Status"]["State"] == "running";
+    // A replacement stays assigned if its node was lost too, but not yet marked down.
+    let has_endpoint = |task: &&Value| is_running(task) || task["Status"]["State"] == "assigned";
     let own_tasks: Vec<Value> = client.get(&format!("/tasks?filters={}", filter("node", node)))?;
     let published: Vec<Value> = client.get(&format!("/services?filters={}", filter("name", PUBLISHED)))?;
     let services = own_tasks.iter().filter(is_running).map(|task| &task["ServiceID"]);
     let mut endpoints = BTreeSet::new();
     for service in services.chain(published.iter().map(|service| &service["ID"])) {
-        endpoints.extend(client.tasks(text(service))?.iter().filter(is_running).map(describe_endpoint));
+        endpoints.extend(client.tasks(text(service))?.iter().filter(has_endpoint).map(describe_endpoint));
     }
     Ok(endpoints)
 }
 
-/// Returns the endpoint of a running task as the simulator prints it.
+/// Returns the endpoint of a task as the simulator prints it.
 fn describe_endpoint(task: &Value) -> String {
     let attachment = &task["NetworksAttachments"][0];
     let [network, id, node] = [&attachment["Network"]["ID"], &task["ID"], &task["NodeID"]].map(text);
     let address = text(&attachment["Addresses"][0]).split('/').next().unwrap_or_default();
-    format!("endpoint {network} {id} {node} {address} serving={}", task["DesiredState"] == "running")
+    let is_serving = task["Status"]["State"] == "running" && task["DesiredState"] == "running";
+    format!("endpoint {network} {id} {node} {address} serving={is_serving}")
 }
 
 fn text(value: &Value) -> &str {
