@@ -53,7 +53,7 @@ fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
         let responses = String::from_utf8_lossy(&fs::read(output).unwrap()).into_owned();
         assert_eq!(find_leak(&responses), None);
         assert!(responses.contains("PASSWORD=***") && responses.contains("container_label_"));
-        assert!(!responses.lines().any(|line| line.ends_with(" 500")), "a response could not be masked");
+        assert_eq!(find_server_error(&responses, &server), None, "a response could not be masked");
     }
     for path in
         ["/services/stats", "/containers/events/json", "/images/get/history", "/volumes/json", "/configs/top"]
@@ -130,4 +130,19 @@ fn fill_in(path: &str, name: &str) -> String {
 fn find_leak(responses: &str) -> Option<String> {
     let start = [MARKER, ENCODED_MARKER, "SWMTKN-1-"].iter().find_map(|marker| responses.find(marker))?;
     Some(responses[responses.floor_char_boundary(start.saturating_sub(200))..].chars().take(2000).collect())
+}
+
+/// Returns the end of the first response with the status 500, and its URL.
+fn find_server_error(responses: &str, server: &str) -> Option<String> {
+    let lines: Vec<&str> = responses.lines().filter(|line| !line.is_empty()).collect();
+    let index = lines.iter().position(|line| line.starts_with(server) && line.ends_with(" 500"))?;
+    Some(lines[index.saturating_sub(1)..=index].join("\n"))
+}
+
+#[test]
+fn value_of_a_metric_is_not_taken_for_a_status() {
+    let find = |responses| find_server_error(responses, "http://localhost");
+
+    assert_eq!(find("drover_raft_applied_index 500\n\nhttp://localhost/metrics 200\n"), None);
+    assert_eq!(find("cause\n\nhttp://localhost/info 500\n").unwrap(), "cause\nhttp://localhost/info 500");
 }
