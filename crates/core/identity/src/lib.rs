@@ -59,7 +59,7 @@ pub use node::{Error as NodeError, NodeIdentity, SigningRequest};
 pub use peer::Peer;
 pub use role::{Role, UnknownRole};
 pub use root::{Error as RootError, RootCa, Subject, VALIDITY_DEFAULT};
-pub use serve::serve;
+pub use serve::{ServerOptions, serve, serve_with_options};
 pub use tls::Tls;
 pub use token::{InvalidToken, JoinToken};
 pub use unlock_key::{InvalidUnlockKey, UnlockKey};

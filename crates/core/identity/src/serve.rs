@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -61,36 +62,59 @@ pub async fn serve(
     routes: Routes,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), tonic::transport::Error> {
-    serve_with_age_max(listener, tls, routes, shutdown, CONNECTION_AGE_MAX).await
+    serve_with_options(listener, tls, routes, shutdown, ServerOptions::default()).await
 }
 
-/// Serves like [`serve`], with another maximum age of connections.
-pub(crate) async fn serve_with_age_max(
+/// The settings of a server.
+#[derive(Debug, Clone)]
+pub struct ServerOptions {
+    /// The age at which a connection is drained.
+    pub connection_age_max: Duration,
+    /// The runtime for the connections and calls of managers, so that they are not queued behind those of thousands of
+    /// workers; by default the current one.
+    pub manager_runtime: Option<Handle>,
+}
+
+impl Default for ServerOptions {
+    fn default() -> Self {
+        Self { connection_age_max: CONNECTION_AGE_MAX, manager_runtime: None }
+    }
+}
+
+/// Serves like [`serve`], with other settings.
+pub async fn serve_with_options(
     listener: impl Listener,
     tls: Tls,
     routes: Routes,
     shutdown: impl Future<Output = ()>,
-    connection_age: Duration,
+    options: ServerOptions,
 ) -> Result<(), tonic::transport::Error> {
     let (abort, aborted) = watch::channel(false);
     let (stop, stopped) = watch::channel(false);
     // The interval of pings is a setting of the HTTP/2 server, so there is one server for each.
-    let [(short, short_server), (long, long_server)] =
-        [KeepAlive::SERVER, KeepAlive::LONG].map(|keep_alive| {
-            let (connections, incoming) = mpsc::channel(64);
-            let server = Server::builder()
-                .http2_keepalive_interval(Some(keep_alive.interval))
-                .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
-                .max_connection_age(connection_age)
-                .initial_stream_window_size(WINDOW_BYTES)
-                .initial_connection_window_size(WINDOW_BYTES)
-                .add_routes(routes.clone())
-                .serve_with_incoming_shutdown(ReceiverStream::new(incoming), wait_until_set(stopped.clone()));
-            (connections, Box::pin(server))
-        });
+    let new_server = |keep_alive: KeepAlive| {
+        let (connections, incoming) = mpsc::channel(64);
+        let server = Server::builder()
+            .http2_keepalive_interval(Some(keep_alive.interval))
+            .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
+            .max_connection_age(options.connection_age_max)
+            .initial_stream_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES)
+            .add_routes(routes.clone())
+            .serve_with_incoming_shutdown(ReceiverStream::new(incoming), wait_until_set(stopped.clone()));
+        (connections, Box::pin(server))
+    };
+    let [(short, short_server), (long, long_server)] = [KeepAlive::SERVER, KeepAlive::LONG].map(new_server);
+    let mut manager_server = JoinSet::new();
+    let managers = options.manager_runtime.clone().map(|runtime| {
+        let (connections, server) = new_server(KeepAlive::SERVER);
+        manager_server.spawn_on(server, &runtime);
+        (connections, runtime)
+    });
+    let manager_server = async { manager_server.join_all().await.pop().unwrap_or(Ok(())) };
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, tls, Servers { short, long, open: Arc::default() }, aborted));
-    let server = async { tokio::try_join!(short_server, long_server).map(drop) };
+    accepting.spawn(accept(listener, tls, Servers { short, long, managers, open: Arc::default() }, aborted));
+    let server = async { tokio::try_join!(short_server, long_server, manager_server).map(drop) };
     tokio::pin!(server);
     tokio::select! {
         result = &mut server => return result,
@@ -105,11 +129,15 @@ pub(crate) async fn serve_with_age_max(
     server.await
 }
 
+type ConnectionQueue = mpsc::Sender<io::Result<Connection>>;
+
 /// The queues of the HTTP/2 servers with the short and the long keep-alive interval.
 #[derive(Clone)]
 struct Servers {
-    short: mpsc::Sender<io::Result<Connection>>,
-    long: mpsc::Sender<io::Result<Connection>>,
+    short: ConnectionQueue,
+    long: ConnectionQueue,
+    /// The server for managers, if they have their own runtime.
+    managers: Option<(ConnectionQueue, Handle)>,
     /// Each open connection holds one reference.
     open: Arc<()>,
 }
@@ -141,15 +169,14 @@ async fn accept(listener: impl Listener, tls: Tls, servers: Servers, aborted: wa
             }
         };
         let slot = unauthenticated.acquire(remote.ip()).await;
-        let (tls, Servers { short, long, open }, aborted) = (tls.clone(), servers.clone(), aborted.clone());
+        let (tls, servers, aborted) = (tls.clone(), servers.clone(), aborted.clone());
         handshakes.spawn(async move {
             let limit =
                 HANDSHAKE_TIMEOUT + latency::effective(stream.round_trip()) * Latency::STALL_ROUND_TRIPS;
-            match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, open, aborted)).await {
-                Ok(Ok((connection, keep_alive))) => {
-                    let connections = if keep_alive == KeepAlive::LONG { long } else { short };
+            match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, servers, aborted)).await {
+                Ok(Ok((connection, queue))) => {
                     // The receiver is dropped only together with the server.
-                    let _ = connections.send(Ok(connection)).await;
+                    let _ = queue.send(Ok(connection)).await;
                 }
                 Ok(Err(error)) => tracing::debug!(%remote, %error, "refuse a connection"),
                 Err(_) => tracing::debug!(%remote, "drop a connection that did not finish its handshake"),
@@ -158,22 +185,32 @@ async fn accept(listener: impl Listener, tls: Tls, servers: Servers, aborted: wa
     }
 }
 
+/// Returns the connection after its TLS handshake, and the queue of its server.
 async fn handshake(
     tls: Tls,
     stream: Box<dyn Stream>,
     remote: SocketAddr,
     mut slot: Slot,
-    open: Arc<()>,
+    Servers { short, long, managers, open }: Servers,
     aborted: watch::Receiver<bool>,
-) -> io::Result<(Connection, KeepAlive)> {
+) -> io::Result<(Connection, ConnectionQueue)> {
     let round_trip = stream.round_trip();
     let acceptor = TlsAcceptor::from(tls.server_config());
-    let stream = tokio::select! {
+    let mut stream = tokio::select! {
         accepted = acceptor.accept(stream) => accepted?,
         () = slot.evicted() => return Err(io::Error::other("closed to make room for another connection")),
     };
     let peer = Peer::of_connection(stream.get_ref().1);
-    let keep_alive = keep_alive_for(peer.as_ref().map(|peer| peer.role), Arc::strong_count(&open) - 1);
+    let role = peer.as_ref().map(|peer| peer.role);
+    let keep_alive = keep_alive_for(role, Arc::strong_count(&open) - 1);
+    let (manager_queue, runtime) = managers.filter(|_| role == Some(Role::Manager)).unzip();
+    let queue = manager_queue.unwrap_or(if keep_alive == KeepAlive::LONG { long } else { short });
+    let entered = runtime.as_ref().map(Handle::enter);
+    if entered.is_some()
+        && let Err(error) = stream.get_mut().0.move_to_current_runtime()
+    {
+        tracing::warn!(%remote, %error, "the connection of a manager may be delayed by those of workers");
+    }
     let stream =
         MonitoredStream::new(stream.into(), peer.clone(), round_trip, tls.latency().clone(), keep_alive);
     let caller = Caller { remote: Some(remote), peer: peer.clone(), tls: tls.clone() };
@@ -184,7 +221,7 @@ async fn handshake(
         }
     };
     let abort = Some(AbortOnDropHandle::new(tokio::spawn(abort)));
-    Ok((Connection { stream, caller, abort, _open: open }, keep_alive))
+    Ok((Connection { stream, caller, abort, _open: open }, queue))
 }
 
 /// Waits until a connection must be closed because of the certificate that it was opened with, or for want of one.

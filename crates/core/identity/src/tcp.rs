@@ -4,6 +4,7 @@ mod socket;
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -19,12 +20,22 @@ use socket::Socket;
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Returns TCP's smoothed round-trip time, which does not grow while the peer's process is busy; zero if it is unknown.
     fn round_trip(&self) -> Duration;
+
+    /// Lets the current runtime poll for the readiness of this connection. After an error, the previous one still does.
+    fn move_to_current_runtime(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl Stream for Socket {
     fn round_trip(&self) -> Duration {
         getsockopt(&self.stream, TcpInfo)
             .map_or(Duration::ZERO, |[.., micros]| Duration::from_micros(micros.into()))
+    }
+
+    fn move_to_current_runtime(&mut self) -> io::Result<()> {
+        self.stream = TcpStream::from_std(self.stream.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
     }
 }
 

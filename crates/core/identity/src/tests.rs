@@ -19,7 +19,7 @@ use wire::pb;
 use wire::pb::ca_client::CaClient;
 
 use crate::root::Subject;
-use crate::serve::{CONNECTION_AGE_MAX, serve_with_age_max};
+use crate::serve::CONNECTION_AGE_MAX;
 use crate::*;
 
 mod access;
@@ -164,8 +164,9 @@ impl Manager {
         });
         let (stop, stopped) = oneshot::channel();
         let shutdown = async move { drop(stopped.await) };
+        let options = ServerOptions { connection_age_max: age, manager_runtime: None };
         let serving =
-            tokio::spawn(serve_with_age_max(listener, tls.clone(), Routes::new(checked), shutdown, age));
+            tokio::spawn(serve_with_options(listener, tls.clone(), Routes::new(checked), shutdown, options));
         Self { address, tls, stop, serving }
     }
 
