@@ -7,7 +7,7 @@ use content_tracker::ContentTracker;
 use control::{Admission, Attachments, Control, ImageRegistry};
 use dispatcher::{Dispatcher, ManagerAddresses};
 use identity::tcp::Listener;
-use identity::{CaServer, NodeIdentity, Tls};
+use identity::{CaServer, NodeIdentity, ServerOptions, Tls};
 use model::NodeId;
 use store::View;
 use tokio::sync::watch;
@@ -66,12 +66,17 @@ pub fn raft_id(node: NodeId, record: &NodeRecord) -> u64 {
 impl Manager {
     /// Starts the log, the controllers and the gRPC services.
     pub async fn start(options: ManagerOptions<'_>) -> Result<Self, NodeError> {
+        // A simulation has only one thread.
+        let is_blocking = options.state_dir.file_system().is_blocking();
+        let runtime =
+            is_blocking.then(consensus::transport_runtime).transpose().map_err(NodeError::StartLog)?;
         let config = consensus::Config {
             dir: options.state_dir.log_dir(options.record),
             key_store: options.state_dir.key_store().clone(),
             raft_id: raft_id(options.node, options.record),
             node_id: options.node.to_string(),
             address: options.record.addresses.advertise.to_string(),
+            transport_runtime: runtime.clone(),
             ..consensus::Config::default()
         };
         let has_joined = consensus::has_joined(options.state_dir.file_system(), &config.dir)?;
@@ -108,7 +113,8 @@ impl Manager {
             dispatcher_loop: Some(Box::pin(dispatching)),
             content_tracker_loop: Some(Box::pin(tracking_content)),
         });
-        tasks.spawn(serve(options.listener, options.tls, routes.routes(), stopped));
+        let server_options = ServerOptions { manager_runtime: runtime, ..ServerOptions::default() };
+        tasks.spawn(serve(options.listener, options.tls, routes.routes(), server_options, stopped));
         let handle = ManagerHandle { control, dispatcher, managers };
         Ok(Self { handle, stop, tasks })
     }
@@ -213,12 +219,18 @@ impl ManagerHandle {
     }
 }
 
-async fn serve(listener: Box<dyn Listener>, tls: Tls, routes: Routes, mut stopped: watch::Receiver<bool>) {
+async fn serve(
+    listener: Box<dyn Listener>,
+    tls: Tls,
+    routes: Routes,
+    options: ServerOptions,
+    mut stopped: watch::Receiver<bool>,
+) {
     let stop = async move {
         // A dropped sender also means stop.
         let _gone = stopped.wait_for(|stop| *stop).await;
     };
-    if let Err(error) = identity::serve(listener, tls, routes, stop).await {
+    if let Err(error) = identity::serve_with_options(listener, tls, routes, stop, options).await {
         tracing::error!(%error, "this manager no longer serves other nodes");
     }
 }

@@ -45,6 +45,7 @@ mod state_machine;
 mod status;
 mod throttle;
 mod transport;
+mod transport_runtime;
 
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
@@ -65,3 +66,4 @@ pub use service::Service;
 pub use start::has_joined;
 pub use state_machine::{SnapshotPolicy, StateMachine};
 pub use status::{Role, Status, StopReason};
+pub use transport_runtime::transport_runtime;

@@ -174,3 +174,20 @@ async fn large_entry_reaches_followers() {
 
     managers[&2].write("behind it").await;
 }
+
+#[tokio::test]
+async fn entries_are_replicated_while_the_main_runtime_is_blocked() {
+    let mut hosts = Hosts::new();
+    hosts.configure = |config| {
+        config.transport_runtime = Some(consensus::transport_runtime().unwrap());
+        // An election would need new connections, which the main runtime accepts.
+        (config.election_ticks, config.election_ticks_max) = (100_000, 100_001);
+    };
+    let managers = hosts.three().await;
+    let leader = managers[&leader_of(&managers)].raft.clone();
+
+    let write = move || tokio::runtime::Runtime::new().unwrap().block_on(leader.propose(b"abc".to_vec()));
+    let applied = std::thread::spawn(write).join().unwrap();
+
+    assert_eq!(applied.unwrap().outcome, b"cba");
+}

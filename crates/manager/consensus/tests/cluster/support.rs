@@ -132,13 +132,17 @@ impl Hosts {
         let tls = self.tls(&node_id, identity::Role::Manager);
         let mut config = Config { dir: self.dir(raft_id), raft_id, node_id, address, ..Config::default() };
         (self.configure)(&mut config);
+        let options = identity::ServerOptions {
+            manager_runtime: config.transport_runtime.clone(),
+            ..Default::default()
+        };
         let raft = Raft::start(config, Journal::default(), start, tls.clone()).await?;
         let (stop, stopped) = oneshot::channel();
         let routes = Routes::new(raft.service());
         let server_tls = tls.clone();
         let serving = tokio::spawn(async move {
             let stopped = async { drop(stopped.await) };
-            identity::serve(listener, server_tls, routes, stopped).await.unwrap();
+            identity::serve_with_options(listener, server_tls, routes, stopped, options).await.unwrap();
         });
         Ok(Manager { raft, tls, serving, stop: Some(stop) })
     }
