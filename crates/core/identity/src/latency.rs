@@ -1,6 +1,8 @@
 //! The round-trip times to other nodes. A timeout between nodes is its value for a LAN, plus a number of round trips.
+//! In a large cluster, those of connections and sessions also allow for the queueing delay of a busy manager.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,10 +17,20 @@ const ROUND_TRIP_MIN: Duration = Duration::from_millis(100);
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 /// A measurement counts for one to two windows. It has to outlast the timeouts that begin when its node fails.
 const WINDOW: Duration = Duration::from_secs(30);
+/// The size from which a cluster tolerates a queueing delay, the delay for each further node, and its limit.
+const QUEUEING_NODES_MIN: usize = 1000;
+const QUEUEING_DELAY_PER_NODE: Duration = Duration::from_micros(2500);
+const QUEUEING_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The longest recent round-trip times from this node; zero in a LAN. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Latency(Arc<Mutex<Windows>>);
+pub struct Latency(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    windows: Mutex<Windows>,
+    cluster_size: AtomicUsize,
+}
 
 #[derive(Debug, Default)]
 struct Windows {
@@ -39,6 +51,23 @@ impl Latency {
     pub const STALL_ROUND_TRIPS: u32 = 10;
     /// The round trips of a call: a stall, and up to ten for new connections, forwarding and a commit.
     pub const CALL_ROUND_TRIPS: u32 = Self::STALL_ROUND_TRIPS + 10;
+
+    /// Returns the time for which a manager may be too busy to answer in a cluster with this many nodes, as it is when those
+    /// of another manager reconnect. A shorter timeout would add further reconnections.
+    pub fn queueing_delay_for(cluster_size: usize) -> Duration {
+        let nodes = u32::try_from(cluster_size.saturating_sub(QUEUEING_NODES_MIN)).unwrap_or(u32::MAX);
+        (QUEUEING_DELAY_PER_NODE * nodes).min(QUEUEING_DELAY_MAX)
+    }
+
+    /// Returns the [tolerated queueing delay](Self::queueing_delay_for) of this cluster.
+    pub fn queueing_delay(&self) -> Duration {
+        Self::queueing_delay_for(self.0.cluster_size.load(Ordering::Relaxed))
+    }
+
+    /// Records the number of nodes in the cluster.
+    pub fn set_cluster_size(&self, nodes: usize) {
+        self.0.cluster_size.store(nodes, Ordering::Relaxed);
+    }
 
     /// Returns the round-trip time to the most distant manager.
     pub fn to_managers(&self) -> Duration {
@@ -99,7 +128,7 @@ impl Latency {
     }
 
     fn lock(&self) -> MutexGuard<'_, Windows> {
-        let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut windows = self.0.windows.lock().unwrap_or_else(PoisonError::into_inner);
         windows.advance(Instant::now());
         windows
     }
@@ -172,5 +201,12 @@ mod tests {
         });
 
         assert_eq!(values, [SECOND, SECOND, Duration::ZERO]);
+    }
+
+    #[test]
+    fn only_large_clusters_tolerate_a_queueing_delay() {
+        let delay = |nodes| Latency::queueing_delay_for(nodes).as_millis();
+
+        assert_eq!([0, 1000, 2000, 5000, usize::MAX].map(delay), [0, 0, 2500, 10_000, 10_000]);
     }
 }

@@ -44,6 +44,14 @@ impl KeepAlive {
     };
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KeepAliveState {
+    Idle,
+    AwaitingAnswer,
+    /// The answer is overdue, but the peer's host has received the ping.
+    AwaitingBusyPeer,
+}
+
 pub(crate) struct MonitoredStream {
     /// Boxed, because the futures of HTTP/2 reserve room for several copies of their stream.
     stream: Box<TlsStream<Box<dyn Stream>>>,
@@ -53,7 +61,7 @@ pub(crate) struct MonitoredStream {
     filter: OutlierFilter,
     next_sample_at: Instant,
     received_at: Instant,
-    is_awaiting_answer: bool,
+    state: KeepAliveState,
     timer: Pin<Box<Sleep>>,
 }
 
@@ -75,7 +83,7 @@ impl MonitoredStream {
             filter: OutlierFilter { last: first_round_trip, is_decaying: false },
             next_sample_at: now,
             received_at: now,
-            is_awaiting_answer: false,
+            state: KeepAliveState::Idle,
             timer: Box::pin(tokio::time::sleep(keep_alive.interval)),
         };
         monitored.sample();
@@ -95,17 +103,25 @@ impl MonitoredStream {
     fn poll_silence(&mut self, context: &mut Context<'_>) -> Poll<()> {
         loop {
             ready!(self.timer.as_mut().poll(context));
-            if self.is_awaiting_answer {
-                return Poll::Ready(());
-            }
-            let (now, mut deadline) = (Instant::now(), self.received_at + self.keep_alive.interval);
-            if deadline <= now {
-                // Counted from now: if this process was suspended, it has not sent the ping before.
-                self.is_awaiting_answer = true;
-                let of_peer = self.peer.as_ref().map(|peer| self.latency.to_node(&peer.node_id));
-                let round_trip = self.sample().max(of_peer.unwrap_or_default());
-                deadline = now + self.keep_alive.timeout + round_trip * Latency::STALL_ROUND_TRIPS;
-            }
+            let (now, ping_at) = (Instant::now(), self.received_at + self.keep_alive.interval);
+            let queueing_delay = self.latency.queueing_delay();
+            let deadline = match self.state {
+                KeepAliveState::Idle if now < ping_at => ping_at,
+                KeepAliveState::Idle => {
+                    self.state = KeepAliveState::AwaitingAnswer;
+                    let of_peer = self.peer.as_ref().map(|peer| self.latency.to_node(&peer.node_id));
+                    let round_trip = self.sample().max(of_peer.unwrap_or_default());
+                    // Counted from now: if this process was suspended, it has not sent the ping before.
+                    now + self.keep_alive.timeout + round_trip * Latency::STALL_ROUND_TRIPS
+                }
+                KeepAliveState::AwaitingAnswer
+                    if !queueing_delay.is_zero() && !self.stream.get_ref().0.is_unreachable() =>
+                {
+                    self.state = KeepAliveState::AwaitingBusyPeer;
+                    now + queueing_delay
+                }
+                KeepAliveState::AwaitingAnswer | KeepAliveState::AwaitingBusyPeer => return Poll::Ready(()),
+            };
             self.timer.as_mut().reset(deadline);
         }
     }
@@ -113,7 +129,7 @@ impl MonitoredStream {
     fn record_receipt(&mut self) {
         let now = Instant::now();
         self.received_at = now;
-        if std::mem::take(&mut self.is_awaiting_answer) {
+        if std::mem::replace(&mut self.state, KeepAliveState::Idle) != KeepAliveState::Idle {
             self.timer.as_mut().reset(now + self.keep_alive.interval);
         }
         if now >= self.next_sample_at {

@@ -168,11 +168,13 @@ async fn accept(listener: impl Listener, tls: Tls, servers: Servers, aborted: wa
                 continue;
             }
         };
-        let slot = unauthenticated.acquire(remote.ip()).await;
+        let queueing_delay = tls.latency().queueing_delay();
+        let slot = unauthenticated.acquire(remote.ip(), queueing_delay).await;
         let (tls, servers, aborted) = (tls.clone(), servers.clone(), aborted.clone());
         handshakes.spawn(async move {
-            let limit =
-                HANDSHAKE_TIMEOUT + latency::effective(stream.round_trip()) * Latency::STALL_ROUND_TRIPS;
+            let limit = HANDSHAKE_TIMEOUT
+                + queueing_delay
+                + latency::effective(stream.round_trip()) * Latency::STALL_ROUND_TRIPS;
             match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, servers, aborted)).await {
                 Ok(Ok((connection, queue))) => {
                     // The receiver is dropped only together with the server.
@@ -227,7 +229,7 @@ async fn handshake(
 /// Waits until a connection must be closed because of the certificate that it was opened with, or for want of one.
 async fn until_refused(tls: Tls, peer: Option<Peer>, mut slot: Slot) {
     let Some(peer) = peer else { return slot.evicted().await };
-    drop(slot);
+    slot.release_authenticated();
     let valid_for = match tls.is_revoked(&peer.node_id) {
         true => Duration::ZERO,
         false => peer.not_after.duration_since(SystemTime::now()).unwrap_or_default(),

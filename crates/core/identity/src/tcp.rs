@@ -21,6 +21,11 @@ pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Returns TCP's smoothed round-trip time, which does not grow while the peer's process is busy; zero if it is unknown.
     fn round_trip(&self) -> Duration;
 
+    /// Returns `true` if the peer's host has acknowledged nothing despite retransmissions. That of a busy process does.
+    fn is_unreachable(&self) -> bool {
+        false
+    }
+
     /// Lets the current runtime poll for the readiness of this connection. After an error, the previous one still does.
     fn move_to_current_runtime(&mut self) -> io::Result<()> {
         Ok(())
@@ -31,6 +36,12 @@ impl Stream for Socket {
     fn round_trip(&self) -> Duration {
         getsockopt(&self.stream, TcpInfo)
             .map_or(Duration::ZERO, |[.., micros]| Duration::from_micros(micros.into()))
+    }
+
+    fn is_unreachable(&self) -> bool {
+        getsockopt(&self.stream, TcpInfo).is_ok_and(|[first, ..]| {
+            first.to_ne_bytes()[std::mem::offset_of!(libc::tcp_info, tcpi_retransmits)] > 1
+        })
     }
 
     fn move_to_current_runtime(&mut self) -> io::Result<()> {

@@ -19,8 +19,8 @@ const CONNECTIONS_MAX: usize = 512;
 /// The age from which a connection may be evicted. Clients wait for two seconds, some of which they may spend in the
 /// listener's backlog.
 const EVICTION_AGE_MIN: Duration = Duration::from_millis(500);
-/// The same for an address with no more connections than a node opens at once. If those fill the table, the server is
-/// busy with handshakes, and an eviction only adds another one.
+/// The same for an address with no more connections than a node opens at once, or with many nodes behind a NAT. If those fill
+/// the table, the server is busy with handshakes, and an eviction only adds another one.
 const NODE_EVICTION_AGE_MIN: Duration = Duration::from_secs(2);
 const CONNECTIONS_PER_NODE: usize = 2;
 
@@ -37,6 +37,8 @@ struct State {
     next_id: u64,
     /// In the order in which they were accepted. A connection is evicted by dropping its sender.
     open: BTreeMap<u64, OpenConnection>,
+    /// The address of the last connection that has shown a certificate.
+    last_authenticated: Option<IpAddr>,
 }
 
 struct OpenConnection {
@@ -54,10 +56,10 @@ pub(super) struct Slot {
 
 impl UnauthenticatedConnections {
     /// Takes a slot for a connection, evicting another one or waiting for room if there is none.
-    pub async fn acquire(&self, remote: IpAddr) -> Slot {
+    pub async fn acquire(&self, remote: IpAddr, queueing_delay: Duration) -> Slot {
         loop {
             // A statement of its own, so that the lock is free again.
-            let result = self.lock().make_room(Instant::now());
+            let result = self.lock().make_room(Instant::now(), queueing_delay);
             let Err(wait) = result else { return self.insert(remote) };
             let _either = timeout(wait, self.released.notified()).await;
         }
@@ -66,7 +68,7 @@ impl UnauthenticatedConnections {
     /// Evicts a connection, if there is one, so that its file descriptor is free again.
     pub fn evict_one(&self) {
         let mut state = self.lock();
-        if let Some((id, _)) = state.candidate() {
+        if let Some((id, _)) = state.candidate(Duration::ZERO) {
             state.open.remove(&id);
         }
     }
@@ -89,11 +91,11 @@ impl UnauthenticatedConnections {
 
 impl State {
     /// Makes room for one more, or returns how long it takes until a connection may be evicted.
-    fn make_room(&mut self, now: Instant) -> Result<(), Duration> {
+    fn make_room(&mut self, now: Instant, queueing_delay: Duration) -> Result<(), Duration> {
         if self.open.len() < CONNECTIONS_MAX {
             return Ok(());
         }
-        let Some((id, evictable_at)) = self.candidate() else { return Ok(()) };
+        let Some((id, evictable_at)) = self.candidate(queueing_delay) else { return Ok(()) };
         if evictable_at > now {
             return Err(evictable_at - now);
         }
@@ -102,16 +104,29 @@ impl State {
     }
 
     /// Returns the connection to evict next, and from when it may be evicted.
-    fn candidate(&self) -> Option<(u64, Instant)> {
+    fn candidate(&self, queueing_delay: Duration) -> Option<(u64, Instant)> {
         let id = eviction_candidate(self.open.iter().map(|(id, open)| (*id, open.remote)))?;
         let candidate = self.open.get(&id)?;
         let count = self.open.values().filter(|open| open.remote == candidate.remote).count();
-        let age = if count > CONNECTIONS_PER_NODE { EVICTION_AGE_MIN } else { NODE_EVICTION_AGE_MIN };
+        let is_nat = !queueing_delay.is_zero() && self.last_authenticated == Some(candidate.remote);
+        let age = if count <= CONNECTIONS_PER_NODE || is_nat {
+            NODE_EVICTION_AGE_MIN + queueing_delay
+        } else {
+            EVICTION_AGE_MIN
+        };
         Some((id, candidate.since + age))
     }
 }
 
 impl Slot {
+    /// Releases the slot of a connection that has shown a certificate.
+    pub fn release_authenticated(self) {
+        let mut state = self.connections.lock();
+        state.last_authenticated = state.open.get(&self.id).map(|open| open.remote);
+        // Dropping the slot takes the lock again.
+        drop(state);
+    }
+
     /// Waits until the connection must be closed to make room.
     pub async fn evicted(&mut self) {
         // Nothing is ever sent.
@@ -163,15 +178,15 @@ mod tests {
         let connections = UnauthenticatedConnections::default();
         let (flooding, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
         let start = Instant::now();
-        let mut joining = connections.acquire(other).await;
+        let mut joining = connections.acquire(other, Duration::ZERO).await;
         let mut slots = Vec::new();
         for _ in 1..CONNECTIONS_MAX {
-            slots.push(connections.acquire(flooding).await);
+            slots.push(connections.acquire(flooding, Duration::ZERO).await);
         }
         let is_open = |slot: &mut Slot| slot.evicted.try_recv() == Err(oneshot::error::TryRecvError::Empty);
-        let result = connections.lock().make_room(start);
+        let result = connections.lock().make_room(start, Duration::ZERO);
 
-        let _next = connections.acquire(flooding).await;
+        let _next = connections.acquire(flooding, Duration::ZERO).await;
 
         assert!(result.is_err());
         slots[0].evicted().await;
@@ -186,7 +201,20 @@ mod tests {
         let hosts = (0..=255).cycle().take(CONNECTIONS_MAX);
         let _slots: Vec<_> = hosts.map(|host| connections.insert([192, 0, 2, host].into())).collect();
 
-        assert!(connections.lock().make_room(start + EVICTION_AGE_MIN * 3).is_err());
-        assert!(connections.lock().make_room(Instant::now() + NODE_EVICTION_AGE_MIN).is_ok());
+        assert!(connections.lock().make_room(start + EVICTION_AGE_MIN * 3, Duration::ZERO).is_err());
+        assert!(connections.lock().make_room(Instant::now() + NODE_EVICTION_AGE_MIN, Duration::ZERO).is_ok());
+    }
+
+    #[test]
+    fn queueing_delay_applies_to_nodes_behind_a_nat_but_not_to_a_flood() {
+        let (connections, delay) = (UnauthenticatedConnections::default(), Duration::from_secs(600));
+        let (busiest, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let _slots: Vec<_> = (0..CONNECTIONS_MAX).map(|_| connections.insert(busiest)).collect();
+        let is_evicted_after = |authenticated| {
+            connections.insert(authenticated).release_authenticated();
+            connections.lock().make_room(Instant::now() + NODE_EVICTION_AGE_MIN, delay).is_ok()
+        };
+
+        assert_eq!([busiest, other].map(is_evicted_after), [false, true]);
     }
 }
