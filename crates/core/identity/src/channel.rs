@@ -42,6 +42,17 @@ pub fn channel(address: &str, tls: &Tls) -> Channel {
     )
 }
 
+/// Returns a channel like [`channel`] for a session with heartbeats. In a large cluster, pings are sent together with those.
+pub fn session_channel(address: &str, tls: &Tls) -> Channel {
+    open(
+        tls.destination(address),
+        tls.client_config(),
+        tls.latency().clone(),
+        WINDOW_BYTES,
+        KeepAlive::SESSION,
+    )
+}
+
 /// Returns a channel like [`channel`], but with a small flow control window: for responses that may not be
 /// read for a long time, so that less data is buffered here.
 pub fn small_window_channel(address: &str, tls: &Tls) -> Channel {

@@ -13,6 +13,7 @@ use tokio_rustls::TlsStream;
 
 use crate::latency::{self, Latency};
 use crate::peer::Peer;
+use crate::ping_coalescer::PingCoalescer;
 use crate::tcp::Stream;
 
 /// The timeout of HTTP/2 itself, for a peer that sends data but answers no ping.
@@ -27,6 +28,8 @@ pub(crate) struct KeepAlive {
     timeout: Duration,
     /// The minimum time between measurements of the round-trip time, each of which is a system call.
     sample_interval: Duration,
+    /// The longest time for which a ping waits for other data in a large cluster.
+    ping_delay_max: Duration,
 }
 
 impl KeepAlive {
@@ -34,13 +37,17 @@ impl KeepAlive {
         interval: Duration::from_secs(2),
         timeout: Duration::from_secs(2),
         sample_interval: Duration::from_millis(200),
+        ping_delay_max: Duration::ZERO,
     };
+    /// The interval and the delay together exceed the heartbeat period of a large cluster.
+    pub const SESSION: Self = Self { ping_delay_max: Duration::from_millis(3200), ..Self::CLIENT };
     pub const SERVER: Self = Self { timeout: Duration::from_secs(3), ..Self::CLIENT };
     /// For connections whose sessions detect failures themselves.
     pub const LONG: Self = Self {
         interval: Duration::from_secs(30),
         timeout: KEEP_ALIVE_TIMEOUT_MAX,
         sample_interval: Duration::from_secs(5),
+        ping_delay_max: Duration::ZERO,
     };
 }
 
@@ -62,6 +69,7 @@ pub(crate) struct MonitoredStream {
     next_sample_at: Instant,
     received_at: Instant,
     state: KeepAliveState,
+    pings: PingCoalescer,
     timer: Pin<Box<Sleep>>,
 }
 
@@ -84,6 +92,7 @@ impl MonitoredStream {
             next_sample_at: now,
             received_at: now,
             state: KeepAliveState::Idle,
+            pings: PingCoalescer::default(),
             timer: Box::pin(tokio::time::sleep(keep_alive.interval)),
         };
         monitored.sample();
@@ -112,7 +121,9 @@ impl MonitoredStream {
                     let of_peer = self.peer.as_ref().map(|peer| self.latency.to_node(&peer.node_id));
                     let round_trip = self.sample().max(of_peer.unwrap_or_default());
                     // Counted from now: if this process was suspended, it has not sent the ping before.
-                    now + self.keep_alive.timeout + round_trip * Latency::STALL_ROUND_TRIPS
+                    now + self.ping_delay()
+                        + self.keep_alive.timeout
+                        + round_trip * Latency::STALL_ROUND_TRIPS
                 }
                 KeepAliveState::AwaitingAnswer
                     if !queueing_delay.is_zero() && !self.stream.get_ref().0.is_unreachable() =>
@@ -124,6 +135,10 @@ impl MonitoredStream {
             };
             self.timer.as_mut().reset(deadline);
         }
+    }
+
+    fn ping_delay(&self) -> Duration {
+        self.latency.queueing_delay().min(self.keep_alive.ping_delay_max)
     }
 
     fn record_receipt(&mut self) {
@@ -171,8 +186,8 @@ impl AsyncRead for MonitoredStream {
 }
 
 impl AsyncWrite for MonitoredStream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(buf)])
     }
 
     fn poll_write_vectored(
@@ -180,7 +195,14 @@ impl AsyncWrite for MonitoredStream {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
+        let delay = self.ping_delay();
+        let Self { stream, pings, .. } = &mut *self;
+        if let Some(first) = parts.first()
+            && pings.hold(stream, first, delay)
+        {
+            return Poll::Ready(Ok(first.len()));
+        }
+        Pin::new(stream).poll_write_vectored(cx, parts)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -188,6 +210,9 @@ impl AsyncWrite for MonitoredStream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.pings.is_holding(cx) {
+            return Poll::Ready(Ok(()));
+        }
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 

@@ -23,6 +23,7 @@ use crate::serve::CONNECTION_AGE_MAX;
 use crate::*;
 
 mod access;
+mod keep_alive;
 mod rotation;
 mod users;
 
