@@ -252,9 +252,7 @@ impl<S: StateMachine> Runner<S> {
             // TCP detects a lost segment sooner if others follow it.
             self.replica.send_heartbeats();
         }
-        if !round_trip.is_zero() {
-            self.transport.connect_to_all();
-        }
+        self.transport.preconnect();
         self.throttle.tick();
         let has_room = self.store.has_room();
         self.shared.disk_full.store(!has_room, Ordering::Relaxed);

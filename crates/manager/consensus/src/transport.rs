@@ -177,9 +177,12 @@ impl Transport {
         self.tls.latency().to_managers()
     }
 
-    /// Connects to all members. Followers send each other nothing before an election. If distant ones had to connect
-    /// then, all would become candidates meanwhile, and split the vote.
-    pub fn connect_to_all(&mut self) {
+    /// Connects to all members if that can take long. Followers send each other nothing before an election. If they had to
+    /// connect then, all would become candidates meanwhile, and split the vote.
+    pub fn preconnect(&mut self) {
+        if !needs_preconnect(self.tls.latency()) {
+            return;
+        }
         for (&to, peer) in &self.peers {
             if to != self.raft_id && !self.links.contains_key(&to) {
                 self.links.insert(to, self.open_link(to, peer));
@@ -228,6 +231,11 @@ impl Transport {
     }
 }
 
+/// Returns `true` if managers are distant, or if the nodes of a failed leader can delay their handshakes.
+fn needs_preconnect(latency: &identity::Latency) -> bool {
+    !(latency.to_managers() + latency.queueing_delay()).is_zero()
+}
+
 /// Returns a client for the manager at an address, which connects on its first call.
 pub(crate) fn client(address: &str, tls: &identity::Tls) -> RaftClient<Channel> {
     RaftClient::new(identity::channel(address, tls)).max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -252,9 +260,8 @@ impl PeerSender {
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
         loop {
-            // In a LAN, a stream is opened only for a message.
             let mut next = None;
-            if self.latency.to_managers().is_zero() {
+            if !needs_preconnect(&self.latency) {
                 let Some(first) = self.messages.recv().await else { return };
                 next = Some(first);
             }
