@@ -16,6 +16,7 @@ use wire::pb;
 use crate::config::{Config, Connection, DesiredCertificate};
 use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
+use crate::known_nodes::KnownNodes;
 use crate::lease::Leases;
 use crate::legacy::{NetworkReports, VolumeTransfers};
 use crate::logs::LogStreams;
@@ -89,6 +90,7 @@ pub struct Agent {
     desired_certificate: watch::Sender<Option<DesiredCertificate>>,
     connection_error: watch::Sender<String>,
     preferred: Vec<String>,
+    latency: identity::Latency,
     session: Option<SessionSender>,
     logs: LogStreams,
     volumes: VolumeTransfers,
@@ -145,6 +147,7 @@ impl Agent {
             desired_certificate: watch::channel(None).0,
             connection_error: watch::Sender::default(),
             preferred: Vec::new(),
+            latency: identity::Latency::default(),
             session: None,
             logs: LogStreams::default(),
             volumes: VolumeTransfers::default(),
@@ -193,6 +196,7 @@ impl Agent {
     /// Runs until `stop` is `true`. Containers keep running afterwards.
     pub async fn run(mut self, connection: Connection, mut stop: watch::Receiver<bool>) {
         let (event_sender, mut events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+        self.latency = connection.tls.latency().clone();
         self.preferred.clone_from(&connection.managers);
         self.update_managers();
         let sessions = SessionLoop {
@@ -521,23 +525,14 @@ impl Agent {
         }
     }
 
+    /// Publishes what connections to managers depend on: their addresses, and the size of the cluster.
     fn update_managers(&self) {
-        let mut managers = self.preferred.clone();
-        let mut nodes = BTreeMap::new();
-        for item in self.state.items.values() {
-            if let AssignmentItem::Node(node) = item
-                && let Some(address) = &node.manager_address
-            {
-                nodes.insert(node.id, address.clone());
-                if !managers.contains(address) {
-                    managers.push(address.clone());
-                }
-            }
-        }
-        self.manager_nodes.send_replace(nodes);
+        let KnownNodes { count, managers, addresses } = KnownNodes::of(&self.state.items, &self.preferred);
+        self.latency.set_cluster_size(count);
+        self.manager_nodes.send_replace(managers);
         self.managers.send_if_modified(|current| {
-            let differs = *current != managers;
-            *current = managers;
+            let differs = *current != addresses;
+            *current = addresses;
             differs
         });
     }

@@ -16,6 +16,7 @@ mod connections;
 #[cfg(test)]
 mod fake;
 mod journal;
+mod known_nodes;
 mod lease;
 mod legacy;
 mod logs;

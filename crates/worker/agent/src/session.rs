@@ -84,23 +84,24 @@ impl SessionLoop {
             if self.events.send(SessionEvent::Closed).await.is_err() {
                 return;
             }
-            // All managers are tried once without a delay, before the backoff starts.
-            let rounds = failures / managers.len().max(1) as u32;
-            if failures == 0 || rounds > 0 {
-                tokio::time::sleep(backoff::delay(rounds, rand::random())).await;
+            let queueing_delay = self.tls.latency().queueing_delay();
+            let delay = backoff::session_delay(failures, managers.len(), queueing_delay, rand::random());
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
             }
         }
     }
 
     /// Opens a session and returns when it has ended, or an error if it could not be opened.
     async fn session(&self, address: &str) -> Result<(), tonic::Status> {
-        let channel = identity::channel(address, &self.tls);
+        let channel = identity::session_channel(address, &self.tls);
         let mut client = DispatcherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
         let mut description = DescriptionWatch::new(self);
         let sent = outbox.try_send(description.hello());
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
-        let opened = self.tls.latency().timeout(OPEN_TIMEOUT, async {
+        let latency = self.tls.latency();
+        let opened = latency.timeout(OPEN_TIMEOUT + latency.queueing_delay(), async {
             let mut incoming = client.session(ReceiverStream::new(outgoing)).await?.into_inner();
             let first = incoming.message().await?;
             Ok::<_, tonic::Status>((incoming, first))
