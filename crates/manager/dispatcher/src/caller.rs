@@ -27,7 +27,8 @@ pub(crate) async fn check_manager(proposer: &Proposer, peer: Peer) -> Result<(),
 /// Returns a linearizable view, which contains all acknowledged writes. A manager that lags behind would tell a node
 /// to stop tasks that another manager has just assigned.
 pub(crate) async fn linearizable_view(proposer: &Proposer) -> Result<View, Status> {
-    match proposer.raft().latency().timeout(READ_TIMEOUT, proposer.read_linearizable()).await {
+    let latency = proposer.raft().latency();
+    match latency.timeout(READ_TIMEOUT + latency.queueing_delay(), proposer.read_linearizable()).await {
         Ok(Ok(view)) => Ok(view),
         Ok(Err(error)) => Err(Status::unavailable(error.to_string())),
         Err(_) => Err(Status::unavailable("this manager does not hear from a leader")),

@@ -40,7 +40,9 @@ async fn wait_for_isolation(
             Ok(true) | Err(_) => return "this manager has stopped",
         }
         let leader_or_stop = statuses.wait_for(|status| status.leader.is_some() || status.stopped.is_some());
-        let limit = LEADERLESS_TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+        let limit = LEADERLESS_TIMEOUT
+            + latency.queueing_delay()
+            + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
         if tokio::time::timeout(limit, leader_or_stop).await.is_err() {
             return "this manager does not hear from a leader";
         }

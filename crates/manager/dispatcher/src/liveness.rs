@@ -32,6 +32,10 @@ const ORPHAN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 const HEARTBEAT_DELAY_MAX: Duration = Duration::from_millis(700);
 /// The time that a node has after a silence to report what has happened to its tasks.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+/// The number of nodes that return within [`CATCH_UP_TIME`] while a large cluster is still reconnecting.
+const RECONNECTING_NODES_MIN: usize = 20;
+/// The multiple of the tolerated queueing delay for which the other nodes are then awaited.
+const RECONNECTING_DELAYS_MAX: u32 = 9;
 
 /// The nodes whose reports may be missing, each with the time of the last contact before.
 pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
@@ -49,6 +53,8 @@ pub struct Liveness {
     round_trip_max: Duration,
     /// The silences that have ended within [`CATCH_UP_TIME`].
     recent_silences: BTreeMap<NodeId, Range<Timestamp>>,
+    /// The last time at which many nodes were returning.
+    reconnecting_at: Option<Timestamp>,
     /// The heartbeat period at the last check.
     period: Option<Duration>,
     /// A longer period that agents may still use, and until when.
@@ -116,6 +122,8 @@ impl Liveness {
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
+        let queueing_delay = Latency::queueing_delay_for(view.node_count());
+        let failover_delay = self.failover_delay(period, queueing_delay, now);
         let new_nodes = view.unready_nodes().filter(|node| is_new(node));
         self.admitted_at =
             new_nodes.map(|node| (node.id, *self.admitted_at.get(&node.id).unwrap_or(&now))).collect();
@@ -127,8 +135,9 @@ impl Liveness {
         let candidates: BTreeSet<_> =
             self.nodes_without_heartbeat(view, period, now).chain(unready).collect();
         let changed_nodes = candidates.into_iter().filter_map(|id| view.node(id)).filter_map(|node| {
-            let failover_timeout =
-                period * MISSED_HEARTBEATS_MAX_FAILOVER + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
+            let failover_timeout = period * MISSED_HEARTBEATS_MAX_FAILOVER
+                + failover_delay
+                + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
             let is_failover = !self.last_heartbeats.contains_key(&node.id)
                 || silent_managers
                     .iter()
@@ -137,7 +146,9 @@ impl Liveness {
                 true if self.admitted_at.contains_key(&node.id) => failover_timeout.max(JOIN_TIMEOUT),
                 true => failover_timeout,
                 false => {
-                    period * MISSED_HEARTBEATS_MAX + self.round_trip(node.id) * Latency::STALL_ROUND_TRIPS
+                    period * MISSED_HEARTBEATS_MAX
+                        + queueing_delay
+                        + self.round_trip(node.id) * Latency::STALL_ROUND_TRIPS
                 }
             };
             self.update_state(node, period, timeout, now).map(Object::from)
@@ -147,6 +158,20 @@ impl Liveness {
             .chain(lost_nodes.flat_map(|node| orphans(view, node.id, now)))
             .map(Change::Put)
             .collect()
+    }
+
+    /// Returns the further time for a failover in a large cluster. It is longer while many nodes are still returning: the
+    /// others probably wait for busy managers, to whose load the replacement of their tasks would add.
+    fn failover_delay(&mut self, period: Duration, queueing_delay: Duration, now: Timestamp) -> Duration {
+        let has_reconnected = |silence: &&Range<Timestamp>| {
+            now < silence.end.plus(CATCH_UP_TIME)
+                && silence.end.duration_since(silence.start) > period * MISSED_HEARTBEATS_MAX
+        };
+        if self.recent_silences.values().filter(has_reconnected).count() >= RECONNECTING_NODES_MIN {
+            self.reconnecting_at = Some(now);
+        }
+        let is_reconnecting = self.reconnecting_at.is_some_and(|time| now < time.plus(queueing_delay * 2));
+        if is_reconnecting { queueing_delay * RECONNECTING_DELAYS_MAX } else { queueing_delay }
     }
 
     /// Returns the period to expect from agents. A shortened one applies only after agents have had the time to learn
@@ -297,6 +322,23 @@ mod tests {
 
             assert_eq!((heartbeat_period(&view).as_secs(), down), (seconds as u64, [0, nodes]));
         }
+    }
+
+    #[test]
+    fn failover_of_a_large_cluster_lasts_while_nodes_return_but_not_forever() {
+        let nodes: String = (0..2000).map(|number| format!("node n{number}\n")).collect();
+        let view = testkit::notation::parse(&nodes);
+        let seconds_until_down = |returning_seconds: i64| {
+            let mut liveness = Liveness::new(Timestamp(0));
+            (1..100).find(|&second| {
+                let (now, returned) =
+                    (Timestamp(second * SECOND), 20 * second.min(returning_seconds) as usize);
+                view.node_ids().take(returned).for_each(|node| liveness.record_heartbeat(node, now));
+                !liveness.changes(&view, now).is_empty()
+            })
+        };
+
+        assert_eq!([10, 40, 99].map(seconds_until_down), [Some(33), Some(46), Some(53)]);
     }
 
     #[test]

@@ -62,7 +62,10 @@ impl LivenessMonitor {
         let mut tick = tokio::time::interval(PERIOD);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            let is_small = self.proposer.view().node_count() <= IMMEDIATE_CHECK_NODES_MAX;
+            let nodes = self.proposer.view().node_count();
+            // The agent of a new manager learns the size only in its first session.
+            self.tls.latency().set_cluster_size(nodes);
+            let is_small = nodes <= IMMEDIATE_CHECK_NODES_MAX;
             tokio::select! {
                 // A node that becomes ready does not have to wait for the next tick.
                 woken = self.heartbeats.wait_for_unready_node(), if is_small => if woken.is_none() { return },
@@ -80,7 +83,8 @@ impl LivenessMonitor {
         let latency = self.tls.latency();
         let to_managers = latency.to_managers();
         // A check includes a commit.
-        let suspension_max = SUSPENSION_MAX + to_managers * Latency::STALL_ROUND_TRIPS;
+        let suspension_max =
+            SUSPENSION_MAX + latency.queueing_delay() + to_managers * Latency::STALL_ROUND_TRIPS;
         match (&mut *role, status.is_leader()) {
             (MonitorRole::Leader { term, liveness, checked_at: last_check }, true)
                 if *term == status.term && (*last_check..last_check.plus(suspension_max)).contains(&now) =>
@@ -154,7 +158,7 @@ async fn forward_heartbeats(
     let round_trips = live.iter().filter_map(round_trip).collect();
     let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
     let reports = digests.take().into_iter().map(report).collect();
-    let limit = TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+    let limit = TIMEOUT + latency.queueing_delay() + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
     match tokio::time::timeout(limit, client.relay(pb::RelayRequest { live, reports, round_trips })).await {
         Ok(Ok(response)) => {
             recent.clear();
