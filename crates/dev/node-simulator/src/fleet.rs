@@ -145,5 +145,5 @@ async fn run_node(number: u32, node: SharedNode, managers: Vec<String>, cluster:
     let (_sender, addresses) = watch::channel(managers.clone());
     // A task of its own, so that assignments do not poll it.
     tokio::spawn(content_exchange::run_empty_session(tls.clone(), addresses, cluster.node_ids.subscribe()));
-    session::run(&node, &tls, &hello, managers).await;
+    session::run(&node, &tls, &hello, managers, || cluster.node_ids.borrow().len()).await;
 }

@@ -37,17 +37,27 @@ struct Session<'a> {
 }
 
 /// Opens one session after the other, first with the first manager, and then in an order that depends on the node's id.
-pub async fn run(node: &SharedNode, tls: &Tls, hello: &pb::Hello, mut managers: Vec<String>) {
+pub async fn run(
+    node: &SharedNode,
+    tls: &Tls,
+    hello: &pb::Hello,
+    mut managers: Vec<String>,
+    cluster_size: impl Fn() -> usize,
+) {
+    let latency = tls.latency();
     let others = &mut managers[1..];
     others
         .rotate_left(tls.identity().node_id().bytes().map(usize::from).sum::<usize>() % others.len().max(1));
     let mut failures = 0;
     for manager in managers.iter().cycle() {
         failures += 1;
-        let (start, channel) = (Instant::now(), identity::channel(manager, tls));
-        let opened = tls.latency().timeout(OPEN_TIMEOUT, Session::open(node, &channel, hello)).await;
+        let (start, channel) = (Instant::now(), identity::session_channel(manager, tls));
+        let limit = OPEN_TIMEOUT + latency.queueing_delay();
+        let opened = latency.timeout(limit, Session::open(node, &channel, hello)).await;
         if let Ok(Ok((session, heartbeat_period))) = opened {
-            let Err(_ended) = session.exchange_messages(heartbeat_period).await;
+            // An agent counts the nodes in its assignments, which are not decoded here.
+            let on_message = || latency.set_cluster_size(cluster_size());
+            let Err(_ended) = session.exchange_messages(heartbeat_period, on_message).await;
             if start.elapsed() >= STABLE_AFTER {
                 failures = 0;
             }
@@ -59,6 +69,7 @@ pub async fn run(node: &SharedNode, tls: &Tls, hello: &pb::Hello, mut managers: 
         if failures == 0 || rounds > 0 {
             tokio::time::sleep(backoff(rounds)).await;
         }
+        tokio::time::sleep(latency.queueing_delay().mul_f64(rand::random())).await;
     }
 }
 
@@ -89,11 +100,15 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn exchange_messages(mut self, heartbeat_period: Duration) -> Result<Infallible> {
+    async fn exchange_messages(
+        mut self,
+        heartbeat_period: Duration,
+        on_message: impl Fn(),
+    ) -> Result<Infallible> {
         let mut heartbeats = tokio::time::interval(heartbeat_period);
         loop {
             tokio::select! {
-                received = self.receive() => received?,
+                received = self.receive() => received.map(|()| on_message())?,
                 due = heartbeats.tick() => self.send_heartbeat(due),
             }
             let (mut node, now) = (self.node.lock(), now());
