@@ -35,7 +35,7 @@ pub struct Arguments {
     #[arg(long, value_delimiter = ',', default_values_t = [250, 1000, 5000], value_parser = clap::value_parser!(u16).range(10..))]
     nodes: Vec<u16>,
     /// The last phase to run
-    #[arg(long, value_name = "PHASE", default_value = "faults")]
+    #[arg(long, value_name = "PHASE", default_value = "quorum")]
     until: Phase,
     #[command(flatten)]
     programs: ProgramArguments,
@@ -53,6 +53,8 @@ enum Phase {
     Idle,
     /// The leader is killed, and a tenth of the nodes is lost at the same time
     Faults,
+    /// A second manager is paused until all sessions have ended
+    Quorum,
 }
 
 /// Runs the benchmark.
@@ -87,6 +89,7 @@ fn run_phases(lab: &mut Lab, until: Phase, all_figures: &mut Vec<Figure>) -> Res
             Phase::Publish => phases::publish(lab),
             Phase::Idle => phases::idle(lab),
             Phase::Faults => faults::run(lab),
+            Phase::Quorum => faults::lose_quorum(lab),
         }?;
         let results: Vec<String> = figures.iter().map(Figure::to_string).collect();
         log(&format!("{title} ends: {}", results.join("; ")));

@@ -1,4 +1,4 @@
-//! The power failure of the leader's host, together with the loss of a tenth of the nodes.
+//! The power failure of the leader's host, together with the loss of a tenth of the nodes; then the loss of the quorum.
 
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -51,6 +51,18 @@ fn fail_and_recover(lab: &mut Lab, leader: String) -> Result<Vec<Figure>> {
         Figure::new("leader and a tenth lost, tasks replaced", replaced, "s"),
         Figure::new("  lost nodes marked down", detected, "s"),
     ])
+}
+
+/// Pauses one of the two remaining managers, so that all nodes have to reconnect.
+pub fn lose_quorum(lab: &mut Lab) -> Result<Vec<Figure>> {
+    let (healthy, leader) = (lab.simulator.progress()?.connected, lab.leader()?);
+    program::output(lab.hosts.cluster.lab_command("pause").arg(&leader))?;
+    lab.simulator.wait_until("all sessions have ended", SIMULATOR_INTERVAL, |it| it.connected == 0)?;
+    program::output(lab.hosts.cluster.lab_command("resume").arg(&leader))?;
+    let start = Instant::now();
+    lab.simulator
+        .wait_until("all nodes have reconnected", SIMULATOR_INTERVAL, |it| it.connected == healthy)?;
+    Ok(vec![Figure::new("quorum restored, all nodes reconnected", start.elapsed().as_secs_f64(), "s")])
 }
 
 /// Creates configs until the channel closes, and returns the longest time without a success.
