@@ -23,7 +23,7 @@ pub(crate) struct ChangeRecord {
 }
 
 /// Consecutive tasks, with the fields that they have in common.
-struct TaskGroup {
+struct RowGroup {
     service: ServiceId,
     spec_version: SpecVersion,
     error: StatusText,
@@ -54,8 +54,8 @@ impl ChangeRecord {
         let others = line(&others);
         let groups =
             tasks.chunk_by(|a, b| a.template_id() == b.template_id() && a.status.err == b.status.err);
-        let groups: Box<[TaskGroup]> = groups.map(TaskGroup::new).collect();
-        let size_bytes = others.len() + groups.iter().map(TaskGroup::json_bytes).sum::<usize>();
+        let groups: Box<[RowGroup]> = groups.map(RowGroup::new).collect();
+        let size_bytes = others.len() + groups.iter().map(RowGroup::json_bytes).sum::<usize>();
         let serializer: Serializer = Box::new(move || add_tasks(others, &groups));
         Some(Self { line: LazyLock::new(serializer), size_bytes })
     }
@@ -66,7 +66,7 @@ impl ChangeRecord {
     }
 }
 
-impl TaskGroup {
+impl RowGroup {
     /// Creates a group of at least one task.
     fn new(tasks: &[&Task]) -> Self {
         let rows = tasks.iter().map(|task| TaskRow {
@@ -115,12 +115,12 @@ fn written_task(difference: &Difference) -> Option<&Task> {
     if let (_, Some(Object::Task(task))) = difference.sides() { Some(task) } else { None }
 }
 
-fn add_tasks(others: Arc<str>, groups: &[TaskGroup]) -> Arc<str> {
+fn add_tasks(others: Arc<str>, groups: &[RowGroup]) -> Arc<str> {
     if groups.is_empty() {
         return others;
     }
     let others: WatchEvent = serde_json::from_str(&others).expect("the line is that of an event");
-    line(&WatchEvent { tasks: groups.iter().flat_map(TaskGroup::entries).collect(), ..others })
+    line(&WatchEvent { tasks: groups.iter().flat_map(RowGroup::entries).collect(), ..others })
 }
 
 /// Returns an event as a line of JSON.
