@@ -12,9 +12,9 @@ use tokio::sync::{RwLock, mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::early_shim::EarlyShim;
 use crate::launch::error_from_failure;
 use crate::log::{LogQuery, LogReader};
+use crate::prestarted_shim::PrestartedShim;
 use crate::shim_monitor::{ContainerState, ShimConnection, ShimMonitor, ShimRequest};
 use crate::{Error, Exit, LogLine, Phase, Spec, Status};
 
@@ -37,8 +37,8 @@ pub(crate) struct ContainerEntry {
     pub root_lock: Arc<RwLock<()>>,
     /// The queue of the task that monitors the shim; `None` if no shim has been started.
     calls: Mutex<Option<mpsc::Sender<ShimRequest>>>,
-    /// Serializes the preparation of the container, so that only one shim is started. Holds the early shim.
-    pub prepare_lock: tokio::sync::Mutex<Option<EarlyShim>>,
+    /// Serializes the preparation of the container, so that only one shim is started. Holds the prestarted shim.
+    pub prepare_lock: tokio::sync::Mutex<Option<PrestartedShim>>,
     pub pending_attach: Mutex<PendingAttach>,
 }
 

@@ -8,11 +8,11 @@ use shim::protocol::{Message, Request};
 
 use crate::check::validate;
 use crate::containers::{delete, join_result};
-use crate::early_shim::EarlyShim;
 use crate::entry::ContainerEntry;
 use crate::launch::{
     clear_former_run, create_container_dir, mark_complete, restore_exit, spawn, wait_created,
 };
+use crate::prestarted_shim::PrestartedShim;
 use crate::{Containers, Error, Phase, Signal, Spec, Started};
 
 impl Containers {
@@ -117,8 +117,8 @@ impl Containers {
 
     /// Creates the container if no init process waits for the start, and sends the pending requests to its shim.
     async fn ensure_created(&self, entry: &ContainerEntry) -> Result<(), Error> {
-        let mut early_shim = entry.prepare_lock.lock().await;
-        let result = if has_shim(entry) { Ok(()) } else { self.prepare(entry, early_shim.take()).await };
+        let mut prestarted_shim = entry.prepare_lock.lock().await;
+        let result = if has_shim(entry) { Ok(()) } else { self.prepare(entry, prestarted_shim.take()).await };
         if result.is_err() {
             // Disconnects the attached clients, which see the end of the streams.
             entry.pending_attach().clients.clear();
@@ -127,7 +127,11 @@ impl Containers {
         entry.send_pending_attach().await
     }
 
-    async fn prepare(&self, entry: &ContainerEntry, early_shim: Option<EarlyShim>) -> Result<(), Error> {
+    async fn prepare(
+        &self,
+        entry: &ContainerEntry,
+        prestarted_shim: Option<PrestartedShim>,
+    ) -> Result<(), Error> {
         let _guard = entry.root_lock.write().await;
         // The shim of the previous run may still be cleaning up.
         entry.wait_shim_exit().await?;
@@ -135,10 +139,12 @@ impl Containers {
         let (shared, paths) = (self.shared.clone(), entry.paths.clone());
         let task = spawn_blocking(move || {
             if let Err(error) = clear_former_run(&paths) {
-                early_shim.into_iter().for_each(EarlyShim::kill);
+                prestarted_shim.into_iter().for_each(PrestartedShim::kill);
                 return Err(error);
             }
-            early_shim.and_then(EarlyShim::resume).map_or_else(|| spawn(&shared.shim_binary, &paths, &[]), Ok)
+            prestarted_shim
+                .and_then(PrestartedShim::resume)
+                .map_or_else(|| spawn(&shared.shim_binary, &paths, &[]), Ok)
         });
         let result = match join_result(task.await) {
             Ok(spawned) => wait_created(spawned, &entry.spec(), &entry.paths).await,

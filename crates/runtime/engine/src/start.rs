@@ -89,7 +89,7 @@ impl Engine {
         self.wait_for_stopping_writers(entry).await;
         let record = entry.record().clone();
         let start = Box::pin(self.start_process(&record, secrets));
-        let result = self.containers().with_early_shim(&entry.id, start).await;
+        let result = self.containers().with_prestarted_shim(&entry.id, start).await;
         match result {
             Ok(started) => {
                 self.records().update(entry, |record| {

@@ -13,11 +13,11 @@ use std::process::ExitCode;
 use cgroup::{Cgroups, JoinableCgroups, Scope};
 
 use crate::paths::ContainerPaths;
-use crate::protocol::{EARLY_OPTION, Message};
+use crate::protocol::{Message, PRESTART_OPTION};
 use crate::{diagnostic, event_loop, kernel, prepare, shim_lock};
 
 /// Runs the shim. The arguments are the path of this binary, which earlier daemons omit, and the container's directory.
-/// [`EARLY_OPTION`] may precede them. Standard input is the control connection to the daemon.
+/// [`PRESTART_OPTION`] may precede them. Standard input is the control connection to the daemon.
 ///
 /// Must be called before any thread is started.
 pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -43,15 +43,15 @@ fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
     if !shim_lock::try_lock_file(io::stderr())? {
         return Err(io::Error::other("another process has locked the container"));
     }
-    let early = match args.as_slice() {
-        [option, cgroup] if option.as_os_str() == EARLY_OPTION => {
+    let prestarted = match args.as_slice() {
+        [option, cgroup] if option.as_os_str() == PRESTART_OPTION => {
             let Some(cgroups) = wait_for_record(&mut control, cgroup)? else { return Ok(()) };
             Some((cgroup, cgroups))
         }
         _ => None,
     };
     let launch = ContainerPaths { dir, socket: PathBuf::new() }.read_launch()?;
-    let cgroups = early.filter(|(cgroup, _)| **cgroup == launch.cgroup).map(|(_, cgroups)| cgroups);
+    let cgroups = prestarted.filter(|(cgroup, _)| **cgroup == launch.cgroup).map(|(_, cgroups)| cgroups);
 
     let prepared = match prepare::prepare(&launch, &binary, cgroups) {
         Ok(prepared) => prepared,

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use crate::error::{InvalidSpec, SetupError};
 use crate::{ExecStatus, Exit, Process, Signal, Started, Streams, TerminalSize};
 
-/// The option of an early shim, whose value is the container's cgroup. Such a shim reads the container's record only
+/// The option of a prestarted shim, whose value is the container's cgroup. Such a shim reads the container's record only
 /// after a first byte on its connection, and exits if the connection is closed instead.
-pub const EARLY_OPTION: &str = "--early";
+pub const PRESTART_OPTION: &str = "--prestart";
 
 /// A request to the shim.
 #[derive(Debug, Serialize, Deserialize)]

@@ -2,7 +2,6 @@
 
 pub mod cleanup;
 mod daemon_restart;
-mod early_shim;
 mod exec;
 mod files;
 mod full_disk;
@@ -15,6 +14,7 @@ mod log;
 mod mounts;
 mod namespaces;
 mod pause;
+mod prestarted_shim;
 mod records;
 mod security;
 mod shim;
@@ -129,10 +129,10 @@ pub const TESTS: &[Test] = tests![
     cleanup::process_that_joined_the_cgroups_ends_with_the_container,
     cleanup::shim_killed_at_any_moment_of_a_start_leaves_nothing_behind,
     cleanup::state_of_a_daemon_killed_at_any_moment_is_recovered_or_removed,
-    early_shim::early_shim_runs_the_spec_that_is_written_after_its_execution,
-    early_shim::unused_early_shim_leaves_nothing_behind,
-    early_shim::killed_early_shim_is_replaced,
-    early_shim::early_shim_cleans_up_when_its_daemon_is_gone,
+    prestarted_shim::prestarted_shim_runs_the_spec_that_is_written_after_its_execution,
+    prestarted_shim::unused_prestarted_shim_leaves_nothing_behind,
+    prestarted_shim::killed_prestarted_shim_is_replaced,
+    prestarted_shim::prestarted_shim_cleans_up_when_its_daemon_is_gone,
     hierarchies::containers_work_with_either_cgroup_version,
     exec::exec_runs_inside_the_container,
     exec::exec_that_stops_its_container_is_reported_as_started,

@@ -12,18 +12,18 @@ fn has_cgroups(host: &TestHost) -> bool {
     !cgroups(&format!("{}/web", host.cgroup_parent())).is_empty()
 }
 
-/// Waits until the early shim has begun to create cgroups, and returns its PID.
-fn early_shim(host: &TestHost) -> i32 {
+/// Waits until the prestarted shim has begun to create cgroups, and returns its PID.
+fn prestarted_shim(host: &TestHost) -> i32 {
     wait_until(|| has_cgroups(host));
     shims(host)[0]
 }
 
-pub fn early_shim_runs_the_spec_that_is_written_after_its_execution(host: &TestHost) {
+pub fn prestarted_shim_runs_the_spec_that_is_written_after_its_execution(host: &TestHost) {
     host.define(&host.script("web", "echo old"));
     let (containers, spec) = (host.handle(), host.script("web", "echo new; sleep 1000"));
 
-    let shim = host.runtime.block_on(containers.with_early_shim("web", async {
-        let shim = early_shim(host);
+    let shim = host.runtime.block_on(containers.with_prestarted_shim("web", async {
+        let shim = prestarted_shim(host);
         containers.start_with_secrets(spec, Secrets::default()).await.unwrap();
         shim
     }));
@@ -32,22 +32,22 @@ pub fn early_shim_runs_the_spec_that_is_written_after_its_execution(host: &TestH
     assert_eq!(host.shim_of("web"), shim);
 }
 
-pub fn unused_early_shim_leaves_nothing_behind(host: &TestHost) {
+pub fn unused_prestarted_shim_leaves_nothing_behind(host: &TestHost) {
     host.define(&host.script("web", "true"));
 
-    host.runtime.block_on(host.handle().with_early_shim("web", async { early_shim(host) }));
+    host.runtime.block_on(host.handle().with_prestarted_shim("web", async { prestarted_shim(host) }));
 
     assert!(shims(host).is_empty() && !has_cgroups(host));
     host.reopen();
     assert_eq!(host.handle().status("web").unwrap().phase, Phase::Created);
 }
 
-pub fn killed_early_shim_is_replaced(host: &TestHost) {
+pub fn killed_prestarted_shim_is_replaced(host: &TestHost) {
     host.define(&host.script("web", "exit 3"));
     let containers = host.handle();
 
-    host.runtime.block_on(containers.with_early_shim("web", async {
-        let shim = Pid::from_raw(early_shim(host));
+    host.runtime.block_on(containers.with_prestarted_shim("web", async {
+        let shim = Pid::from_raw(prestarted_shim(host));
         kill(shim, Signal::SIGKILL).unwrap();
         waitid(Id::Pid(shim), WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).unwrap();
         containers.start("web").await.unwrap();
@@ -56,15 +56,15 @@ pub fn killed_early_shim_is_replaced(host: &TestHost) {
     assert_eq!(host.wait("web").code, 3);
 }
 
-pub fn early_shim_cleans_up_when_its_daemon_is_gone(host: &TestHost) {
+pub fn prestarted_shim_cleans_up_when_its_daemon_is_gone(host: &TestHost) {
     host.define(&host.script("web", "true"));
     let containers = host.handle();
 
     host.runtime.block_on(async {
         tokio::select! {
             biased;
-            () = containers.with_early_shim("web", std::future::pending::<()>()) => {}
-            _ = async { early_shim(host) } => {}
+            () = containers.with_prestarted_shim("web", std::future::pending::<()>()) => {}
+            _ = async { prestarted_shim(host) } => {}
         }
     });
     drop(containers);
