@@ -229,7 +229,8 @@ impl SessionLoop {
         reports: mpsc::Receiver<pb::ContentReport>,
     ) -> Result<(Streaming<pb::ContentNotice>, Notice), Status> {
         send(outbox, probe()).await?;
-        let opened = self.tls.latency().timeout(OPEN_TIMEOUT, async {
+        let latency = self.tls.latency();
+        let opened = latency.timeout(OPEN_TIMEOUT + latency.queueing_delay(), async {
             let mut client = ContentTrackerClient::new(channel);
             let mut notices = client.track(ReceiverStream::new(reports)).await?.into_inner();
             let first = notices.message().await?.and_then(|notice| notice.kind);
