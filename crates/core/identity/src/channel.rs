@@ -27,72 +27,72 @@ const FRAME_BYTES_MAX: u32 = 64 * 1024 - 9;
 const WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// Enough for 100 MB/s within a data center.
 const SMALL_WINDOW_BYTES: u32 = 128 * 1024;
+/// The server name (SNI) of connections for Raft messages. Managers of earlier versions ignore it.
+pub(crate) const RAFT_SERVER_NAME: &str = "raft.drover";
+
+#[derive(Clone, Copy)]
+struct Options {
+    server_name: &'static str,
+    window_bytes: u32,
+    keep_alive: KeepAlive,
+}
+
+impl Options {
+    const DEFAULT: Self =
+        Self { server_name: "manager.drover", window_bytes: WINDOW_BYTES, keep_alive: KeepAlive::CLIENT };
+}
 
 /// Returns a channel to the manager at `address` (`HOST:PORT`), which connects on its first call.
 ///
 /// It reconnects after a connection was lost, each time with the current identity. A manager that does not
 /// answer keep-alive pings is detected within four seconds in a LAN.
 pub fn channel(address: &str, tls: &Tls) -> Channel {
-    open(
-        tls.destination(address),
-        tls.client_config(),
-        tls.latency().clone(),
-        WINDOW_BYTES,
-        KeepAlive::CLIENT,
-    )
+    open_to_manager(address, tls, Options::DEFAULT)
+}
+
+/// Returns a channel like [`channel`] that the other manager serves on its [runtime for Raft](crate::ServerOptions).
+pub fn raft_channel(address: &str, tls: &Tls) -> Channel {
+    open_to_manager(address, tls, Options { server_name: RAFT_SERVER_NAME, ..Options::DEFAULT })
 }
 
 /// Returns a channel like [`channel`] for a session with heartbeats. In a large cluster, pings are sent together with those.
 pub fn session_channel(address: &str, tls: &Tls) -> Channel {
-    open(
-        tls.destination(address),
-        tls.client_config(),
-        tls.latency().clone(),
-        WINDOW_BYTES,
-        KeepAlive::SESSION,
-    )
+    open_to_manager(address, tls, Options { keep_alive: KeepAlive::SESSION, ..Options::DEFAULT })
 }
 
 /// Returns a channel like [`channel`], but with a small flow control window: for responses that may not be
 /// read for a long time, so that less data is buffered here.
 pub fn small_window_channel(address: &str, tls: &Tls) -> Channel {
-    open(
-        tls.destination(address),
-        tls.client_config(),
-        tls.latency().clone(),
-        SMALL_WINDOW_BYTES,
-        KeepAlive::CLIENT,
-    )
+    open_to_manager(address, tls, Options { window_bytes: SMALL_WINDOW_BYTES, ..Options::DEFAULT })
 }
 
 /// Returns a channel like [`channel`] that sends a ping only after 30 seconds of silence: for sessions that detect the
 /// failure of the manager themselves.
 pub fn long_keep_alive_channel(address: &str, tls: &Tls) -> Channel {
-    open(tls.destination(address), tls.client_config(), tls.latency().clone(), WINDOW_BYTES, KeepAlive::LONG)
+    open_to_manager(address, tls, Options { keep_alive: KeepAlive::LONG, ..Options::DEFAULT })
 }
 
 /// Returns a channel like [`channel`] to the node with this id, which need not be a manager.
 pub fn node_channel(address: &str, node_id: &str, tls: &Tls) -> Channel {
-    open(address, tls.node_client_config(node_id), tls.latency().clone(), WINDOW_BYTES, KeepAlive::CLIENT)
+    open(address, tls.node_client_config(node_id), tls.latency().clone(), Options::DEFAULT)
 }
 
 /// Returns a channel with this TLS configuration.
 pub(crate) fn connect_with(address: &str, config: Arc<ClientConfig>) -> Channel {
-    open(address, config, Latency::default(), WINDOW_BYTES, KeepAlive::CLIENT)
+    open(address, config, Latency::default(), Options::DEFAULT)
 }
 
-fn open(
-    address: &str,
-    config: Arc<ClientConfig>,
-    latency: Latency,
-    window_bytes: u32,
-    keep_alive: KeepAlive,
-) -> Channel {
+fn open_to_manager(address: &str, tls: &Tls, options: Options) -> Channel {
+    open(tls.destination(address), tls.client_config(), tls.latency().clone(), options)
+}
+
+fn open(address: &str, config: Arc<ClientConfig>, latency: Latency, options: Options) -> Channel {
+    let Options { window_bytes, keep_alive, .. } = options;
     let address: Arc<str> = address.into();
     let connector = tower::service_fn(move |_: Uri| {
         let (address, config, latency) = (address.clone(), config.clone(), latency.clone());
         async move {
-            let stream = connect(&address, config, latency, keep_alive).await.map(TokioIo::new);
+            let stream = connect(&address, config, latency, options).await.map(TokioIo::new);
             stream.map_err(|error| io::Error::new(error.kind(), format!("connect to {address}: {error}")))
         }
     });
@@ -111,7 +111,7 @@ async fn connect(
     address: &str,
     config: Arc<ClientConfig>,
     latency: Latency,
-    keep_alive: KeepAlive,
+    Options { server_name, keep_alive, .. }: Options,
 ) -> io::Result<MonitoredStream> {
     let start = Instant::now();
     let no_answer = |limit: Duration| {
@@ -124,7 +124,7 @@ async fn connect(
         Some(stream.round_trip()).filter(|time| !time.is_zero()).unwrap_or_else(|| start.elapsed());
     let limit =
         limit + latency::effective(round_trip) * Latency::STALL_ROUND_TRIPS + latency.queueing_delay();
-    let name = ServerName::try_from("manager.drover").expect("the name is a valid host name");
+    let name = ServerName::try_from(server_name).expect("the name is a valid host name");
     let handshake = TlsConnector::from(config).connect(name, stream);
     let stream = timeout_at(start + limit, handshake).await.map_err(|_| no_answer(limit))??;
     let peer = Peer::of_connection(stream.get_ref().1);

@@ -51,7 +51,9 @@ pub use base36::random_id;
 pub use ca_server::{Authority, CaServer, CaSource, CertifyError, NewNode, Tokens};
 pub use caller::{NODE_REMOVED_DETAILS, require_manager, require_node};
 pub use certificate::{Error as CertificateError, Issuer};
-pub use channel::{channel, long_keep_alive_channel, node_channel, session_channel, small_window_channel};
+pub use channel::{
+    channel, long_keep_alive_channel, node_channel, raft_channel, session_channel, small_window_channel,
+};
 pub use grpc_stream::GrpcStream;
 pub use join::{JoinError, Joined, RenewError, cancel_join, join, renew};
 pub use key_store::KeyStore;

@@ -22,6 +22,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use crate::caller::Caller;
+use crate::channel::RAFT_SERVER_NAME;
 use crate::latency::{self, Latency};
 use crate::monitored_stream::{KEEP_ALIVE_TIMEOUT_MAX, KeepAlive, MonitoredStream};
 use crate::peer::Peer;
@@ -70,14 +71,14 @@ pub async fn serve(
 pub struct ServerOptions {
     /// The age at which a connection is drained.
     pub connection_age_max: Duration,
-    /// The runtime for the connections and calls of managers, so that they are not queued behind those of thousands of
-    /// workers; by default the current one.
-    pub manager_runtime: Option<Handle>,
+    /// The runtime for each [`raft_channel`](crate::raft_channel) of a manager, so that it is not queued behind thousands of
+    /// sessions; by default the current one.
+    pub raft_runtime: Option<Handle>,
 }
 
 impl Default for ServerOptions {
     fn default() -> Self {
-        Self { connection_age_max: CONNECTION_AGE_MAX, manager_runtime: None }
+        Self { connection_age_max: CONNECTION_AGE_MAX, raft_runtime: None }
     }
 }
 
@@ -105,16 +106,16 @@ pub async fn serve_with_options(
         (connections, Box::pin(server))
     };
     let [(short, short_server), (long, long_server)] = [KeepAlive::SERVER, KeepAlive::LONG].map(new_server);
-    let mut manager_server = JoinSet::new();
-    let managers = options.manager_runtime.clone().map(|runtime| {
+    let mut raft_server = JoinSet::new();
+    let raft = options.raft_runtime.clone().map(|runtime| {
         let (connections, server) = new_server(KeepAlive::SERVER);
-        manager_server.spawn_on(server, &runtime);
+        raft_server.spawn_on(server, &runtime);
         (connections, runtime)
     });
-    let manager_server = async { manager_server.join_all().await.pop().unwrap_or(Ok(())) };
+    let raft_server = async { raft_server.join_all().await.pop().unwrap_or(Ok(())) };
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, tls, Servers { short, long, managers, open: Arc::default() }, aborted));
-    let server = async { tokio::try_join!(short_server, long_server, manager_server).map(drop) };
+    accepting.spawn(accept(listener, tls, Servers { short, long, raft, open: Arc::default() }, aborted));
+    let server = async { tokio::try_join!(short_server, long_server, raft_server).map(drop) };
     tokio::pin!(server);
     tokio::select! {
         result = &mut server => return result,
@@ -136,8 +137,8 @@ type ConnectionQueue = mpsc::Sender<io::Result<Connection>>;
 struct Servers {
     short: ConnectionQueue,
     long: ConnectionQueue,
-    /// The server for managers, if they have their own runtime.
-    managers: Option<(ConnectionQueue, Handle)>,
+    /// The server for Raft, if it has its own runtime.
+    raft: Option<(ConnectionQueue, Handle)>,
     /// Each open connection holds one reference.
     open: Arc<()>,
 }
@@ -193,7 +194,7 @@ async fn handshake(
     stream: Box<dyn Stream>,
     remote: SocketAddr,
     mut slot: Slot,
-    Servers { short, long, managers, open }: Servers,
+    Servers { short, long, raft, open }: Servers,
     aborted: watch::Receiver<bool>,
 ) -> io::Result<(Connection, ConnectionQueue)> {
     let round_trip = stream.round_trip();
@@ -205,13 +206,14 @@ async fn handshake(
     let peer = Peer::of_connection(stream.get_ref().1);
     let role = peer.as_ref().map(|peer| peer.role);
     let keep_alive = keep_alive_for(role, Arc::strong_count(&open) - 1);
-    let (manager_queue, runtime) = managers.filter(|_| role == Some(Role::Manager)).unzip();
-    let queue = manager_queue.unwrap_or(if keep_alive == KeepAlive::LONG { long } else { short });
+    let is_raft = role == Some(Role::Manager) && stream.get_ref().1.server_name() == Some(RAFT_SERVER_NAME);
+    let (raft_queue, runtime) = raft.filter(|_| is_raft).unzip();
+    let queue = raft_queue.unwrap_or(if keep_alive == KeepAlive::LONG { long } else { short });
     let entered = runtime.as_ref().map(Handle::enter);
     if entered.is_some()
         && let Err(error) = stream.get_mut().0.move_to_current_runtime()
     {
-        tracing::warn!(%remote, %error, "the connection of a manager may be delayed by those of workers");
+        tracing::warn!(%remote, %error, "Raft messages from this manager may be delayed by sessions");
     }
     let stream =
         MonitoredStream::new(stream.into(), peer.clone(), round_trip, tls.latency().clone(), keep_alive);

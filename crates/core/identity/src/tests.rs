@@ -165,7 +165,7 @@ impl Manager {
         });
         let (stop, stopped) = oneshot::channel();
         let shutdown = async move { drop(stopped.await) };
-        let options = ServerOptions { connection_age_max: age, manager_runtime: None };
+        let options = ServerOptions { connection_age_max: age, raft_runtime: None };
         let serving =
             tokio::spawn(serve_with_options(listener, tls.clone(), Routes::new(checked), shutdown, options));
         Self { address, tls, stop, serving }

@@ -113,7 +113,7 @@ impl Manager {
             dispatcher_loop: Some(Box::pin(dispatching)),
             content_tracker_loop: Some(Box::pin(tracking_content)),
         });
-        let server_options = ServerOptions { manager_runtime: runtime, ..ServerOptions::default() };
+        let server_options = ServerOptions { raft_runtime: runtime, ..ServerOptions::default() };
         tasks.spawn(serve(options.listener, options.tls, routes.routes(), server_options, stopped));
         let handle = ManagerHandle { control, dispatcher, managers };
         Ok(Self { handle, stop, tasks })

@@ -194,7 +194,7 @@ impl Transport {
         let _runtime = self.runtime.enter();
         let (queue, messages) = mpsc::channel(QUEUE_MAX);
         let sender = PeerSender {
-            client: client(&peer.address, &self.tls),
+            client: RaftClient::new(identity::raft_channel(&peer.address, &self.tls)),
             latency: self.tls.latency().clone(),
             to,
             address: peer.address.clone(),

@@ -1,4 +1,4 @@
-//! The runtime for the connections between managers.
+//! The runtime for the streams of Raft messages.
 //!
 //! When thousands of nodes reconnect, tasks of the main runtime wait for longer than the election timeout. A lost quorum would
 //! then end the sessions of all other nodes as well.

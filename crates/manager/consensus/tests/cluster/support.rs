@@ -132,10 +132,8 @@ impl Hosts {
         let tls = self.tls(&node_id, identity::Role::Manager);
         let mut config = Config { dir: self.dir(raft_id), raft_id, node_id, address, ..Config::default() };
         (self.configure)(&mut config);
-        let options = identity::ServerOptions {
-            manager_runtime: config.transport_runtime.clone(),
-            ..Default::default()
-        };
+        let options =
+            identity::ServerOptions { raft_runtime: config.transport_runtime.clone(), ..Default::default() };
         let raft = Raft::start(config, Journal::default(), start, tls.clone()).await?;
         let (stop, stopped) = oneshot::channel();
         let routes = Routes::new(raft.service());
