@@ -39,7 +39,7 @@ impl KeepAlive {
         sample_interval: Duration::from_millis(200),
         ping_delay_max: Duration::ZERO,
     };
-    /// The interval and the delay together exceed the heartbeat period of a large cluster.
+    /// The interval and the delay together exceed the heartbeat period of the largest clusters.
     pub const SESSION: Self = Self { ping_delay_max: Duration::from_millis(3200), ..Self::CLIENT };
     pub const SERVER: Self = Self { timeout: Duration::from_secs(3), ..Self::CLIENT };
     /// For connections whose sessions detect failures themselves.

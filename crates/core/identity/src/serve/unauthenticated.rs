@@ -19,8 +19,8 @@ const CONNECTIONS_MAX: usize = 512;
 /// The age from which a connection may be evicted. Clients wait for two seconds, some of which they may spend in the
 /// listener's backlog.
 const EVICTION_AGE_MIN: Duration = Duration::from_millis(500);
-/// The same for an address with no more connections than a node opens at once, or with many nodes behind a NAT. If those fill
-/// the table, the server is busy with handshakes, and an eviction only adds another one.
+/// The same for an address with no more connections than a node opens at once. If those fill the table, the server is
+/// busy with handshakes, and an eviction only adds another one.
 const NODE_EVICTION_AGE_MIN: Duration = Duration::from_secs(2);
 const CONNECTIONS_PER_NODE: usize = 2;
 
@@ -37,8 +37,8 @@ struct State {
     next_id: u64,
     /// In the order in which they were accepted. A connection is evicted by dropping its sender.
     open: BTreeMap<u64, OpenConnection>,
-    /// The address of the last connection that has shown a certificate.
-    last_authenticated: Option<IpAddr>,
+    /// The address of the last connection that has shown a certificate, and when it did.
+    last_authenticated: Option<(IpAddr, Instant)>,
 }
 
 struct OpenConnection {
@@ -108,13 +108,13 @@ impl State {
         let id = eviction_candidate(self.open.iter().map(|(id, open)| (*id, open.remote)))?;
         let candidate = self.open.get(&id)?;
         let count = self.open.values().filter(|open| open.remote == candidate.remote).count();
-        let is_nat = !queueing_delay.is_zero() && self.last_authenticated == Some(candidate.remote);
-        let age = if count <= CONNECTIONS_PER_NODE || is_nat {
-            NODE_EVICTION_AGE_MIN + queueing_delay
-        } else {
-            EVICTION_AGE_MIN
-        };
-        Some((id, candidate.since + age))
+        let is_single_node = count <= CONNECTIONS_PER_NODE;
+        let age = if is_single_node { NODE_EVICTION_AGE_MIN } else { EVICTION_AGE_MIN };
+        // While handshakes succeed, the others are probably queued. Many from one address may be those of nodes behind a NAT.
+        let progress =
+            self.last_authenticated.filter(|(remote, _)| is_single_node || *remote == candidate.remote);
+        let queued_for = progress.map_or(Duration::ZERO, |(_, time)| time.duration_since(candidate.since));
+        Some((id, candidate.since + queued_for.min(queueing_delay) + age))
     }
 }
 
@@ -122,7 +122,7 @@ impl Slot {
     /// Releases the slot of a connection that has shown a certificate.
     pub fn release_authenticated(self) {
         let mut state = self.connections.lock();
-        state.last_authenticated = state.open.get(&self.id).map(|open| open.remote);
+        state.last_authenticated = state.open.get(&self.id).map(|open| (open.remote, Instant::now()));
         // Dropping the slot takes the lock again.
         drop(state);
     }
@@ -206,15 +206,17 @@ mod tests {
     }
 
     #[test]
-    fn queueing_delay_applies_to_nodes_behind_a_nat_but_not_to_a_flood() {
-        let (connections, delay) = (UnauthenticatedConnections::default(), Duration::from_secs(600));
-        let (busiest, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
-        let _slots: Vec<_> = (0..CONNECTIONS_MAX).map(|_| connections.insert(busiest)).collect();
-        let is_evicted_after = |authenticated| {
-            connections.insert(authenticated).release_authenticated();
-            connections.lock().make_room(Instant::now() + NODE_EVICTION_AGE_MIN, delay).is_ok()
+    fn handshakes_from_one_address_wait_only_while_others_from_it_succeed() {
+        let connections = UnauthenticatedConnections::default();
+        let (nat, other) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let slots = [nat; 3].map(|remote| connections.insert(remote));
+        let evicted_after = |(remote, seconds)| {
+            let mut state = connections.lock();
+            let since = state.open[&slots[0].id].since;
+            state.last_authenticated = Some((remote, since + Duration::from_secs(seconds)));
+            (state.candidate(Duration::from_secs(10)).unwrap().1 - since).as_millis()
         };
 
-        assert_eq!([busiest, other].map(is_evicted_after), [false, true]);
+        assert_eq!([(nat, 0), (nat, 4), (nat, 60), (other, 4)].map(evicted_after), [500, 4500, 10_500, 500]);
     }
 }
