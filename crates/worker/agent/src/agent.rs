@@ -198,7 +198,7 @@ impl Agent {
         let (event_sender, mut events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         self.latency = connection.tls.latency().clone();
         self.preferred.clone_from(&connection.managers);
-        self.update_managers();
+        self.update_known_nodes();
         let sessions = SessionLoop {
             tls: connection.tls,
             runtime: self.runtime.clone(),
@@ -206,7 +206,9 @@ impl Agent {
             managers: self.managers.subscribe(),
             events: event_sender,
             connection_error: self.connection_error.clone(),
+            lease_requested: Arc::default(),
         };
+        let lease_requested = sessions.lease_requested.clone();
         let mut helpers = JoinSet::new();
         helpers.spawn(sessions.run());
         let mut applied = self.applied.subscribe();
@@ -225,6 +227,7 @@ impl Agent {
                 Some(ended) = self.runners.join_next() => self.on_runner_exit(ended),
                 Ok(()) = applied.changed() => {}
                 sequence = self.leases.next_request() => {
+                    lease_requested.notify_waiters();
                     self.session.iter().for_each(|manager| manager.request_lease(sequence));
                 }
                 Some(result) = self.writing.join_next() => self.on_journal_write(result),
@@ -249,7 +252,7 @@ impl Agent {
     /// Continues with the assignments in the journal, before a session is opened.
     fn restore(&mut self) {
         self.reconcile(self.known_tasks());
-        self.update_managers();
+        self.update_known_nodes();
         self.update_bound_volumes();
         if !self.state.items.is_empty() {
             self.networks
@@ -353,7 +356,7 @@ impl Agent {
         }
         if affects_nodes {
             self.update_bound_volumes();
-            self.update_managers();
+            self.update_known_nodes();
             self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }
         if affects_networks {
@@ -526,7 +529,7 @@ impl Agent {
     }
 
     /// Publishes what connections to managers depend on: their addresses, and the size of the cluster.
-    fn update_managers(&self) {
+    fn update_known_nodes(&self) {
         let KnownNodes { count, managers, addresses } = KnownNodes::of(&self.state.items, &self.preferred);
         self.latency.set_cluster_size(count);
         self.manager_nodes.send_replace(managers);

@@ -15,16 +15,6 @@ pub fn delay(failures: u32, jitter: f64) -> Duration {
     max_delay.mul_f64(0.5 + jitter.clamp(0.0, 1.0) / 2.0)
 }
 
-/// Returns the delay before the next session, after `failures` consecutive ones with any of the managers.
-///
-/// All managers are tried once before the backoff starts. Each attempt is also spread over the tolerated queueing delay, since
-/// thousands of nodes may have lost their sessions at once.
-pub fn session_delay(failures: u32, managers: usize, queueing_delay: Duration, jitter: f64) -> Duration {
-    let rounds = failures / managers.max(1) as u32;
-    let backoff = if failures == 0 || rounds > 0 { delay(rounds, jitter) } else { Duration::ZERO };
-    backoff + queueing_delay.mul_f64(jitter)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -35,17 +25,5 @@ mod tests {
 
         assert_eq!([at(1), at(2), at(3), at(6), at(7), at(100)], [100, 200, 400, 3200, 4000, 4000]);
         assert_eq!(delay(1, 0.0).as_millis(), 50);
-    }
-
-    #[test]
-    fn each_attempt_is_spread_in_a_large_cluster() {
-        let delays = |seconds, jitter| {
-            [0, 1, 2, 3, 6]
-                .map(|failures| session_delay(failures, 3, Duration::from_secs(seconds), jitter).as_millis())
-        };
-
-        assert_eq!(delays(0, 1.0), [100, 0, 0, 100, 200]);
-        assert_eq!(delays(10, 0.0), [50, 0, 0, 50, 100]);
-        assert_eq!(delays(10, 1.0), [10_100, 10_000, 10_000, 10_100, 10_200]);
     }
 }

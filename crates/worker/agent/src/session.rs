@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use identity::{Issuer, NodeIdentity, Tls};
 use model::{NodeDescription, PortFailure, TlsInfo};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use wire::pb;
@@ -52,6 +52,8 @@ pub(crate) struct SessionLoop {
     pub events: mpsc::Sender<SessionEvent>,
     /// The error of each manager, once all have failed; empty again when a session is opened.
     pub connection_error: watch::Sender<String>,
+    /// Notified whenever a lease is due for renewal.
+    pub lease_requested: Arc<Notify>,
 }
 
 impl SessionLoop {
@@ -84,11 +86,12 @@ impl SessionLoop {
             if self.events.send(SessionEvent::Closed).await.is_err() {
                 return;
             }
-            let queueing_delay = self.tls.latency().queueing_delay();
-            let delay = backoff::session_delay(failures, managers.len(), queueing_delay, rand::random());
-            if !delay.is_zero() {
-                tokio::time::sleep(delay).await;
+            // All managers are tried once without a delay, before the backoff starts.
+            let rounds = failures / managers.len().max(1) as u32;
+            if failures == 0 || rounds > 0 {
+                tokio::time::sleep(backoff::delay(rounds, rand::random())).await;
             }
+            spread_reconnection(self.tls.latency().queueing_delay(), &self.lease_requested).await;
         }
     }
 
@@ -246,6 +249,15 @@ impl<'a> DescriptionWatch<'a> {
     }
 }
 
+/// Waits for a random part of the delay, since thousands of nodes may have lost their sessions at once. A node with leases
+/// cannot afford that.
+async fn spread_reconnection(delay_max: Duration, lease_requested: &Notify) {
+    if !delay_max.is_zero() {
+        let _either =
+            tokio::time::timeout(delay_max.mul_f64(rand::random()), lease_requested.notified()).await;
+    }
+}
+
 /// Keeps the preferred manager first. The others are rotated by the node's id, so that the nodes of a failed manager spread.
 fn failover_order(mut managers: Vec<String>, node_id: &str) -> Vec<String> {
     if let Some(others) = managers.get_mut(1..).filter(|others| !others.is_empty()) {
@@ -275,5 +287,15 @@ mod tests {
 
         assert_eq!([order("abc", "n0"), order("abc", "n1")], ["abc", "acb"]);
         assert_eq!([order("a", "n1"), order("", "n1")], ["a", ""]);
+    }
+
+    #[tokio::test]
+    async fn reconnection_waits_in_a_large_cluster_until_a_lease_is_due() {
+        let lease_requested = Notify::new();
+        let mut spread = std::pin::pin!(spread_reconnection(Duration::from_secs(1 << 30), &lease_requested));
+
+        assert!(tokio::time::timeout(Duration::ZERO, &mut spread).await.is_err());
+        lease_requested.notify_waiters();
+        assert!(tokio::time::timeout(Duration::ZERO, &mut spread).await.is_ok());
     }
 }
