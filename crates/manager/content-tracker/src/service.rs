@@ -37,7 +37,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 const REPORT_TIMEOUT_PER_NODE: Duration = Duration::from_millis(10);
 /// With this multiple of the tolerated queueing delay, the timeout lasts as long as the slowest failover of a large cluster.
-const REPORT_QUEUEING_DELAYS: u32 = 6;
+const REPORT_DELAY_FACTOR: u32 = 6;
 const REPORT_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
 /// The interval after which nodes are told again which images to keep.
 const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
@@ -292,7 +292,7 @@ impl Leadership {
     fn report_timeout(&self, view: &View) -> Duration {
         REPORT_TIMEOUT
             + REPORT_TIMEOUT_PER_NODE * view.node_count() as u32
-            + self.latency.queueing_delay() * REPORT_QUEUEING_DELAYS
+            + self.latency.queueing_delay() * REPORT_DELAY_FACTOR
             + self.latency.to_any_node() * REPORT_ROUND_TRIPS
     }
 

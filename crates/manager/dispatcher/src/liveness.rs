@@ -35,7 +35,7 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 /// The number of nodes that return within [`CATCH_UP_TIME`] while a large cluster is still reconnecting.
 const RECONNECTING_NODES_MIN: usize = 20;
 /// The multiple of the tolerated queueing delay for which the other nodes are then awaited.
-const RECONNECTING_DELAYS_MAX: u32 = 9;
+const RECONNECTING_DELAY_FACTOR: u32 = 9;
 
 /// The nodes whose reports may be missing, each with the time of the last contact before.
 pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
@@ -122,8 +122,7 @@ impl Liveness {
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
-        let queueing_delay = Latency::queueing_delay_for(view.node_count());
-        let failover_delay = self.failover_delay(period, queueing_delay, now);
+        let grace_period = self.grace_period(view, period, now);
         let new_nodes = view.unready_nodes().filter(|node| is_new(node));
         self.admitted_at =
             new_nodes.map(|node| (node.id, *self.admitted_at.get(&node.id).unwrap_or(&now))).collect();
@@ -136,7 +135,7 @@ impl Liveness {
             self.nodes_without_heartbeat(view, period, now).chain(unready).collect();
         let changed_nodes = candidates.into_iter().filter_map(|id| view.node(id)).filter_map(|node| {
             let failover_timeout = period * MISSED_HEARTBEATS_MAX_FAILOVER
-                + failover_delay
+                + grace_period
                 + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
             let is_failover = !self.last_heartbeats.contains_key(&node.id)
                 || silent_managers
@@ -147,7 +146,7 @@ impl Liveness {
                 true => failover_timeout,
                 false => {
                     period * MISSED_HEARTBEATS_MAX
-                        + queueing_delay
+                        + grace_period
                         + self.round_trip(node.id) * Latency::STALL_ROUND_TRIPS
                 }
             };
@@ -160,18 +159,21 @@ impl Liveness {
             .collect()
     }
 
-    /// Returns the further time for a failover in a large cluster. It is longer while many nodes are still returning: the
+    /// Returns the further time that nodes have in a large cluster. It is longer while many nodes are still returning: the
     /// others probably wait for busy managers, to whose load the replacement of their tasks would add.
-    fn failover_delay(&mut self, period: Duration, queueing_delay: Duration, now: Timestamp) -> Duration {
-        let has_reconnected = |silence: &&Range<Timestamp>| {
+    fn grace_period(&mut self, view: &View, period: Duration, now: Timestamp) -> Duration {
+        let queueing_delay = Latency::queueing_delay_for(view.node_count());
+        let has_reconnected = |(node, silence): &(&NodeId, &Range<Timestamp>)| {
+            let is_long_after = |time| silence.end.duration_since(time) > period * MISSED_HEARTBEATS_MAX;
             now < silence.end.plus(CATCH_UP_TIME)
-                && silence.end.duration_since(silence.start) > period * MISSED_HEARTBEATS_MAX
+                && is_long_after(silence.start.max(self.leader_since))
+                && view.node(**node).is_some_and(|node| is_long_after(node.meta.created_at))
         };
-        if self.recent_silences.values().filter(has_reconnected).count() >= RECONNECTING_NODES_MIN {
+        if self.recent_silences.iter().filter(has_reconnected).count() >= RECONNECTING_NODES_MIN {
             self.reconnecting_at = Some(now);
         }
         let is_reconnecting = self.reconnecting_at.is_some_and(|time| now < time.plus(queueing_delay * 2));
-        if is_reconnecting { queueing_delay * RECONNECTING_DELAYS_MAX } else { queueing_delay }
+        if is_reconnecting { queueing_delay * RECONNECTING_DELAY_FACTOR } else { queueing_delay }
     }
 
     /// Returns the period to expect from agents. A shortened one applies only after agents have had the time to learn
@@ -329,10 +331,11 @@ mod tests {
         let nodes: String = (0..2000).map(|number| format!("node n{number}\n")).collect();
         let view = testkit::notation::parse(&nodes);
         let seconds_until_down = |returning_seconds: i64| {
-            let mut liveness = Liveness::new(Timestamp(0));
+            let start = view.nodes().next().unwrap().meta.created_at.0 + 1000 * SECOND;
+            let mut liveness = Liveness::new(Timestamp(start));
             (1..100).find(|&second| {
                 let (now, returned) =
-                    (Timestamp(second * SECOND), 20 * second.min(returning_seconds) as usize);
+                    (Timestamp(start + second * SECOND), 20 * second.min(returning_seconds) as usize);
                 view.node_ids().take(returned).for_each(|node| liveness.record_heartbeat(node, now));
                 !liveness.changes(&view, now).is_empty()
             })
