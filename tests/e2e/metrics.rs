@@ -13,7 +13,7 @@ use crate::support::{BackgroundProcess, CommandOutput, Lab, Service, eventually,
 const NAMES_OF_NODE_EXPORTER: &str = "node_memory_";
 
 fn deploy_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy")
+    Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../deploy")
 }
 
 /// Starts Prometheus on a host with the provided configuration, but short intervals.

@@ -32,7 +32,9 @@ fn each_name_leads_to_its_entry() {
 
 #[test]
 fn reference_page_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/labels.md");
+    // Read at run time, because clones that share a target directory share this program.
+    let path =
+        Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../../docs/reference/labels.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (introduction, tables) = page.split_once(MARKER).unwrap();
 
