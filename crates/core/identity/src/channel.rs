@@ -31,13 +31,13 @@ const SMALL_WINDOW_BYTES: u32 = 128 * 1024;
 pub(crate) const RAFT_SERVER_NAME: &str = "raft.drover";
 
 #[derive(Clone, Copy)]
-struct Options {
+struct ChannelOptions {
     server_name: &'static str,
     window_bytes: u32,
     keep_alive: KeepAlive,
 }
 
-impl Options {
+impl ChannelOptions {
     const DEFAULT: Self =
         Self { server_name: "manager.drover", window_bytes: WINDOW_BYTES, keep_alive: KeepAlive::CLIENT };
 }
@@ -47,47 +47,55 @@ impl Options {
 /// It reconnects after a connection was lost, each time with the current identity. A manager that does not
 /// answer keep-alive pings is detected within four seconds in a LAN.
 pub fn channel(address: &str, tls: &Tls) -> Channel {
-    open_to_manager(address, tls, Options::DEFAULT)
+    open_to_manager(address, tls, ChannelOptions::DEFAULT)
 }
 
 /// Returns a channel like [`channel`] that the other manager serves on its [runtime for Raft](crate::ServerOptions).
 pub fn raft_channel(address: &str, tls: &Tls) -> Channel {
-    open_to_manager(address, tls, Options { server_name: RAFT_SERVER_NAME, ..Options::DEFAULT })
+    open_to_manager(address, tls, ChannelOptions { server_name: RAFT_SERVER_NAME, ..ChannelOptions::DEFAULT })
 }
 
 /// Returns a channel like [`channel`] for a session with heartbeats. In a large cluster, pings are sent together with those.
 pub fn session_channel(address: &str, tls: &Tls) -> Channel {
-    open_to_manager(address, tls, Options { keep_alive: KeepAlive::SESSION, ..Options::DEFAULT })
+    open_to_manager(
+        address,
+        tls,
+        ChannelOptions { keep_alive: KeepAlive::SESSION, ..ChannelOptions::DEFAULT },
+    )
 }
 
 /// Returns a channel like [`channel`], but with a small flow control window: for responses that may not be
 /// read for a long time, so that less data is buffered here.
 pub fn small_window_channel(address: &str, tls: &Tls) -> Channel {
-    open_to_manager(address, tls, Options { window_bytes: SMALL_WINDOW_BYTES, ..Options::DEFAULT })
+    open_to_manager(
+        address,
+        tls,
+        ChannelOptions { window_bytes: SMALL_WINDOW_BYTES, ..ChannelOptions::DEFAULT },
+    )
 }
 
 /// Returns a channel like [`channel`] that sends a ping only after 30 seconds of silence: for sessions that detect the
 /// failure of the manager themselves.
 pub fn long_keep_alive_channel(address: &str, tls: &Tls) -> Channel {
-    open_to_manager(address, tls, Options { keep_alive: KeepAlive::LONG, ..Options::DEFAULT })
+    open_to_manager(address, tls, ChannelOptions { keep_alive: KeepAlive::LONG, ..ChannelOptions::DEFAULT })
 }
 
 /// Returns a channel like [`channel`] to the node with this id, which need not be a manager.
 pub fn node_channel(address: &str, node_id: &str, tls: &Tls) -> Channel {
-    open(address, tls.node_client_config(node_id), tls.latency().clone(), Options::DEFAULT)
+    open(address, tls.node_client_config(node_id), tls.latency().clone(), ChannelOptions::DEFAULT)
 }
 
 /// Returns a channel with this TLS configuration.
 pub(crate) fn connect_with(address: &str, config: Arc<ClientConfig>) -> Channel {
-    open(address, config, Latency::default(), Options::DEFAULT)
+    open(address, config, Latency::default(), ChannelOptions::DEFAULT)
 }
 
-fn open_to_manager(address: &str, tls: &Tls, options: Options) -> Channel {
+fn open_to_manager(address: &str, tls: &Tls, options: ChannelOptions) -> Channel {
     open(tls.destination(address), tls.client_config(), tls.latency().clone(), options)
 }
 
-fn open(address: &str, config: Arc<ClientConfig>, latency: Latency, options: Options) -> Channel {
-    let Options { window_bytes, keep_alive, .. } = options;
+fn open(address: &str, config: Arc<ClientConfig>, latency: Latency, options: ChannelOptions) -> Channel {
+    let ChannelOptions { window_bytes, keep_alive, .. } = options;
     let address: Arc<str> = address.into();
     let connector = tower::service_fn(move |_: Uri| {
         let (address, config, latency) = (address.clone(), config.clone(), latency.clone());
@@ -111,7 +119,7 @@ async fn connect(
     address: &str,
     config: Arc<ClientConfig>,
     latency: Latency,
-    Options { server_name, keep_alive, .. }: Options,
+    ChannelOptions { server_name, keep_alive, .. }: ChannelOptions,
 ) -> io::Result<MonitoredStream> {
     let start = Instant::now();
     let no_answer = |limit: Duration| {

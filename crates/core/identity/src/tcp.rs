@@ -39,9 +39,7 @@ impl Stream for Socket {
     }
 
     fn is_unreachable(&self) -> bool {
-        getsockopt(&self.stream, TcpInfo).is_ok_and(|[first, ..]| {
-            first.to_ne_bytes()[std::mem::offset_of!(libc::tcp_info, tcpi_retransmits)] > 1
-        })
+        getsockopt(&self.stream, TcpInfo).is_ok_and(has_repeated_retransmissions)
     }
 
     fn move_to_current_runtime(&mut self) -> io::Result<()> {
@@ -52,6 +50,11 @@ impl Stream for Socket {
 
 /// The fields of `struct tcp_info` up to `tcpi_rtt`, which all kernels have.
 type TcpInfoPrefix = [u32; std::mem::offset_of!(libc::tcp_info, tcpi_rtt) / 4 + 1];
+
+/// Returns `true` if the oldest unacknowledged segment was retransmitted more than once. A single loss is normal.
+fn has_repeated_retransmissions([first, ..]: TcpInfoPrefix) -> bool {
+    first.to_ne_bytes()[std::mem::offset_of!(libc::tcp_info, tcpi_retransmits)] > 1
+}
 
 #[derive(Clone, Copy)]
 struct TcpInfo;
@@ -116,5 +119,22 @@ pub mod simulation {
         fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>>;
 
         async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>>;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn host_is_unreachable_from_the_second_retransmission() {
+        let is_unreachable = |retransmits| {
+            let mut fields = TcpInfoPrefix::default();
+            // `tcpi_state`, `tcpi_ca_state`, `tcpi_retransmits` and `tcpi_probes`.
+            fields[0] = u32::from_ne_bytes([1, 4, retransmits, 9]);
+            has_repeated_retransmissions(fields)
+        };
+
+        assert_eq!([0, 1, 2, 15].map(is_unreachable), [false, false, true, true]);
     }
 }

@@ -24,6 +24,7 @@ use crate::*;
 
 mod access;
 mod keep_alive;
+mod keep_alive_timing;
 mod rotation;
 mod users;
 

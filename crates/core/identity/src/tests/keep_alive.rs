@@ -55,13 +55,17 @@ async fn busy_manager_is_given_up_only_after_the_queueing_delay() {
 
 #[tokio::test]
 async fn ping_that_waits_precedes_the_next_call() {
+    let (start, call_delay) = (Instant::now(), Duration::from_secs(3));
     let (client, mut stream) = call_busy_manager(Duration::ZERO).await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
-    // The ping is due in an earlier turn of the runtime than the call, even after a stall.
-    tokio::time::sleep(Duration::from_millis(10)).await;
-
-    start_call(client);
+    tokio::spawn(async move {
+        tokio::time::sleep(call_delay).await;
+        // The ping is due in an earlier turn of the runtime than the call, even after a stall.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        start_call(client);
+    });
 
     while !is_ping(&read_frame(&mut stream).await.unwrap()) {}
+
+    assert!(start.elapsed() >= call_delay, "the ping was sent on its own after {:?}", start.elapsed());
     assert_eq!(read_frame(&mut stream).await.unwrap()[3], HEADERS_FRAME);
 }
