@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use model::ServiceId;
+
 use crate::table::RowDifference;
 use crate::{Key, Object, View};
 
@@ -63,6 +65,13 @@ pub fn named_object_differences(before: &View, after: &View) -> Vec<Difference> 
     collect(before.networks.differences(&after.networks), &mut found);
     collect(before.secrets.differences(&after.secrets), &mut found);
     found
+}
+
+/// Returns the services that were added, changed or removed.
+pub fn changed_services<'a>(before: &'a View, after: &'a View) -> impl Iterator<Item = ServiceId> + 'a {
+    use RowDifference::{Added, Changed, Removed};
+    let differences = before.services.differences(&after.services);
+    differences.map(|(Added(service) | Removed(service) | Changed { after: service, .. })| service.id)
 }
 
 fn collect<'a, V: 'a>(

@@ -40,7 +40,7 @@ mod wakeups;
 mod samples;
 
 pub use change::{Change, Conflict};
-pub use diff::{Difference, differences, named_object_differences};
+pub use diff::{Difference, changed_services, differences, named_object_differences};
 pub use draft::Draft;
 pub use env::Env;
 pub use feature::{Feature, UpgradeRequired};

@@ -1,46 +1,43 @@
 //! The table of secrets and configs.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Secret, SecretId, Version};
 
-use crate::table::{RowDifference, Table};
+use crate::table::{Map, RowDifference, Table};
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Secrets {
-    by_id: Table<SecretId, Secret>,
-    /// The same rows, for comparisons. Ids are random, so that each write changes another path of `by_id`. Here recent
-    /// writes are adjacent.
+    /// Ids are random, so that each write copies another leaf. A leaf with rows would change the reference count of each.
+    versions: Map<SecretId, Version>,
+    /// Recent writes are adjacent, which makes them cheap to insert and to compare.
     by_version: Table<(Version, SecretId), Secret>,
 }
 
 impl Secrets {
     pub(crate) fn get(&self, id: &SecretId) -> Option<&Arc<Secret>> {
-        self.by_id.get(id)
+        self.by_version.get(&(*self.versions.get(id)?, *id))
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.by_id.len()
+        self.versions.len()
     }
 
     /// Returns the rows, ordered by id.
     pub(crate) fn rows(&self) -> impl Iterator<Item = &Arc<Secret>> {
-        self.by_id.rows()
+        self.versions.iter().filter_map(|(id, version)| self.by_version.get(&(*version, *id)))
     }
 
     pub(crate) fn insert(&mut self, id: SecretId, secret: Arc<Secret>) -> Option<Arc<Secret>> {
-        let before = self.by_id.insert(id, Arc::clone(&secret));
-        if let Some(before) = &before {
-            self.by_version.remove(&(before.meta.version, id));
-        }
+        let replaced = self.versions.insert(id, secret.meta.version);
+        let before = replaced.and_then(|version| self.by_version.remove(&(version, id)));
         self.by_version.insert((secret.meta.version, id), secret);
         before
     }
 
     pub(crate) fn remove(&mut self, id: &SecretId) -> Option<Arc<Secret>> {
-        let before = self.by_id.remove(id)?;
-        self.by_version.remove(&(before.meta.version, *id))
+        let version = self.versions.remove(id)?;
+        self.by_version.remove(&(version, *id))
     }
 
     /// Returns the rows that differ, ordered by id.
@@ -49,18 +46,23 @@ impl Secrets {
         after: &'a Self,
     ) -> impl Iterator<Item = RowDifference<'a, Secret>> {
         use RowDifference::{Added, Changed, Removed};
-        let mut by_id = BTreeMap::new();
+        let mut found = Vec::new();
         for difference in self.by_version.differences(&after.by_version) {
             let (Added(row) | Removed(row) | Changed { after: row, .. }) = difference;
-            let merged = match (by_id.remove(&row.id), difference) {
-                (Some(Removed(before)), Added(after)) | (Some(Added(after)), Removed(before)) => {
+            found.push((row.id, difference));
+        }
+        found.sort_unstable_by_key(|(id, _)| *id);
+        let mut found = found.into_iter().peekable();
+        std::iter::from_fn(move || {
+            let (id, difference) = found.next()?;
+            // A row with another version appears under both of its keys.
+            Some(match (difference, found.next_if(|(next, _)| *next == id)) {
+                (Removed(before), Some((_, Added(after)))) | (Added(after), Some((_, Removed(before)))) => {
                     Changed { before, after }
                 }
-                (_, difference) => difference,
-            };
-            by_id.insert(row.id, merged);
-        }
-        by_id.into_values()
+                (difference, _) => difference,
+            })
+        })
     }
 }
 
@@ -81,18 +83,26 @@ mod tests {
 
     proptest! {
         #[test]
-        fn differences_equal_those_by_id(writes in prop::collection::vec((0..8u128, 0..4u64, 0..3usize), 40)) {
+        fn secrets_equal_a_table_by_id(writes in prop::collection::vec((0..8u128, 0..4u64, 0..3usize), 40)) {
             let (mut before, mut after) = (Secrets::default(), Secrets::default());
+            let mut table = Table::<SecretId, Secret>::default();
+            let mut table_before = table.clone();
             for (count, (id, version, kind)) in writes.into_iter().enumerate() {
                 let (id, meta) = (SecretId::from_bits(id), Meta { version: Version(version), ..Meta::default() });
-                match SecretKind::ALL.get(kind) {
-                    Some(&kind) => after.insert(id, Arc::new(Secret { id, meta, kind, spec: SecretSpec::default() })),
-                    None => after.remove(&id),
+                let (replaced, expected) = match SecretKind::ALL.get(kind) {
+                    Some(&kind) => {
+                        let secret = Arc::new(Secret { id, meta, kind, spec: SecretSpec::default() });
+                        (after.insert(id, Arc::clone(&secret)), table.insert(id, secret))
+                    }
+                    None => (after.remove(&id), table.remove(&id)),
                 };
 
-                prop_assert!(before.differences(&after).map(sides).eq(before.by_id.differences(&after.by_id).map(sides)));
+                prop_assert_eq!(replaced, expected);
+                prop_assert_eq!((after.get(&id), after.len()), (table.get(&id), table.len()));
+                prop_assert!(after.rows().eq(table.rows()));
+                prop_assert!(before.differences(&after).map(sides).eq(table_before.differences(&table).map(sides)));
                 if count % 10 == 0 {
-                    before = after.clone();
+                    (before, table_before) = (after.clone(), table.clone());
                 }
             }
         }

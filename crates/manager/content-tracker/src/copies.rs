@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use image_reference::{Digest, Reference};
 use model::{Availability, MountKind, Node, NodeId, NodeState, Service, ServiceId, ServiceSpec};
-use store::{Key, View};
+use store::View;
 
 use crate::tracker::Tracker;
 
@@ -44,9 +44,7 @@ impl AnnouncedCopies {
     /// Plans copies, and returns those to announce.
     pub(crate) fn update(&mut self, view: &View, tracker: &Tracker, scope: Scope) -> Vec<ImageCopy> {
         let previous = std::mem::replace(&mut self.view, view.clone());
-        let written = store::named_object_differences(&previous, view).into_iter();
-        let mut ids: BTreeSet<ServiceId> =
-            written.filter_map(|it| if let Key::Service(id) = it.key() { Some(id) } else { None }).collect();
+        let mut ids: BTreeSet<ServiceId> = store::changed_services(&previous, view).collect();
         if let Scope::All = scope {
             ids.extend(view.services().map(|service| service.id));
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::{Revision, RevisionAction, RevisionOutcome, ServiceId, Timestamp};
-use store::{Change, Draft, Env, Key, ServiceExtent, Touched, View, named_object_differences};
+use store::{Change, Draft, Env, ServiceExtent, Touched, View, changed_services};
 
 use crate::recording::{Author, Recorder, discard};
 use crate::{history, outcome, retention};
@@ -32,9 +32,7 @@ fn affected_services(draft: &Draft, touched: &Touched) -> BTreeSet<ServiceId> {
     let Touched::Only { services, .. } = touched else {
         return draft.view().services().map(|service| service.id).collect();
     };
-    let written = named_object_differences(draft.base(), draft.view()).into_iter();
-    let written = written.filter_map(|it| if let Key::Service(id) = it.key() { Some(id) } else { None });
-    written.chain(services.keys().copied()).collect()
+    changed_services(draft.base(), draft.view()).chain(services.keys().copied()).collect()
 }
 
 fn automatic_rollback(view: &View, id: ServiceId, now: Timestamp) -> Option<Vec<Change>> {
