@@ -1,5 +1,7 @@
 //! The search for fields without effect: a body is compared with the rules, and with its decoded form.
 
+use std::borrow::Cow;
+
 use engine_json::ApiVersion;
 use serde_json::Value;
 
@@ -38,33 +40,33 @@ pub fn shorten(name: &str) -> String {
     name.chars().take(NAME_CHARS_MAX).flat_map(char::escape_default).collect()
 }
 
-struct Comparison {
+struct Comparison<'a> {
     rules: &'static [&'static [Rule]],
     /// The reason for fields that are lost.
     missing: &'static str,
-    path: Vec<String>,
+    path: Vec<Cow<'a, str>>,
     found: Vec<IgnoredField>,
 }
 
-impl Comparison {
-    fn compare(&mut self, sent: &Value, kept: &Value) {
+impl<'a> Comparison<'a> {
+    fn compare(&mut self, sent: &'a Value, kept: &Value) {
         match sent {
             Value::Object(fields) => {
                 for (name, value) in fields {
-                    self.compare_child(name.clone(), value, field(kept, name));
+                    self.compare_child(Cow::Borrowed(name.as_str()), value, field(kept, name));
                 }
             }
             Value::Array(items) => {
                 // Plain items belong to their list.
                 for (index, item) in items.iter().enumerate().filter(|(_, item)| item.is_object()) {
-                    self.compare_child(index.to_string(), item, kept.get(index));
+                    self.compare_child(Cow::Owned(index.to_string()), item, kept.get(index));
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
         }
     }
 
-    fn compare_child(&mut self, name: String, sent: &Value, kept: Option<&Value>) {
+    fn compare_child(&mut self, name: Cow<'a, str>, sent: &'a Value, kept: Option<&Value>) {
         if is_zero(sent) {
             return;
         }
@@ -109,7 +111,7 @@ fn is_zero(value: &Value) -> bool {
 }
 
 /// Returns `true` if a path matches the pattern of a [`Rule`].
-fn ends_with(path: &[String], pattern: &str) -> bool {
+fn ends_with(path: &[Cow<'_, str>], pattern: &str) -> bool {
     let mut names = path.iter().rev();
     pattern.rsplit('.').all(|expected| match (expected, names.next()) {
         ("$", name) => name.is_none(),

@@ -1,5 +1,6 @@
 //! Extractors of requests: path, query parameters, bodies and credentials.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -255,9 +256,9 @@ pub async fn read_json_body(body: Body) -> Result<Bytes, ApiError> {
     Ok(body.to_bytes())
 }
 
-fn content_type(headers: &HeaderMap) -> String {
+fn content_type(headers: &HeaderMap) -> Cow<'_, str> {
     let value = headers.get(header::CONTENT_TYPE).map(|value| String::from_utf8_lossy(value.as_bytes()));
-    value.unwrap_or_default().into_owned()
+    value.unwrap_or_default()
 }
 
 fn is_json(content_type: &str) -> bool {

@@ -158,7 +158,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
     let object = segments.iter().filter_map(value).collect::<Vec<_>>().join("/");
     let in_query = object_in_query(route.pattern, uri);
     let separator = if object.is_empty() || in_query.is_empty() { "" } else { " " };
-    (action, format!("{object}{separator}{in_query}"))
+    (action, object + separator + in_query.as_str())
 }
 
 /// Returns the images or the container of the routes that have them in their query.
@@ -186,15 +186,16 @@ pub(crate) async fn record(
     handle: impl AsyncFnOnce(Request) -> Response,
 ) -> Response {
     let (method, uri, time) = (request.method().clone(), request.uri().clone(), Time::now());
-    let latest_view = || backend.control().map(|control| control.view());
+    // Views are borrowed, since a clone changes the reference count of every table and index.
+    let subscribe = || backend.control().map(|control| control.proposer().views());
     let new_record = || {
         let ((action, object), (mut user, mut source)) = (describe(&method, route, &uri), client.describe());
         // Such a client may run as any user, and must not displace the records of that one.
         if access == Access::ReadOnly {
             (user, source) = (READ_ONLY_USER.to_owned(), format!("{source} of {user}"));
         }
-        let view = if object.is_empty() { None } else { latest_view() };
-        let name = view.and_then(|view| find_name(&view, &action, &object)).unwrap_or_default();
+        let views = if object.is_empty() { None } else { subscribe() };
+        let name = views.and_then(|views| find_name(&views.borrow(), &action, &object)).unwrap_or_default();
         AuditRecord { time, user, source, action, object, name, ..AuditRecord::default() }
     };
     let started = route.filter(|route| route.permission.is_recorded()).map(|_| new_record());
@@ -205,8 +206,9 @@ pub(crate) async fn record(
     record.status = response.status().as_u16();
     let response = add_result(&mut record, response).await;
     if response.status().is_success()
-        && let Some(view) = latest_view()
+        && let Some(views) = subscribe()
     {
+        let view = views.borrow();
         if response.status() == StatusCode::CREATED {
             record.name = find_name(&view, &record.action, &record.object).unwrap_or_default();
         }
