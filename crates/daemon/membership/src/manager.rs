@@ -68,15 +68,14 @@ impl Manager {
     pub async fn start(options: ManagerOptions<'_>) -> Result<Self, NodeError> {
         // A simulation has only one thread.
         let is_blocking = options.state_dir.file_system().is_blocking();
-        let runtime =
-            is_blocking.then(consensus::transport_runtime).transpose().map_err(NodeError::StartLog)?;
+        let runtime = is_blocking.then(consensus::raft_runtime).transpose().map_err(NodeError::StartLog)?;
         let config = consensus::Config {
             dir: options.state_dir.log_dir(options.record),
             key_store: options.state_dir.key_store().clone(),
             raft_id: raft_id(options.node, options.record),
             node_id: options.node.to_string(),
             address: options.record.addresses.advertise.to_string(),
-            transport_runtime: runtime.clone(),
+            raft_runtime: runtime.clone(),
             ..consensus::Config::default()
         };
         let has_joined = consensus::has_joined(options.state_dir.file_system(), &config.dir)?;

@@ -46,8 +46,8 @@ pub struct Config {
     pub leader_timeout: Duration,
     /// The total time limit of `Start::Join`.
     pub join_timeout: Duration,
-    /// The runtime that sends Raft messages, such as [`transport_runtime`](crate::transport_runtime()); by default the current one.
-    pub transport_runtime: Option<tokio::runtime::Handle>,
+    /// The runtime that sends Raft messages, such as [`raft_runtime`](crate::raft_runtime()); by default the current one.
+    pub raft_runtime: Option<tokio::runtime::Handle>,
 }
 
 impl Default for Config {
@@ -73,7 +73,7 @@ impl Default for Config {
             propose_timeout: Duration::from_secs(20),
             leader_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(30),
-            transport_runtime: None,
+            raft_runtime: None,
         }
     }
 }

@@ -98,7 +98,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
             force_removed: Mutex::default(),
             proposals: Mutex::new(Batcher::new()),
         });
-        let runtime = config.transport_runtime.clone().unwrap_or_else(tokio::runtime::Handle::current);
+        let runtime = config.raft_runtime.clone().unwrap_or_else(tokio::runtime::Handle::current);
         let outgoing = Transport::new(
             runtime,
             tls.clone(),

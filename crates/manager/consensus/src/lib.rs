@@ -36,6 +36,7 @@ mod log_clock;
 mod member;
 mod proposer;
 mod raft_logger;
+mod raft_runtime;
 mod replica;
 mod runner;
 mod service;
@@ -45,7 +46,6 @@ mod state_machine;
 mod status;
 mod throttle;
 mod transport;
-mod transport_runtime;
 
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
@@ -61,9 +61,9 @@ pub use leave::leave;
 pub use log_clock::LogClock;
 pub use member::{Member, MemberRole, raft_id};
 pub use proposer::{PROPOSAL_DURATION, Proposer, UpdateError};
+pub use raft_runtime::raft_runtime;
 pub use replica::{Applied, ReplicaError};
 pub use service::Service;
 pub use start::has_joined;
 pub use state_machine::{SnapshotPolicy, StateMachine};
 pub use status::{Role, Status, StopReason};
-pub use transport_runtime::transport_runtime;

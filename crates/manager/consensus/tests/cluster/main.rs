@@ -179,7 +179,7 @@ async fn large_entry_reaches_followers() {
 async fn entries_are_replicated_while_the_main_runtime_is_blocked() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
-        config.transport_runtime = Some(consensus::transport_runtime().unwrap());
+        config.raft_runtime = Some(consensus::raft_runtime().unwrap());
         // An election would need new connections, which the main runtime accepts.
         (config.election_ticks, config.election_ticks_max) = (100_000, 100_001);
     };

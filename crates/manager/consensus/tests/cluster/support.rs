@@ -133,7 +133,7 @@ impl Hosts {
         let mut config = Config { dir: self.dir(raft_id), raft_id, node_id, address, ..Config::default() };
         (self.configure)(&mut config);
         let options =
-            identity::ServerOptions { raft_runtime: config.transport_runtime.clone(), ..Default::default() };
+            identity::ServerOptions { raft_runtime: config.raft_runtime.clone(), ..Default::default() };
         let raft = Raft::start(config, Journal::default(), start, tls.clone()).await?;
         let (stop, stopped) = oneshot::channel();
         let routes = Routes::new(raft.service());

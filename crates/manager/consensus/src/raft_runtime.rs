@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use crate::error::StartError;
 
 /// Returns the runtime, whose thread starts with the first call and ends with the process.
-pub fn transport_runtime() -> Result<Handle, StartError> {
+pub fn raft_runtime() -> Result<Handle, StartError> {
     static RUNTIME: Mutex<Option<Runtime>> = Mutex::new(None);
     let mut runtime = RUNTIME.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(runtime) = &*runtime {
