@@ -1,6 +1,10 @@
-//! A few seeds. The crate `simulation` runs many, and the mutants.
+//! A few seeds. The crate `simulation` runs many, and the mutants. A single host tests when snapshots are due.
 
+use super::history::encode_write;
+use super::host::{Command, DiskFullAction, Host, Output};
 use super::*;
+use crate::config::{Config, Start};
+use crate::replica::CapturedState;
 
 #[test]
 fn invariants_hold_under_all_kinds_of_faults() {
@@ -32,4 +36,32 @@ fn log_that_is_not_synced_is_detected() {
     mutant::activate("log-not-synced");
 
     assert!((0..40).any(|seed| run(seed).is_err()));
+}
+
+/// Writes entries of 10 kB until a snapshot is due, and returns their number. The snapshot is reported to have this size.
+fn write_until_snapshot(host: &mut Host, size_bytes: usize) -> u64 {
+    for count in 1..100 {
+        let mut outputs = Vec::new();
+        host.process.as_mut().unwrap().queue.push(Command::Propose(count, encode_write(count, 10_000)));
+        assert!(host.round(DiskFullAction::ProcessIsStopped, &mut outputs).is_ok());
+        if let Some(Output::WriteSnapshot(CapturedState { meta, encode })) = outputs.pop() {
+            let process = host.process.as_mut().unwrap();
+            process.store.snapshot_store().write_snapshot(&meta, &encode()).unwrap();
+            process.queue.push(Command::SnapshotWritten { meta, size_bytes });
+            return count;
+        }
+    }
+    panic!("no snapshot was due");
+}
+
+#[test]
+fn snapshot_threshold_grows_with_the_previous_snapshot() {
+    let config = Config { snapshot_log_bytes: 25_000, segment_bytes: 1 << 16, ..Config::default() };
+    let mut host = Host::new(1, 0, &config, Start::Bootstrap);
+    assert!(host.start(0).is_ok());
+    write_until_snapshot(&mut host, 100);
+
+    let entries = [55_000, 95_000, 100, 100].map(|size_bytes| write_until_snapshot(&mut host, size_bytes));
+
+    assert_eq!(entries, [3, 6, 10, 3]);
 }
