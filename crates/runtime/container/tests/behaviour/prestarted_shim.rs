@@ -13,7 +13,7 @@ fn has_cgroups(host: &TestHost) -> bool {
 }
 
 /// Waits until the prestarted shim has begun to create cgroups, and returns its PID.
-fn prestarted_shim(host: &TestHost) -> i32 {
+pub(super) fn prestarted_shim(host: &TestHost) -> i32 {
     wait_until(|| has_cgroups(host));
     shims(host)[0]
 }

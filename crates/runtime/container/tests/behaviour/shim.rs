@@ -8,6 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::Pid;
 
+use super::prestarted_shim::prestarted_shim;
 use crate::host::{TestHost, config, wait_until};
 
 pub fn shim_is_executed_from_a_read_only_mount(host: &TestHost) {
@@ -32,6 +33,21 @@ pub fn containers_start_after_the_binary_was_replaced(host: &TestHost) {
     install();
     let config = Config { shim: vec![binary.clone().into(), "shim".into()], ..config(host.dir.path()) };
     *host.containers.borrow_mut() = host.runtime.block_on(Containers::open(config)).unwrap();
+    // Only the binary that this process runs is prestarted.
+    fs::remove_file(&binary).unwrap();
+    std::os::unix::fs::symlink(std::env::current_exe().unwrap(), &binary).unwrap();
+    host.define(&Spec { init: true, ..host.script("web", "echo runs; sleep 1000") });
+    let containers = host.handle();
+
+    let shim = host.runtime.block_on(containers.with_prestarted_shim("web", async {
+        let shim = prestarted_shim(host);
+        install();
+        containers.start("web").await.unwrap();
+        shim
+    }));
+    host.wait_for_log("web", "runs");
+    assert_eq!(host.shim_of("web"), shim);
+
     let output = |id: &str, init| host.output(&Spec { init, ..host.script(id, "echo runs") }).1;
     assert_eq!(output("before", true), "runs\n");
 
