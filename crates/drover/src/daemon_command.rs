@@ -65,6 +65,7 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
 
 /// Releases what only the start has needed, and later what peaks of load leave behind.
 async fn reduce_resident_memory() {
+    resident_memory::set_malloc_thresholds();
     while tokio::task::spawn_blocking(resident_memory::trim_heap).await.is_ok() {
         tokio::time::sleep(HEAP_TRIM_INTERVAL).await;
     }
