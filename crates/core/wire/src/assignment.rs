@@ -129,7 +129,7 @@ pub struct AssignedEndpoint {
     pub node: NodeId,
     /// Accepts new connections and requests; `false` while the task drains.
     pub serving: bool,
-    /// The name of the task's container; empty in the network of the routing mesh, which has no DNS names.
+    /// The name of the task's container; empty until it runs, and in the ingress network, which has no DNS names.
     pub name: String,
     /// The host name set by the service; empty if none.
     pub hostname: String,

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// The inverse of the sustained rate.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(1);
-/// The messages per session that the bucket holds. A new replica of a published service needs two.
+/// The messages per session that the bucket holds. A new replica of a published service needs up to two.
 const BURST_PER_SESSION: usize = 3;
 /// Bounds the delay of assignments and leases on a manager with thousands of sessions.
 const PAUSE_MAX: Duration = Duration::from_secs(2);

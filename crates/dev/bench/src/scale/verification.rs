@@ -66,7 +66,10 @@ fn compare(lab: &mut Lab) -> Result<()> {
 fn expected_endpoints(client: &mut EngineClient, node: &str) -> Result<BTreeSet<String>> {
     let is_running = |task: &&Value| task["Status"]["State"] == "running";
     // A replacement stays assigned if its node was lost too, but not yet marked down.
-    let has_endpoint = |task: &&Value| is_running(task) || task["Status"]["State"] == "assigned";
+    let has_endpoint = |task: &&Value| {
+        let is_ingress = task["NetworksAttachments"][0]["Network"]["Spec"]["Ingress"] == true;
+        is_running(task) || task["Status"]["State"] == "assigned" && !is_ingress
+    };
     let own_tasks: Vec<Value> = client.get(&format!("/tasks?filters={}", filter("node", node)))?;
     let published: Vec<Value> = client.get(&format!("/services?filters={}", filter("name", PUBLISHED)))?;
     let services = own_tasks.iter().filter(is_running).map(|task| &task["ServiceID"]);

@@ -156,8 +156,10 @@ impl Snapshot {
         let address = task.addresses.iter().find(|address| address.network == network)?.address;
         let host = task.node?;
         let status = EndpointStatus::of(task)?;
-        let on = view.network(network)?;
-        let spec = view.template(task.template_id()).filter(|_| !on.spec.ingress);
+        // All nodes get the endpoints of the ingress network, where only proxies open connections.
+        let on = view.network(network).filter(|on| status.is_running || !on.spec.ingress)?;
+        let has_names = status.is_running && !on.spec.ingress;
+        let spec = has_names.then(|| view.template(task.template_id())).flatten();
         let is_node_live = self.is_live(host);
         let serving = is_node_live
             && status.is_running

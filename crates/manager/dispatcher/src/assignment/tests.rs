@@ -262,9 +262,6 @@ fn only_running_tasks_desired_to_run_on_live_nodes_are_serving() {
         ("running", "", " serving"),
         ("running to-shutdown", "", ""),
         ("running to-remove", "", ""),
-        ("starting", "", ""),
-        ("ready to-ready", "", ""),
-        ("assigned", "", ""),
         ("running", "down", ""),
         ("running", "disconnected", " serving"),
     ];
@@ -277,6 +274,18 @@ fn only_running_tasks_desired_to_run_on_live_nodes_are_serving() {
             "b",
             &["net ingress", &format!("ingress 10.0.0.2→a{serving}"), "node a", "node b"],
         );
+    }
+}
+
+#[test]
+fn starting_task_has_an_endpoint_on_overlays_but_not_on_the_ingress_network() {
+    for task in ["assigned", "ready to-ready", "starting"] {
+        let cluster = format!(
+            "node a | node b | ingress subnet=10.0.0.0/24 vni=4096 | net back subnet=10.0.1.0/24 vni=4097 guest=10.0.1.5→b
+            web : 1→a {task} ip=ingress:10.0.0.2 ip=back:10.0.1.2"
+        );
+
+        check(&cluster, "b", &["net back 10.0.1.5→b", "net ingress", "back 10.0.1.2→a", "node a", "node b"]);
     }
 }
 
