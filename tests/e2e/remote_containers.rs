@@ -80,6 +80,11 @@ fn cluster_socket_covers_all_nodes(lab: &Lab) {
     prints("exec box echo inside", &["inside"]);
     lab.docker("w2", "run --detach --name box busybox sleep 1000").success();
     prints("stop box", &["container box exists on several nodes: w1 (", "use an id"]);
+    let task = lab.docker("m1", "inspect --format {{.Id}} shop_web.1").success();
+    let prefix = &task[..6];
+    let named = lab.docker("w2", &format!("create --name {prefix} busybox true")).success();
+    prints(&format!("inspect --format {{{{.Id}}}} {prefix}"), &[&named]);
+    lab.docker("w2", &format!("rm {named}")).success();
 
     for host in ["w1", "w2"] {
         lab.docker(host, "rm --force --volumes box").success();

@@ -35,7 +35,7 @@ use crate::request::Version;
 use crate::{ApiError, Status};
 use cluster::GetRequest;
 pub(crate) use location::find_task;
-use location::{Location, find_container};
+use location::{Location, find_container, is_short_prefix};
 
 /// The maximum number of exec processes whose node is remembered. Clients use them right after their creation.
 const EXECS_MAX: usize = 10_000;
@@ -158,7 +158,8 @@ impl Forwarder {
         let view = control.view();
         match self.access {
             Access::Cluster => match find_container(&view, name).filter(|_| !is_local) {
-                Some(location) => Ok(Some(location)),
+                Some(location) if !is_short_prefix(name, &location.container) => Ok(Some(location)),
+                Some(location) => Ok(self.find_on_all_nodes(&view, method, name).await?.or(Some(location))),
                 None => self.find_on_all_nodes(&view, method, name).await,
             },
             Access::Full | Access::ReadOnly | Access::Metrics | Access::User | Access::Forwarded

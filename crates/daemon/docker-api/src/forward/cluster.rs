@@ -135,8 +135,8 @@ impl Forwarder {
         self.send(node, request).await
     }
 
-    /// Finds the only container with a name on any node. A change is refused if a node that does not answer could have
-    /// another one.
+    /// Finds the only container with a name on any node, or else with that id prefix. A change is refused if a node that does
+    /// not answer could have another one.
     pub(super) async fn find_on_all_nodes(
         &self,
         view: &View,
@@ -148,20 +148,23 @@ impl Forwarder {
             GetRequest { uri: uri.map_err(|_invalid| ApiError::bad_request("invalid name"))?, version: None };
         let answers = self.ask_nodes(view, &request).await;
         let silent = answers.iter().find(|(_, result)| result.is_err()).map(|(node, _)| node.clone());
-        let mut found: Vec<(String, String)> = answers
+        let (named, others): (Vec<_>, Vec<_>) = answers
             .into_iter()
             .filter_map(|(node, result)| {
                 let (_, body) = result.ok().filter(|(parts, _)| parts.status.is_success())?;
                 let container: Value = serde_json::from_slice(&body).ok()?;
-                Some((node, container["Id"].as_str()?.to_owned()))
+                let has_name = container["Name"].as_str().and_then(|it| it.strip_prefix('/')) == Some(name);
+                Some((node, container["Id"].as_str()?.to_owned(), has_name))
             })
-            .collect();
+            .partition(|(.., has_name)| *has_name);
+        let mut found = if named.is_empty() { others } else { named };
         found.sort_unstable();
         match found.as_slice() {
             [] => Ok(None),
-            [(node, container)] => {
+            [(node, container, _)] => {
+                let is_id = name.len() >= format::SHORT_ID_LENGTH && container.starts_with(name);
                 let is_change = !matches!(*method, Method::GET | Method::HEAD);
-                if let Some(silent) = silent.filter(|_| is_change && !container.starts_with(name)) {
+                if let Some(silent) = silent.filter(|_| is_change && !is_id) {
                     let message = format!(
                         "node {silent} does not answer, and may have another container {name}: use the id of the one \
                          on node {node}, {}",
@@ -174,8 +177,10 @@ impl Forwarder {
                 Ok(node.map(|node| Location { node, container: container.clone() }))
             }
             several => {
-                let list: Vec<String> =
-                    several.iter().map(|(node, id)| format!("{node} ({})", format::short_id(id))).collect();
+                let list: Vec<String> = several
+                    .iter()
+                    .map(|(node, id, _)| format!("{node} ({})", format::short_id(id)))
+                    .collect();
                 let message =
                     format!("container {name} exists on several nodes: {}; use an id", list.join(", "));
                 Err(ApiError::new(Status::Conflict, message))

@@ -31,6 +31,11 @@ pub(crate) fn find_task<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Task>>
     find_by_name(view, name).or_else(|| find_by_id(view, name))
 }
 
+/// Returns `true` for an id prefix that may also be the name of another container, such as `db` or `cafe`.
+pub(crate) fn is_short_prefix(text: &str, id: &str) -> bool {
+    text.len() < format::SHORT_ID_LENGTH && id.starts_with(text)
+}
+
 fn find_by_name<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Task>> {
     let (service, last) = name.rsplit_once('.').unwrap_or(("", name));
     if let Some(task) = last.parse().ok().and_then(|id| view.task(id)) {
