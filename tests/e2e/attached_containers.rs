@@ -45,6 +45,66 @@ fn containers_join_networks_of_the_cluster() {
     lab.wait_until_clean();
 }
 
+#[test]
+fn network_names_take_precedence_over_id_prefixes() {
+    let lab = Lab::start("netprefix", 1, 1);
+    let [on_m1, on_w1] = ["m1", "w1"].map(|host| Client::both(&lab, host)[0]);
+    let id = on_w1.run("network create private").success();
+    let [attachable, not_attachable, removed, prefix] = [5, 13, 7, 8].map(|length| &id[..length]);
+    let overlay = on_m1.run(&format!("network create --driver overlay --attachable {attachable}")).success();
+    on_m1.run(&format!("network create --driver overlay {not_attachable}")).success();
+    on_w1.run(&format!("network create {removed}")).success();
+    on_w1.run(&format!("create --name stopped --network {removed} drover/whoami")).success();
+    on_w1.run(&format!("network rm {removed}")).success();
+
+    on_w1.run("start stopped").fails_with(&["not found"]);
+    on_w1
+        .run(&format!("create --network {not_attachable} drover/whoami"))
+        .fails_with(&["not manually attachable"]);
+    on_w1.run(&format!("create --name box --network {prefix} drover/whoami")).success();
+    for name in [attachable, not_attachable] {
+        on_w1.run(&format!("network rm {name}")).fails_with(&["not found"]);
+        on_w1.run(&format!("network disconnect {name} box")).fails_with(&["is not connected"]);
+    }
+    on_w1.run(&format!("network disconnect {prefix} box")).success();
+    on_w1.run(&format!("network connect {not_attachable} box")).fails_with(&["not manually attachable"]);
+    on_w1.run(&format!("network connect {attachable} box")).success();
+    let networks = "inspect --format '{{range $name, $_ := .NetworkSettings.Networks}}{{$name}}{{end}}' box";
+    assert_eq!(on_w1.run(networks).success(), attachable);
+    on_w1.run(&format!("network disconnect {} box", &overlay[..12])).success();
+    predefined_networks_have_id_prefixes(on_w1);
+    shared_prefix_is_ambiguous(on_m1, on_w1);
+
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    on_w1.run(&format!("network rm {prefix}")).fails_with(&["use a full ID"]);
+    on_w1.run(&format!("network rm {}", &id[..12])).success();
+}
+
+fn predefined_networks_have_id_prefixes(client: Client<'_>) {
+    let [bridge, host] = ["bridge", "host"]
+        .map(|name| client.run(&format!("network ls --quiet --filter name={name}")).success());
+    client.run(&format!("run --detach --name bridged --network {bridge} drover/whoami")).success();
+    client
+        .run("network inspect --format '{{range .Containers}}{{.Name}}{{end}}' bridge")
+        .prints(&["bridged"]);
+    client.run("rm --force bridged").success();
+    client.run(&format!("create --network {host} drover/whoami")).fails_with(&["network host: use its name"]);
+    // Their IDs have a common beginning.
+    client.run(&format!("create --network {} drover/whoami", &bridge[..8])).fails_with(&["is ambiguous"]);
+}
+
+fn shared_prefix_is_ambiguous(on_m1: Client<'_>, on_w1: Client<'_>) {
+    let local = on_w1.run("network ls --quiet --filter scope=local").success();
+    let mut overlays = (0..999).map(|number| {
+        on_m1.run(&format!("network create --driver overlay --attachable other-{number}")).success()
+    });
+    let overlay = overlays.find(|overlay| local.lines().any(|id| id[..1] == overlay[..1])).unwrap();
+
+    for command in ["create --network PREFIX drover/whoami", "network rm PREFIX"] {
+        on_w1.run(&command.replace("PREFIX", &overlay[..1])).fails_with(&["is ambiguous"]);
+    }
+}
+
 /// Runs a shell command in a container.
 fn exec_shell(client: Client<'_>, container: &str, line: &str) -> CommandOutput {
     client.lab.run(client.host, &[client.program, "exec", container, "sh", "-c", line])

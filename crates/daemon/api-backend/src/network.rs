@@ -17,6 +17,10 @@ pub trait Networks: Send + Sync + 'static {
     /// Returns the networks, including the predefined ones that every host has: `bridge`, `host` and `none`.
     fn networks(&self) -> Vec<NetworkInspect>;
 
+    /// Asks the managers for the name of the network with this id, name or id prefix;
+    /// [`Forbidden`](engine::ErrorKind::Forbidden) if it is not attachable.
+    async fn cluster_network_name(&self, reference: &str) -> Result<String, Error>;
+
     /// Creates a network. The name is unused, and not that of a predefined network.
     async fn create_network(&self, body: NetworkCreate) -> Result<NetworkCreated, Error>;
 
@@ -40,6 +44,10 @@ pub trait Networks: Send + Sync + 'static {
 impl Networks for engine::Engine {
     fn networks(&self) -> Vec<NetworkInspect> {
         self.network_service().list()
+    }
+
+    async fn cluster_network_name(&self, reference: &str) -> Result<String, Error> {
+        self.network_service().cluster_network_name(reference).await
     }
 
     async fn create_network(&self, body: NetworkCreate) -> Result<NetworkCreated, Error> {

@@ -16,7 +16,7 @@ use axum::response::{IntoResponse, Response};
 use engine_json::ApiVersion;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
-use http::{HeaderValue, Method, StatusCode, Uri, header};
+use http::{HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use model::UserRole;
@@ -315,10 +315,11 @@ async fn handle_request(mut request: Request, client: &Client, api: &Api) -> Res
         }
     };
     let headers = response.headers_mut();
-    headers.insert("api-version", API_VERSION.clone());
-    headers.insert("docker-experimental", HeaderValue::from_static("false"));
-    headers.insert("ostype", HeaderValue::from_static("linux"));
-    headers.insert("server", HeaderValue::from_static(SERVER));
+    headers.insert(const { HeaderName::from_static("api-version") }, API_VERSION.clone());
+    headers
+        .insert(const { HeaderName::from_static("docker-experimental") }, HeaderValue::from_static("false"));
+    headers.insert(const { HeaderName::from_static("ostype") }, HeaderValue::from_static("linux"));
+    headers.insert(header::SERVER, HeaderValue::from_static(SERVER));
     if is_ping {
         headers.insert("swarm", header_value(&routes::swarm_header(&api.backend.membership())));
     }

@@ -154,7 +154,13 @@ impl Engine {
         let overlays = entry.record().overlays.clone();
         let found =
             self.network_service().find_known_network(network, &EndpointSettings::default(), &overlays);
-        let network = found.map_err(|_| not_connected(&entry, network))?;
+        let network = match found {
+            Ok(network) => network,
+            Err(_) if overlays.iter().any(|overlay| overlay.id.starts_with(network)) => {
+                self.network_service().find_network(network).await?
+            }
+            Err(_) => return Err(not_connected(&entry, network)),
+        };
         self.run_to_completion(|engine| async move { engine.disconnect_inner(&entry, network).await }).await
     }
 

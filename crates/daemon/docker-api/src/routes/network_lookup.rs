@@ -1,13 +1,18 @@
 //! Lookup of networks by the client's reference, among those of this host and of the cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use engine::ErrorKind;
 use engine_json as json;
 use model::PredefinedNetwork;
 use store::View;
 
-use crate::ApiError;
 use crate::request::App;
+use crate::{ApiError, Status};
+
+/// The time after which a worker resolves a short id, as lists print it, without an answer of the managers.
+const SHORT_ID_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of a lookup.
 pub(super) enum FoundNetwork {
@@ -62,7 +67,7 @@ pub(super) async fn find(app: &App, text: &str, scope: &str) -> Result<FoundNetw
         let in_use = app.backend.networks_of_cluster().into_iter();
         candidates
             .extend(in_use.map(|network| Candidate::new(FoundNetwork::Cluster(None, Arc::new(network)))));
-        return select(candidates, text);
+        return select_on_worker(app, candidates, text).await;
     };
     let (view, error) = match control.linearizable_view().await {
         Ok(view) => (view, None),
@@ -102,6 +107,48 @@ impl Candidate {
     }
 }
 
+/// Selects among the networks that a worker knows. Managers are asked about an id prefix, since it may also be the name of
+/// another network, which takes precedence and is not found here.
+async fn select_on_worker(
+    app: &App,
+    candidates: Vec<Candidate>,
+    text: &str,
+) -> Result<FoundNetwork, ApiError> {
+    let is_prefix = candidates.iter().all(|candidate| candidate.name != text && candidate.id != text)
+        && candidates.iter().any(|candidate| candidate.id.starts_with(text));
+    let selected = select(candidates, text);
+    if !is_prefix {
+        return selected;
+    }
+    let is_short_id = text.len() >= format::SHORT_ID_LENGTH;
+    let answer = tokio::select! {
+        answer = app.engine.cluster_network_name(text) => answer,
+        () = tokio::time::sleep(SHORT_ID_TIMEOUT), if is_short_id => return selected,
+    };
+    let overlay =
+        if let Ok(FoundNetwork::Cluster(_, network)) = &selected { Some(&network.spec) } else { None };
+    match answer.as_ref().map_err(|error| (error.kind(), error)) {
+        Ok(name) if name.eq_ignore_ascii_case(text) => Err(not_found(text)),
+        Ok(name) if overlay.is_some_and(|overlay| overlay.name == *name) => selected,
+        Ok(_) | Err((ErrorKind::Invalid, _)) => selected
+            .and(Err(ApiError::bad_request(format!("network {text} is ambiguous: use a longer ID prefix")))),
+        Err((ErrorKind::NotFound, _)) => selected,
+        // Managers do not reveal which network is not attachable, so that it may be the selected one.
+        Err((ErrorKind::Forbidden, _)) if overlay.is_some_and(|overlay| !overlay.attachable) => selected,
+        Err((ErrorKind::Forbidden | ErrorKind::NotImplemented, _)) => Err(not_found(text)),
+        Err(_) if is_short_id => selected,
+        Err((_, error)) => {
+            let message =
+                format!("cannot tell whether {text} is the name of a network; use a full ID: {error}");
+            Err(ApiError::new(Status::Unavailable, message))
+        }
+    }
+}
+
+fn not_found(text: &str) -> ApiError {
+    ApiError::not_found(format!("network {text} not found"))
+}
+
 fn select(mut candidates: Vec<Candidate>, text: &str) -> Result<FoundNetwork, ApiError> {
     let index = candidates.iter().position(|candidate| candidate.id == text);
     let index = index.or_else(|| candidates.iter().position(|candidate| candidate.name == text));
@@ -110,7 +157,7 @@ fn select(mut candidates: Vec<Candidate>, text: &str) -> Result<FoundNetwork, Ap
     }
     candidates.retain(|candidate| !text.is_empty() && candidate.id.starts_with(text));
     match candidates.len() {
-        0 => Err(ApiError::not_found(format!("network {text} not found"))),
+        0 => Err(not_found(text)),
         1 => Ok(candidates.swap_remove(0).network),
         several => Err(ApiError::bad_request(format!(
             "network {text} is ambiguous ({several} matches found based on ID prefix)"

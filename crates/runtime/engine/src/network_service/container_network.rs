@@ -147,24 +147,48 @@ impl NetworkService {
         {
             return Ok(ContainerNetwork::cluster(overlay.clone()));
         }
-        let definition =
-            network_id.and_then(|id| self.local_networks.find(id)).or_else(|| self.local_networks.find(name));
+        // The name of a removed network may be a prefix of another one's ID.
+        let exact =
+            || self.local_networks.find(name).filter(|it| it.inspect.name == name || it.inspect.id == name);
+        let definition = network_id.and_then(|id| self.local_networks.find(id)).or_else(exact);
         definition.map(ContainerNetwork::local).ok_or_else(|| not_found(name))
     }
 
     /// Returns a network by a name or ID given by the user. The cluster is asked for networks unknown to this host.
     pub(crate) async fn find_network(&self, name: &str) -> Result<ContainerNetwork, Error> {
-        let local_match = self.find_known_network(name, &EndpointSettings::default(), &[]);
-        // A local match by ID prefix has lower priority than an exact match in the cluster.
-        if local_match.as_ref().is_ok_and(|network| network.name == name || network.id == name) {
-            return local_match;
+        if let Ok(network) = self.find_known_network(name, &EndpointSettings::default(), &[]) {
+            return Ok(network);
         }
-        match self.cluster_networks.find(name).await {
-            Ok(overlay) => Ok(ContainerNetwork::cluster(overlay)),
-            Err(error) if error.kind() == ErrorKind::NotFound => local_match,
-            Err(error) => local_match.map_err(|_| attach_error(name, error)),
+        let mut by_prefix = self.list();
+        by_prefix.retain(|network| !name.is_empty() && network.id.starts_with(name));
+        let error = match self.cluster_networks.find(name).await {
+            Ok(overlay) if !overlay.name.eq_ignore_ascii_case(name) && !by_prefix.is_empty() => {
+                return Err(ambiguous(name));
+            }
+            Ok(overlay) => return Ok(ContainerNetwork::cluster(overlay)),
+            Err(error) => error,
+        };
+        // Names take precedence over ID prefixes, even if their networks cannot be joined.
+        let is_prefix = error.kind() == ErrorKind::NotFound
+            || error.kind() == ErrorKind::Unavailable && name.len() >= format::SHORT_ID_LENGTH;
+        match by_prefix.as_slice() {
+            [network] if is_prefix && matches!(network.name.as_str(), "host" | "none") => {
+                Err(Error::invalid(format!("{name} is an ID of the network {}: use its name", network.name)))
+            }
+            [network] if is_prefix => self.find_known_network(&network.id, &EndpointSettings::default(), &[]),
+            [_, _, ..] if is_prefix => Err(ambiguous(name)),
+            _ => Err(attach_error(name, error)),
         }
     }
+
+    /// Asks the managers for the name of the attachable network with this ID, name or ID prefix.
+    pub async fn cluster_network_name(&self, reference: &str) -> Result<String, Error> {
+        Ok(self.cluster_networks.find(reference).await?.name)
+    }
+}
+
+fn ambiguous(prefix: &str) -> Error {
+    Error::invalid(format!("network {prefix} is ambiguous: use a longer ID prefix"))
 }
 
 fn not_found(name: &str) -> Error {

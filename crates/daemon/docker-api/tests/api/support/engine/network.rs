@@ -30,6 +30,10 @@ impl Networks for FakeEngine {
         predefined.into_iter().chain(created).collect()
     }
 
+    async fn cluster_network_name(&self, reference: &str) -> Result<String, Error> {
+        Err(Error::new(ErrorKind::NotFound, format!("network {reference} not found")))
+    }
+
     async fn create_network(&self, body: NetworkCreate) -> Result<NetworkCreated, Error> {
         let driver = if body.driver.is_empty() { "bridge" } else { &body.driver };
         if driver == "host" {
