@@ -109,8 +109,9 @@ impl SessionLoop {
                 if had_session {
                     self.disconnected_since.send_replace(Some(Instant::now()));
                     failures = 0;
-                    // The lost leader is tried last.
-                    next_manager = managers.iter().position(|it| *it == address).unwrap_or(next_manager);
+                    // The lost leader is tried last. The list may have changed during the session.
+                    next_manager =
+                        self.managers.borrow().iter().position(|it| *it == address).unwrap_or(next_manager);
                 }
             }
             if leader.is_none() || is_redirected {
