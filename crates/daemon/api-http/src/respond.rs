@@ -5,7 +5,7 @@ use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
 use engine_json::{ApiVersion, Progress};
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, TryStreamExt};
 use http::{StatusCode, header};
 use serde::Serialize;
 
@@ -52,8 +52,10 @@ pub fn stream(content_type: &'static str, bytes: impl Stream<Item = Bytes> + Sen
     typed(StatusCode::OK, content_type, Body::from_stream(bytes.map(Ok::<_, std::convert::Infallible>)))
 }
 
-/// Responds with 200, and streams an archive. An error aborts the response.
+/// Responds with 200, and streams an archive. An error aborts the response, and is logged since the client does not get it.
 pub fn archive(content_type: &'static str, bytes: ByteStream) -> Response {
+    let bytes = bytes
+        .inspect_err(|error| tracing::warn!(error = format::error_chain(error), "failed to send an archive"));
     typed(StatusCode::OK, content_type, Body::from_stream(bytes))
 }
 

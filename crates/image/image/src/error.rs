@@ -52,7 +52,7 @@ pub enum Error {
     )]
     PlatformMismatch { name: String, wanted: String, actual: String },
     /// The content of a layer does not match the image configuration.
-    #[error("layer {expected} of {name} unpacks to {actual}: the image is damaged; build or push it again")]
+    #[error("{name} unpacks to {actual} instead of {expected}: the image is damaged; build or push it again")]
     LayerDigestMismatch {
         name: String,
         /// The digest in the image configuration.

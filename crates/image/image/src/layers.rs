@@ -61,8 +61,10 @@ impl Layer {
             return Ok(());
         }
         let text = format!(
-            "layer {} cannot be reassembled with its digest: its files were modified, or it contains a path twice",
-            self.diff_id.short()
+            "layer {} cannot be reassembled with its digest: it contains a path twice, or its files were modified; \
+             in that case, {}",
+            self.diff_id.short(),
+            tar_split::REPAIR_ADVICE
         );
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
     }

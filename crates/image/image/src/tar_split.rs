@@ -20,6 +20,9 @@ use crate::unpack;
 
 const SEGMENT: u8 = 0;
 const FILE_CONTENT: u8 = 1;
+/// The remedy for modified files. While the layer is stored, new images share it.
+pub(crate) const REPAIR_ADVICE: &str =
+    "remove all images with this layer and the build cache, then pull, load or build them again";
 /// Limit for the size of a segment, so that a corrupt file cannot exhaust the memory.
 const SEGMENT_BYTES_MAX: usize = 8 << 20;
 
@@ -187,5 +190,8 @@ fn copy_content(root: &File, path: &OsStr, size: u64, out: &mut impl Write) -> i
 }
 
 fn corrupt() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the layer's files were modified after it was unpacked")
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("the layer's files were modified after it was unpacked; {REPAIR_ADVICE}"),
+    )
 }

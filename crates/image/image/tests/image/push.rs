@@ -207,4 +207,5 @@ async fn layer_whose_files_were_changed_is_not_pushed() {
     assert!(error.error_chain().contains("cannot be reassembled with its digest"), "{}", error.error_chain());
     let answer = registry.get_manifest("web", "1");
     assert!(serde_json::from_str::<Value>(&answer).unwrap()["errors"].is_array(), "{answer}");
+    assert!(error.error_chain().contains("remove all images with this layer"), "{}", error.error_chain());
 }
