@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
@@ -164,14 +164,17 @@ impl BlobStore {
     /// Stores a small blob.
     pub(crate) async fn write(&self, content: Bytes, lease: Lease) -> Result<Digest, BlobError> {
         let digest = Digest::of(&content);
-        if self.read(digest, lease).await?.is_none() {
+        let (stored, expected) = (self.read(digest, lease).await?, content.clone());
+        let is_intact =
+            run_blocking(move || stored.is_some_and(|(file, _)| has_content(file, &expected))).await;
+        if !is_intact {
             let upload = self.start_upload().await?;
             upload.append(content).await?.commit(digest, lease).await?;
         }
         Ok(digest)
     }
 
-    /// Makes a complete and verified upload a blob.
+    /// Makes a complete and verified upload a blob. It replaces a stored copy, which may be damaged.
     pub(crate) fn publish(
         &self,
         file: &File,
@@ -179,15 +182,16 @@ impl BlobStore {
         digest: Digest,
         lease: Lease,
     ) -> Result<(), BlobError> {
-        if self.read_blocking(digest, lease)?.is_some() {
-            return Ok(());
-        }
         file.sync_all().map_err(file_error("write", path))?;
         let target = self.blob_path(digest);
         let removal = self.lock_removal();
-        // Another upload may have been faster. Its content is the same, and its lease has to remain.
-        let is_leased = lease == Lease::Renew || self.lock_digests().contains(&digest);
-        let leased_at = if is_leased { SystemTime::now() } else { SystemTime::UNIX_EPOCH };
+        let leased_at = match lease {
+            Lease::Renew => SystemTime::now(),
+            // The lease of a stored copy has to remain.
+            Lease::None => if_present(fs::metadata(&target).and_then(|metadata| metadata.modified()))
+                .map_err(file_error("read", &target))?
+                .unwrap_or(SystemTime::UNIX_EPOCH),
+        };
         file.set_modified(leased_at).map_err(file_error("write", path))?;
         fs::rename(path, &target).map_err(file_error("write", &target))?;
         self.record_added(digest);
@@ -289,6 +293,11 @@ impl BlobStore {
         });
         Ok(if_present(removed).map_err(file_error("remove", &path))?.flatten())
     }
+}
+
+fn has_content(file: File, expected: &[u8]) -> bool {
+    let mut actual = Vec::new();
+    file.take(expected.len() as u64 + 1).read_to_end(&mut actual).is_ok() && actual == expected
 }
 
 fn read_digests(directory: &Path) -> Result<BTreeSet<Digest>, BlobError> {

@@ -45,6 +45,21 @@ async fn blob_is_read_whole_and_in_parts() {
 }
 
 #[tokio::test]
+async fn upload_replaces_a_damaged_blob_or_manifest() {
+    let registry = TestRegistry::start().await;
+    let digests = [Digest::of(b"layer"), registry.push_image("shop", "1", b"layer").await];
+    for digest in digests {
+        std::fs::write(registry.blob_path(digest), "loyer").unwrap();
+    }
+
+    registry.push_image("shop", "1", b"layer").await;
+
+    for digest in digests {
+        assert_eq!(Digest::of(&registry.get(&format!("/v2/shop/blobs/{digest}")).await.body), digest);
+    }
+}
+
+#[tokio::test]
 async fn empty_blob_is_a_blob() {
     let registry = TestRegistry::start().await;
 
