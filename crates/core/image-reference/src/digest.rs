@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use ring::digest::{Context, SHA256, SHA512};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::{Digest as _, Sha256, Sha512};
 
 /// A digest, displayed as `sha256:<64 hex digits>` or `sha512:<128 hex digits>`.
 ///
@@ -32,12 +32,9 @@ pub enum ParseError {
 impl Digest {
     /// Computes the SHA-256 digest of a byte slice.
     pub fn of(bytes: &[u8]) -> Self {
-        Self(Hash::Sha256(Sha256::digest(bytes).into()))
-    }
-
-    /// Returns the digest of the data that was written to a hasher.
-    pub fn from_hasher(hasher: Sha256) -> Self {
-        Self(Hash::Sha256(hasher.finalize().into()))
+        let mut digester = Digester::default();
+        digester.update(bytes);
+        digester.finish()
     }
 
     /// Returns the SHA-256 digest with these 32 bytes, or `None` if there are fewer or more.
@@ -72,7 +69,7 @@ impl Digest {
     pub fn digester(&self) -> Digester {
         match self.0 {
             Hash::Sha256(_) => Digester::default(),
-            Hash::Sha512(_) => Digester(Hasher::Sha512(Box::default())),
+            Hash::Sha512(_) => Digester(Context::new(&SHA512)),
         }
     }
 
@@ -103,34 +100,33 @@ impl Digest {
 }
 
 /// Computes the digest of a stream; by default with SHA-256.
-#[derive(Debug, Clone)]
-pub struct Digester(Hasher);
-
-#[derive(Debug, Clone)]
-enum Hasher {
-    Sha256(Sha256),
-    Sha512(Box<Sha512>),
-}
+///
+/// Unlike the crate `sha2`, ring uses vector instructions on processors without SHA extensions.
+#[derive(Clone)]
+pub struct Digester(Context);
 
 impl Default for Digester {
     fn default() -> Self {
-        Self(Hasher::Sha256(Sha256::new()))
+        Self(Context::new(&SHA256))
     }
 }
 
 impl Digester {
     pub fn update(&mut self, bytes: &[u8]) {
-        match &mut self.0 {
-            Hasher::Sha256(hasher) => hasher.update(bytes),
-            Hasher::Sha512(hasher) => hasher.update(bytes),
-        }
+        self.0.update(bytes);
     }
 
     pub fn finish(self) -> Digest {
-        match self.0 {
-            Hasher::Sha256(hasher) => Digest::from_hasher(hasher),
-            Hasher::Sha512(hasher) => Digest(Hash::Sha512(hasher.finalize().into())),
-        }
+        let output = self.0.finish();
+        let bytes = output.as_ref();
+        let hash = bytes.try_into().map(Hash::Sha256).or_else(|_| bytes.try_into().map(Hash::Sha512));
+        Digest(hash.expect("the algorithm is SHA-256 or SHA-512"))
+    }
+}
+
+impl fmt::Debug for Digester {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Digester").field(self.0.algorithm()).finish()
     }
 }
 
@@ -193,6 +189,20 @@ mod tests {
         );
         assert_eq!(digest.to_string().parse(), Ok(digest));
         assert_eq!(digest.short(), "e3b0c44298fc");
+    }
+
+    #[test]
+    fn digest_of_a_stream_does_not_depend_on_its_chunks() {
+        // The long message of FIPS 180-2, appendix B.3.
+        let message = vec![b'a'; 1_000_000];
+        let expected = "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0";
+
+        for chunk_bytes in [1, 63, 64, 65, message.len()] {
+            let mut digester = Digester::default();
+            message.chunks(chunk_bytes).for_each(|chunk| digester.update(chunk));
+
+            assert_eq!(digester.finish().hex(), expected, "chunks of {chunk_bytes} bytes");
+        }
     }
 
     #[test]

@@ -10,7 +10,6 @@ use archive::{LayerSink, Observer, Root};
 use registry_client::image_config::ConfigFile;
 use registry_client::manifest::parse_json;
 use registry_client::{Digest, Digester, ImageContent, Reference};
-use sha2::{Digest as _, Sha256};
 
 use crate::disk::disk_error;
 use crate::error::Error;
@@ -192,16 +191,16 @@ fn pack(files: &Path, skeleton_path: &Path) -> Result<UnpackedLayer, Error> {
     let skeleton = NamedFile::create(skeleton_path).map_err(unpack::Error::from_io).map_err(failed)?;
     let mut sink = LayerHasher {
         skeleton: SkeletonWriter::new(skeleton),
-        hasher: Sha256::new(),
+        digester: Digester::default(),
         tar_bytes: 0,
         size_bytes: 0,
         buffer: vec![0; COPY_BYTES],
     };
     let root = Root::open(files).map_err(Error::PackLayer)?;
     root.pack_layer(None, &mut sink).map_err(Error::PackLayer)?;
-    let LayerHasher { skeleton, hasher, tar_bytes, size_bytes, buffer: _ } = sink;
+    let LayerHasher { skeleton, digester, tar_bytes, size_bytes, buffer: _ } = sink;
     skeleton.finish().map_err(unpack::Error::from_io).map_err(failed)?;
-    Ok(UnpackedLayer { diff_id: Digest::from_hasher(hasher), tar_bytes, size_bytes })
+    Ok(UnpackedLayer { diff_id: digester.finish(), tar_bytes, size_bytes })
 }
 
 /// Writes a layer as a tar stream.
@@ -223,7 +222,7 @@ impl<W: Write> LayerSink for TarStream<W> {
 /// Hashes a layer whose files stay where they are.
 struct LayerHasher {
     skeleton: SkeletonWriter<NamedFile>,
-    hasher: Sha256,
+    digester: Digester,
     tar_bytes: u64,
     size_bytes: u64,
     buffer: Vec<u8>,
@@ -231,7 +230,7 @@ struct LayerHasher {
 
 impl LayerSink for LayerHasher {
     fn segment(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.hasher.update(bytes);
+        self.digester.update(bytes);
         self.tar_bytes += bytes.len() as u64;
         self.skeleton.segment(bytes)
     }
@@ -244,7 +243,7 @@ impl LayerSink for LayerHasher {
             match content.read(&mut self.buffer)? {
                 0 => break,
                 length => {
-                    self.hasher.update(&self.buffer[..length]);
+                    self.digester.update(&self.buffer[..length]);
                     count += length as u64;
                 }
             }

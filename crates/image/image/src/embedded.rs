@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use archive::Observer;
 use registry_client::image_config::{HistoryEntry, ImageConfig};
-use registry_client::{Digest, ImageContent, Platform, Reference};
-use sha2::{Digest as _, Sha256};
+use registry_client::{Digest, Digester, ImageContent, Platform, Reference};
 
 use crate::disk::{StagingDirectory, disk_error};
 use crate::error::Error;
@@ -141,8 +140,8 @@ impl TarFile {
         Ok(Self { path: path.to_owned(), header, size, padding })
     }
 
-    fn digest(&self, file: &mut File, hasher: &mut Sha256) -> io::Result<()> {
-        hasher.update(self.header.as_bytes());
+    fn digest(&self, file: &mut File, digester: &mut Digester) -> io::Result<()> {
+        digester.update(self.header.as_bytes());
         let mut buffer = vec![0; 1 << 20];
         let mut remaining = self.size;
         loop {
@@ -152,12 +151,12 @@ impl TarFile {
             }
             remaining =
                 remaining.checked_sub(count as u64).ok_or_else(|| io::Error::other("the file is growing"))?;
-            hasher.update(&buffer[..count]);
+            digester.update(&buffer[..count]);
         }
         if remaining > 0 {
             return Err(io::Error::other("the file is shrinking"));
         }
-        hasher.update(&self.padding);
+        digester.update(&self.padding);
         Ok(())
     }
 
@@ -189,14 +188,14 @@ impl LayerTar {
     }
 
     fn digest(&self, program: &mut File) -> io::Result<Digest> {
-        let mut hasher = Sha256::new();
+        let mut digester = Digester::default();
         for (number, tar_file) in self.files.iter().enumerate() {
             match number {
-                0 => tar_file.digest(program, &mut hasher)?,
-                _ => tar_file.digest(&mut File::open(tar_file.source())?, &mut hasher)?,
+                0 => tar_file.digest(program, &mut digester)?,
+                _ => tar_file.digest(&mut File::open(tar_file.source())?, &mut digester)?,
             }
         }
-        Ok(Digest::from_hasher(hasher))
+        Ok(digester.finish())
     }
 }
 

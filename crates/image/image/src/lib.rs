@@ -69,8 +69,8 @@ pub use registry_client::LocalRegistry;
 pub use registry_client::image_config::{Healthcheck, HistoryEntry, ImageConfig};
 pub use registry_client::manifest::Descriptor;
 pub use registry_client::{
-    Auth, ConfigBuilder, Digest, EMBEDDED_REPOSITORY, FileDownload, FileDownloadError, ImageContent,
-    InsecureRegistry, Login, Mirror, Platform, Reference, join_path, shell_command,
+    Auth, ConfigBuilder, Digest, Digester, EMBEDDED_REPOSITORY, FileDownload, FileDownloadError,
+    ImageContent, InsecureRegistry, Login, Mirror, Platform, Reference, join_path, shell_command,
 };
 pub use remove::{Force, ImageUse, LabelFilter, PruneFilter, PruneResult, PruneScope, Removed};
 pub use store::ImageStore;

@@ -10,13 +10,12 @@ use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt};
 use reqwest::header::{CONTENT_TYPE, LOCATION, RANGE};
 use reqwest::{Body, RequestBuilder, Response, StatusCode, Url};
-use sha2::{Digest as _, Sha256};
 
-use crate::Digest;
 use crate::error::Error;
 use crate::repository::Repository;
 use crate::request_error::{self, RequestError};
 use crate::stall_detector::BYTES_PER_TIMEOUT_MIN;
+use crate::{Digest, Digester};
 
 /// Content to upload. It can be read repeatedly, and returns the same bytes each time.
 pub trait BlobSource: Send + Sync {
@@ -211,7 +210,7 @@ struct UploadMonitor {
 
 #[derive(Default)]
 struct UploadMonitorState {
-    hasher: Sha256,
+    digester: Digester,
     read: u64,
     failure: Option<io::Error>,
 }
@@ -237,7 +236,7 @@ impl UploadMonitor {
                 }
             };
             let mut state = self.lock_state();
-            state.hasher.update(&chunk);
+            state.digester.update(&chunk);
             state.read += chunk.len() as u64;
             drop(state);
             let skipped = skip.min(chunk.len() as u64);
@@ -271,6 +270,6 @@ impl UploadMonitor {
 
     fn blob(&self) -> Blob {
         let mut state = self.lock_state();
-        Blob { digest: Digest::from_hasher(std::mem::take(&mut state.hasher)), size_bytes: state.read }
+        Blob { digest: std::mem::take(&mut state.digester).finish(), size_bytes: state.read }
     }
 }

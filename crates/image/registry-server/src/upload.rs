@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use image_reference::Digest;
-use sha2::{Digest as _, Sha256};
+use image_reference::{Digest, Digester};
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 
@@ -59,7 +58,7 @@ pub(crate) struct UploadSession {
 /// The digest of the start of an upload, so that its content is not read again.
 #[derive(Debug, Default)]
 struct Progress {
-    hasher: Sha256,
+    digester: Digester,
     size_bytes: u64,
 }
 
@@ -196,7 +195,7 @@ impl Progress {
     }
 
     fn record(&mut self, bytes: &[u8]) {
-        self.hasher.update(bytes);
+        self.digester.update(bytes);
         self.size_bytes += bytes.len() as u64;
     }
 }
@@ -248,7 +247,7 @@ impl Upload {
     pub(crate) async fn commit(mut self, expected: Digest, lease: Lease) -> Result<(), BlobError> {
         run_blocking(move || {
             self.is_temporary = true;
-            let actual = Digest::from_hasher(self.progress.hasher.clone());
+            let actual = self.progress.digester.clone().finish();
             if actual != expected {
                 return Err(BlobError::DigestMismatch { expected: expected.into(), actual: actual.into() });
             }

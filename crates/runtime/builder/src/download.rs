@@ -8,8 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use archive::Root;
 use dockerfile::{Copy, Source, mask_credentials};
-use image::{Digest, FileDownload, FileDownloadError};
-use sha2::{Digest as _, Sha256};
+use image::{Digest, Digester, FileDownload, FileDownloadError};
 use tokio::io::AsyncWriteExt;
 
 use crate::build::Build;
@@ -177,9 +176,9 @@ impl Download {
     async fn read(mut response: FileDownload, workspace: Workspace) -> Result<Self, Error> {
         let name = response.file_name().unwrap_or_else(|| UNNAMED.to_owned());
         let mut file = tokio::fs::File::create_new(workspace.path().join(&name)).await?;
-        let mut hasher = Sha256::new();
+        let mut digester = Digester::default();
         while let Some(chunk) = response.next().await? {
-            hasher.update(&chunk);
+            digester.update(&chunk);
             file.write_all(&chunk).await?;
         }
         // Errors of the last write are reported here.
@@ -188,7 +187,7 @@ impl Download {
         Ok(Self {
             file: SourceFile { path: name.into(), is_directory: false, pivot: 0 },
             root: Root::open(workspace.path())?,
-            digest: Digest::from_hasher(hasher),
+            digest: digester.finish(),
             _workspace: workspace,
         })
     }

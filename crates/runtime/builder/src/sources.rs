@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 
 use archive::{Entry, Root};
 use dockerfile::{NamePattern, has_wildcard};
-use image::{Digest, join_path};
-use sha2::{Digest as _, Sha256};
+use image::{Digest, Digester, join_path};
 
 const READ_BYTES: usize = 128 << 10;
 /// The maximum length of all paths that a pattern is compared with. Links to `.` multiply them at each wildcard.
@@ -193,36 +192,36 @@ pub(crate) fn digest(
     owners: Owners,
     is_excluded: &dyn Fn(&Path) -> bool,
 ) -> Result<Digest, archive::Error> {
-    let mut hasher = Sha256::new();
+    let mut digester = Digester::default();
     let mut buffer = vec![0; READ_BYTES];
     root.visit_except(path, is_excluded, &mut |entry, file| {
-        hash_metadata(&mut hasher, &entry, owners);
+        hash_metadata(&mut digester, &entry, owners);
         if let Some(mut file) = file {
             loop {
                 match file.read(&mut buffer).map_err(archive::Error::Read)? {
                     0 => break,
-                    count => hasher.update(&buffer[..count]),
+                    count => digester.update(&buffer[..count]),
                 }
             }
         }
         Ok(())
     })?;
-    Ok(Digest::from_hasher(hasher))
+    Ok(digester.finish())
 }
 
 /// Hashes what distinguishes two files apart from their content. Each field has its length, so that they cannot run
 /// together.
-fn hash_metadata(hasher: &mut Sha256, entry: &Entry, owners: Owners) {
+fn hash_metadata(digester: &mut Digester, entry: &Entry, owners: Owners) {
     let Entry { kind, path, link, size, mode, uid, gid, mtime: _, device, xattrs } = entry;
     let (uid, gid) = if owners == Owners::Kept { (*uid, *gid) } else { (0, 0) };
     let numbers = [*mode, uid, gid, device.0, device.1].map(u64::from);
     for number in [*kind as u64, *size, xattrs.len() as u64].into_iter().chain(numbers) {
-        hasher.update(number.to_le_bytes());
+        digester.update(&number.to_le_bytes());
     }
     let fields = [path, link].into_iter().chain(xattrs.iter().flat_map(|(name, value)| [name, value]));
     for field in fields {
-        hasher.update((field.len() as u64).to_le_bytes());
-        hasher.update(field);
+        digester.update(&(field.len() as u64).to_le_bytes());
+        digester.update(field);
     }
 }
 
