@@ -29,6 +29,33 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
     eventually(10, "w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
 }
 
+#[test]
+fn restarted_worker_does_not_start_with_the_failed_manager_of_its_join() {
+    let lab = Lab::start("last-manager", 3, 1);
+    let run_on_worker = |name| {
+        Service::create(&lab, "m2", name, "--constraint node.role==worker drover/whoami")
+            .wait_until_running(1);
+    };
+    lab.run_lab("kill", &["m1"]).success();
+    eventually(60, "m1 is down", || {
+        let nodes = lab.nodes("m2")?;
+        if nodes["m1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
+    });
+    run_on_worker("before");
+    lab.run_lab("kill", &["--daemon", "w1"]).success();
+    let first_attempt = "tcp dport 2377 tcp flags syn limit rate 1/day burst 1 packets";
+    let rule = format!("{first_attempt} ip daddr != {} counter", lab.address("m1"));
+    let table =
+        format!("table ip attempts {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}");
+    lab.run("w1", &["nft", &table]).success();
+
+    lab.run_lab("start", &["w1"]).success();
+    run_on_worker("after");
+
+    let counters = lab.sh("w1", "nft list table ip attempts").success();
+    assert!(counters.contains("counter packets 1 "), "{counters}");
+}
+
 fn worker_daemon_exit_fails_no_request(lab: &Lab, web: Service<'_>, signal: &str) {
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
     let pid = lab.daemon_pid("w1").unwrap();

@@ -317,8 +317,7 @@ impl Member {
             }
             Role::Manager => Ok(self.start_manager(node, &tls, &record, mode).await?),
         };
-        let managers =
-            managers_to_try(tls.identity().role(), &record, &manager, self.state_dir.known_managers()).await;
+        let managers = managers_to_try(tls.identity().role(), &record, &manager, &self.state_dir).await;
         let worker = match Worker::start(&*self.host, &self.state_dir, node, &tls, &record, managers).await {
             Ok(worker) => worker,
             Err(error) => {
@@ -429,15 +428,19 @@ async fn managers_to_try(
     role: Role,
     record: &NodeRecord,
     manager: &Result<Option<Manager>, NodeError>,
-    known_managers: Vec<String>,
+    state_dir: &StateDir,
 ) -> Vec<String> {
+    let mut stored = [record.managers.clone(), state_dir.known_managers()].concat();
+    // The manager of the join may be long gone, and an attempt to reach it takes most of the time until this node is down.
+    let last_manager = state_dir.last_manager();
+    stored.sort_by_key(|address| Some(address) != last_manager.as_ref());
     let own_address = record.addresses.advertise.to_string();
     let mut managers = match manager {
         // It may have been demoted while it was down.
         Ok(Some(manager)) => [vec![own_address], manager.member_addresses().await].concat(),
-        Ok(None) if role == Role::Worker => [record.managers.clone(), known_managers].concat(),
+        Ok(None) if role == Role::Worker => stored,
         // The manager of this node may start later, and be the only one that is left.
-        Ok(None) | Err(_) => [record.managers.clone(), known_managers, vec![own_address]].concat(),
+        Ok(None) | Err(_) => [stored, vec![own_address]].concat(),
     };
     let mut seen = std::collections::BTreeSet::new();
     managers.retain(|address| seen.insert(address.clone()));

@@ -65,6 +65,9 @@ impl Member {
             Some(former) => NodeRecord { addresses, managers, ..former },
             None => NodeRecord::new(addresses, managers),
         });
+        let saved = saved.and_then(|()| {
+            request.managers.first().map_or(Ok(()), |first| self.state_dir.save_last_manager(first))
+        });
         self.restore(active).await;
         saved.map_err(StateError::WriteRecord)?;
         let membership = self.membership();

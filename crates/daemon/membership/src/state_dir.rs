@@ -60,6 +60,8 @@ const INCOMPLETE: &str = "unfinished";
 const INTERFACE_FILE: &str = "link";
 /// The addresses of the managers that the cluster has named last, one per line.
 const MANAGERS_FILE: &str = "managers";
+/// The address of the manager of the last session. The file is created at the first failover.
+const LAST_MANAGER_FILE: &str = "last-manager";
 
 /// The directory of a node's cluster state.
 #[derive(Debug, Clone)]
@@ -264,26 +266,26 @@ impl StateDir {
         if self.known_managers() == managers {
             return Ok(());
         }
-        let (path, text) = (self.path().join(MANAGERS_FILE), managers.join("\n"));
-        Ok(atomic_file::replace_in(
-            &**self.file_system(),
-            &path,
-            text.as_bytes(),
-            0o666,
-            SyncMode::FileAndDirectory,
-        )?)
+        self.replace_file(&self.path().join(MANAGERS_FILE), managers.join("\n").as_bytes())
+    }
+
+    /// Returns the manager of the last session, as `host:port`.
+    pub fn last_manager(&self) -> Option<String> {
+        String::from_utf8(self.file_system().read(&self.path().join(LAST_MANAGER_FILE)).ok()?).ok()
+    }
+
+    /// Saves the manager that the next start tries first.
+    pub fn save_last_manager(&self, address: &str) -> io::Result<()> {
+        self.replace_file(&self.path().join(LAST_MANAGER_FILE), address.as_bytes())
     }
 
     /// Writes the record atomically.
     pub fn write(&self, record: &NodeRecord) -> io::Result<()> {
-        let text = serde_json::to_vec_pretty(record)?;
-        Ok(atomic_file::replace_in(
-            &**self.file_system(),
-            &self.record_path(),
-            &text,
-            0o666,
-            SyncMode::FileAndDirectory,
-        )?)
+        self.replace_file(&self.record_path(), &serde_json::to_vec_pretty(record)?)
+    }
+
+    fn replace_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
+        Ok(atomic_file::replace_in(&**self.file_system(), path, content, 0o666, SyncMode::FileAndDirectory)?)
     }
 
     /// Removes all state.

@@ -55,7 +55,11 @@ impl Worker {
         let host = host.for_worker(node, record.addresses.listen.port());
         let mut agent = Agent::open(config, host.runtime()).await.map_err(NodeError::Agent)?;
         let data_path = record.addresses.data_path_address();
-        let connection = Connection { tls: tls.clone(), address: data_path.public.to_string(), managers };
+        let last_manager = watch::Sender::default();
+        let saving_last_manager =
+            save_last_manager(state_dir.clone(), managers.first().cloned(), last_manager.subscribe());
+        let connection =
+            Connection { tls: tls.clone(), address: data_path.public.to_string(), managers, last_manager };
         let background_work = host.connect(&mut agent, tls, data_path).await;
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());
@@ -66,6 +70,7 @@ impl Worker {
                 () = agent.run(connection, stopped) => {}
                 never = background_work => match never {},
                 never = saving_managers => match never {},
+                never = saving_last_manager => match never {},
             }
         });
         Ok(Self { managers, manager_nodes, desired_certificate, connection_error, host, stop, running })
@@ -119,6 +124,28 @@ async fn remove_tasks(host: &dyn WorkerEnvironment) {
     while removals.join_next().await.is_some() {}
     runtime.set_bound_volumes(Default::default());
     host.remove_networks().await;
+}
+
+/// Saves the manager of each session, unless the next start would try it first anyway.
+async fn save_last_manager(
+    state_dir: StateDir,
+    mut first: Option<String>,
+    mut last_manager: watch::Receiver<String>,
+) -> Infallible {
+    while last_manager.changed().await.is_ok() {
+        let address = last_manager.borrow_and_update().clone();
+        if first.replace(address.clone()).as_ref() == Some(&address) {
+            continue;
+        }
+        let writer = state_dir.clone();
+        let saved =
+            file_system::unblock(&**state_dir.file_system(), move || writer.save_last_manager(&address));
+        if let Err(error) = saved.await {
+            tracing::warn!(%error, "cannot save the manager of this session; a restart may try a failed one first");
+            first = None;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Saves the managers after each change. The agent's journal has them as well, but is not synced: after a power loss, a

@@ -3,13 +3,14 @@
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use agent::{SessionBackoff, backoff_delay, failover_order, session_open_timeout};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use identity::Tls;
 use model::Timestamp;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,11 +24,6 @@ use crate::frames::FrameReader;
 use crate::node::SharedNode;
 
 const OUTBOX_CAPACITY: usize = 256;
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// A shorter session counts as a failure.
-const STABLE_AFTER: Duration = Duration::from_secs(5);
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(4);
 
 struct Session<'a> {
     node: &'a SharedNode,
@@ -41,42 +37,34 @@ pub async fn run(
     node: &SharedNode,
     tls: &Tls,
     hello: &pb::Hello,
-    mut managers: Vec<String>,
+    managers: Vec<String>,
     cluster_size: impl Fn() -> usize,
 ) {
     let latency = tls.latency();
-    let others = &mut managers[1..];
-    others
-        .rotate_left(tls.identity().node_id().bytes().map(usize::from).sum::<usize>() % others.len().max(1));
-    let mut failures = 0;
+    let managers = failover_order(managers, tls.identity().node_id());
+    let mut session_backoff = SessionBackoff::default();
+    // Simulated nodes have no leases.
+    let lease_requested = Notify::new();
     for manager in managers.iter().cycle() {
-        failures += 1;
-        let (start, channel) = (Instant::now(), identity::session_channel(manager, tls));
-        let limit = OPEN_TIMEOUT + latency.queueing_delay();
+        let channel = identity::session_channel(manager, tls);
+        let limit = session_open_timeout(latency);
         let opened = latency.timeout(limit, Session::open(node, &channel, hello)).await;
         if let Ok(Ok((session, heartbeat_period))) = opened {
+            session_backoff.record_open(Instant::now());
             // An agent counts the nodes in its assignments, which are not decoded here.
             let on_message = || latency.set_cluster_size(cluster_size());
             let Err(_ended) = session.exchange_messages(heartbeat_period, on_message).await;
-            if start.elapsed() >= STABLE_AFTER {
-                failures = 0;
-            }
         }
+        session_backoff.record_end(Instant::now());
         drop(channel);
         node.lock().end_session();
-        // All managers are tried once before the backoff starts.
-        let rounds = failures / managers.len();
-        if failures == 0 || rounds > 0 {
-            tokio::time::sleep(backoff(rounds)).await;
-        }
-        tokio::time::sleep(latency.queueing_delay().mul_f64(rand::random())).await;
+        session_backoff.wait(managers.len(), latency, &lease_requested).await;
     }
 }
 
 /// Returns the delay after consecutive failures, with jitter.
-pub fn backoff(failures: usize) -> Duration {
-    let delay = BACKOFF_MIN * (1 << failures.saturating_sub(1).min(10));
-    delay.min(BACKOFF_MAX).mul_f64(rand::random_range(0.5..1.0))
+pub fn backoff(failures: u32) -> Duration {
+    backoff_delay(failures, rand::random())
 }
 
 impl<'a> Session<'a> {

@@ -66,7 +66,12 @@ async fn main() -> Result<()> {
         .await?;
         // An address of the documentation range (RFC 5737). Only containers would connect to it, and there are none.
         let address = format!("203.0.113.{}", number + 1);
-        let connection = Connection { tls, address, managers: vec![manager.clone()] };
+        let connection = Connection {
+            tls,
+            address,
+            managers: vec![manager.clone()],
+            last_manager: watch::Sender::default(),
+        };
         agents.spawn(agent.run(connection, stopped.clone()));
     }
     let mut applied_index = watch_applied_index(manager, Path::new(identity_dir)).await?;

@@ -204,6 +204,8 @@ impl Agent {
             runtime: self.runtime.clone(),
             address: connection.address,
             managers: self.managers.subscribe(),
+            manager_nodes: self.manager_nodes.subscribe(),
+            last_manager: connection.last_manager,
             events: event_sender,
             connection_error: self.connection_error.clone(),
             lease_requested: Arc::default(),

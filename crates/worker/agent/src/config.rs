@@ -6,7 +6,7 @@ use std::sync::Arc;
 use file_system::FileSystem;
 use identity::{GrpcStream, Role, Tls};
 use model::{NodeId, Timestamp};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 /// The configuration of an agent.
 #[derive(Debug, Clone)]
@@ -32,6 +32,8 @@ pub struct Connection {
     pub address: String,
     /// The managers to try first, as `host:port`. Managers learned from assignments are tried after them.
     pub managers: Vec<String>,
+    /// Receives the address of the manager whenever a session is opened.
+    pub last_manager: watch::Sender<String>,
 }
 
 /// The certificate that a node should have according to the managers.

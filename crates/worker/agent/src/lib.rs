@@ -23,6 +23,7 @@ mod logs;
 mod network_change;
 mod network_reconciler;
 mod network_state;
+mod reconnection;
 mod recovery;
 mod routing_index;
 mod runner;
@@ -36,12 +37,14 @@ mod volume_gate;
 
 pub use agent::{Agent, OpenError};
 pub use attachment::{AttachError, AttachedContainer, Attachments};
+pub use backoff::delay as backoff_delay;
 pub use config::{Config, Connection, DesiredCertificate};
 pub use journal::Error as JournalError;
 pub use network_change::{EndpointDelta, NetworkChange, OverlayChange, RoutingChange};
 pub use network_state::{
     Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
 };
+pub use reconnection::{SessionBackoff, failover_order, session_open_timeout};
 pub use runtime::{
     Archive, ContainerPhase, Error as RuntimeError, Exit, ImportMode, LogLine, LogOptions, LogStream,
     Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,

@@ -2,26 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use identity::{Issuer, NodeIdentity, Tls};
-use model::{NodeDescription, PortFailure, TlsInfo};
+use model::{NodeDescription, NodeId, PortFailure, TlsInfo};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::backoff;
+use crate::reconnection::{SessionBackoff, failover_order, next_manager, session_open_timeout};
 use crate::runtime::Runtime;
 use crate::session_sender::ManagerClients;
 
 /// The capacity of the queue of outgoing messages. A session that does not drain it is considered lost.
 const OUTBOX_CAPACITY: usize = 256;
-/// The timeout for opening a session.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The minimum duration of a successful session. A shorter one counts as a failure, so that reconnects are delayed.
-const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// The maximum size of a message from a manager: a complete set with 100,000 endpoints of about 100 bytes, and 200
 /// secrets and configs of the maximum size of 1 MB.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -49,6 +47,10 @@ pub(crate) struct SessionLoop {
     pub address: String,
     /// The addresses of managers, the preferred one first.
     pub managers: watch::Receiver<Vec<String>>,
+    /// The advertised addresses of the current managers.
+    pub manager_nodes: watch::Receiver<BTreeMap<NodeId, String>>,
+    /// The address of the manager of the latest session.
+    pub last_manager: watch::Sender<String>,
     pub events: mpsc::Sender<SessionEvent>,
     /// The error of each manager, once all have failed; empty again when a session is opened.
     pub connection_error: watch::Sender<String>,
@@ -59,17 +61,18 @@ pub(crate) struct SessionLoop {
 impl SessionLoop {
     /// Opens one session after the other, each with the next manager, until the agent has stopped.
     pub async fn run(self) {
-        let mut failures = 0u32;
-        let mut next_manager = 0usize;
-        let mut errors = BTreeMap::new();
+        let mut session_backoff = SessionBackoff::default();
+        let mut previous_manager = String::new();
+        let mut errors = BTreeMap::<String, String>::new();
         while !self.events.is_closed() {
             let managers = failover_order(self.managers.borrow().clone(), self.tls.identity().node_id());
-            let Some(address) = managers.get(next_manager % managers.len().max(1)) else {
+            let is_advertised = |address: &str| self.manager_nodes.borrow().values().any(|it| it == address);
+            let has_failed = |address: &str| errors.contains_key(address);
+            let Some(address) = next_manager(&managers, &previous_manager, is_advertised, has_failed) else {
                 tokio::time::sleep(backoff::delay(1, rand::random())).await;
                 continue;
             };
-            let start = Instant::now();
-            let result = self.session(address).await;
+            let result = self.session(address, &mut session_backoff).await;
             if let Err(error) = &result {
                 tracing::info!(manager = %address, %error, "could not open a session with this manager, trying the next");
                 errors.insert(address.clone(), format!("{address}: {}", error.message()));
@@ -80,23 +83,21 @@ impl SessionLoop {
                 errors.clear();
             }
             // Whatever the reason was, another manager may work.
-            next_manager += 1;
-            let was_stable = result.is_ok() && start.elapsed() >= STABLE_AFTER;
-            failures = if was_stable { 0 } else { failures + 1 };
+            previous_manager.clone_from(address);
+            session_backoff.record_end(Instant::now());
             if self.events.send(SessionEvent::Closed).await.is_err() {
                 return;
             }
-            // All managers are tried once without a delay, before the backoff starts.
-            let rounds = failures / managers.len().max(1) as u32;
-            if failures == 0 || rounds > 0 {
-                tokio::time::sleep(backoff::delay(rounds, rand::random())).await;
-            }
-            spread_reconnection(self.tls.latency().queueing_delay(), &self.lease_requested).await;
+            session_backoff.wait(managers.len(), self.tls.latency(), &self.lease_requested).await;
         }
     }
 
     /// Opens a session and returns when it has ended, or an error if it could not be opened.
-    async fn session(&self, address: &str) -> Result<(), tonic::Status> {
+    async fn session(
+        &self,
+        address: &str,
+        session_backoff: &mut SessionBackoff,
+    ) -> Result<(), tonic::Status> {
         let channel = identity::session_channel(address, &self.tls);
         let mut client = DispatcherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
@@ -104,7 +105,7 @@ impl SessionLoop {
         let sent = outbox.try_send(description.hello());
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
         let latency = self.tls.latency();
-        let opened = latency.timeout(OPEN_TIMEOUT + latency.queueing_delay(), async {
+        let opened = latency.timeout(session_open_timeout(latency), async {
             let mut incoming = client.session(ReceiverStream::new(outgoing)).await?.into_inner();
             let first = incoming.message().await?;
             Ok::<_, tonic::Status>((incoming, first))
@@ -116,6 +117,8 @@ impl SessionLoop {
             return Err(tonic::Status::internal("the manager did not welcome this node"));
         };
         tracing::info!(manager = %address, "session opened");
+        session_backoff.record_open(Instant::now());
+        self.last_manager.send_replace(address.to_owned());
         self.connection_error.send_replace(String::new());
         let (session_guard, dropped) = oneshot::channel();
         // The connection is established when it is first used.
@@ -249,23 +252,6 @@ impl<'a> DescriptionWatch<'a> {
     }
 }
 
-/// Waits for a random part of the delay, since thousands of nodes may have lost their sessions at once. A node with leases
-/// cannot afford that.
-async fn spread_reconnection(delay_max: Duration, lease_requested: &Notify) {
-    if !delay_max.is_zero() {
-        let _either =
-            tokio::time::timeout(delay_max.mul_f64(rand::random()), lease_requested.notified()).await;
-    }
-}
-
-/// Keeps the preferred manager first. The others are rotated by the node's id, so that the nodes of a failed manager spread.
-fn failover_order(mut managers: Vec<String>, node_id: &str) -> Vec<String> {
-    if let Some(others) = managers.get_mut(1..).filter(|others| !others.is_empty()) {
-        others.rotate_left(node_id.bytes().map(usize::from).sum::<usize>() % others.len());
-    }
-    managers
-}
-
 /// Returns the interval of heartbeats that the manager requests. The first one is due immediately.
 fn heartbeat_interval(welcome: &pb::Welcome) -> tokio::time::Interval {
     tokio::time::interval(Duration::from_millis(welcome.heartbeat_period_ms.max(10)))
@@ -274,28 +260,4 @@ fn heartbeat_interval(welcome: &pb::Welcome) -> tokio::time::Interval {
 /// Wraps the content of a message.
 pub(crate) fn message(kind: pb::agent_message::Kind) -> pb::AgentMessage {
     pb::AgentMessage { kind: Some(kind) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nodes_of_a_failed_manager_spread_over_the_others() {
-        let order =
-            |managers: &str, id| failover_order(managers.chars().map(String::from).collect(), id).concat();
-
-        assert_eq!([order("abc", "n0"), order("abc", "n1")], ["abc", "acb"]);
-        assert_eq!([order("a", "n1"), order("", "n1")], ["a", ""]);
-    }
-
-    #[tokio::test]
-    async fn reconnection_waits_in_a_large_cluster_until_a_lease_is_due() {
-        let lease_requested = Notify::new();
-        let mut spread = std::pin::pin!(spread_reconnection(Duration::from_secs(1 << 30), &lease_requested));
-
-        assert!(tokio::time::timeout(Duration::ZERO, &mut spread).await.is_err());
-        lease_requested.notify_waiters();
-        assert!(tokio::time::timeout(Duration::ZERO, &mut spread).await.is_ok());
-    }
 }

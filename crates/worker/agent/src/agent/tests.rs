@@ -9,6 +9,7 @@ use super::*;
 use crate::fake::{self, FakeRuntime};
 use crate::runtime::ContainerPhase;
 
+mod large_cluster;
 mod volumes;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,6 +39,32 @@ fn assignment(sequence: u64, put: Vec<AssignmentItem>, removed: Vec<ItemKey>) ->
     Assignment { sequence, log_index: 1, put, removed }
 }
 
+fn node(id: NodeId) -> AssignmentItem {
+    let bound_volumes = Default::default();
+    let node = AssignedNode {
+        id,
+        address: None,
+        number: None,
+        manager_address: None,
+        bound_volumes,
+        trusted_proxies: Default::default(),
+        data_path: Default::default(),
+    };
+    AssignmentItem::Node(node)
+}
+
+fn worker_tls() -> Tls {
+    let root = identity::RootCa::generate(std::time::SystemTime::now()).unwrap();
+    let request = identity::SigningRequest::generate().unwrap();
+    let subject = identity::Subject { node_id: "n", role: identity::Role::Worker, cluster_id: "c" };
+    let certificate = root
+        .issue(&request.request_pem, subject, identity::VALIDITY_DEFAULT, std::time::SystemTime::now())
+        .unwrap();
+    Tls::new(
+        identity::NodeIdentity::from_pem(&certificate, &request.key_pem, root.certificate_pem()).unwrap(),
+    )
+}
+
 /// Runs the agent's loop until the condition holds.
 async fn run_until(agent: &mut Agent, condition: impl Fn(&Agent) -> bool) {
     let work = async {
@@ -61,19 +88,6 @@ async fn nodes_of_the_cluster_follow_the_session_and_never_the_journal() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let mut agent = open(&dir, &fake).await;
     let ids = [1, 2, 3].map(NodeId::from_bits);
-    let node = |id| {
-        let bound_volumes = Default::default();
-        let node = AssignedNode {
-            id,
-            address: None,
-            number: None,
-            manager_address: None,
-            bound_volumes,
-            trusted_proxies: Default::default(),
-            data_path: Default::default(),
-        };
-        AssignmentItem::Node(node)
-    };
     let known = |agent: &Agent| ids.map(|id| agent.cluster_nodes().borrow().contains(&id.to_string()));
 
     agent.on_assignment(assignment(0, vec![node(ids[0]), node(ids[1])], vec![]));
@@ -272,16 +286,12 @@ async fn journal_that_could_not_be_written_is_written_later() {
 async fn restarted_agent_continues_without_a_manager() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let assigned = fake::assignment("1→a assigned");
-    let root = identity::RootCa::generate(std::time::SystemTime::now()).unwrap();
-    let request = identity::SigningRequest::generate().unwrap();
-    let subject = identity::Subject { node_id: "n", role: identity::Role::Worker, cluster_id: "c" };
-    let certificate = root
-        .issue(&request.request_pem, subject, identity::VALIDITY_DEFAULT, std::time::SystemTime::now())
-        .unwrap();
-    let tls = Tls::new(
-        identity::NodeIdentity::from_pem(&certificate, &request.key_pem, root.certificate_pem()).unwrap(),
-    );
-    let connection = Connection { tls, address: String::new(), managers: Vec::new() };
+    let connection = Connection {
+        tls: worker_tls(),
+        address: String::new(),
+        managers: Vec::new(),
+        last_manager: watch::Sender::default(),
+    };
     let mut agent = open(&dir, &fake).await;
     agent.on_assignment(assignment(0, items_of(&assigned), vec![]));
     let (stop, stopped) = watch::channel(false);
