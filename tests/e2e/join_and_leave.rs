@@ -71,7 +71,7 @@ fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
         let resources = lab.container_resources("w1");
         if resources.is_empty() { Ok(()) } else { Err(format!("{resources:?}")) }
     });
-    eventually(10, "w1 is down", || {
+    eventually(30, "w1 is down", || {
         let nodes = lab.nodes("m1")?;
         if nodes["w1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
     });

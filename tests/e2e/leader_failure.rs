@@ -86,7 +86,7 @@ fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
     let other_manager = *["m1", "m2", "m3"].iter().find(|host| **host != leader).unwrap();
     let web = Service::named(lab, other_manager, "web");
     lab.run_lab("kill", &["--daemon", &leader]).success();
-    let (_, time) = eventually(20, "the failed manager is reported", || {
+    let (_, time) = eventually(60, "the failed manager is reported", || {
         let nodes = lab.nodes(other_manager)?;
         let status = &nodes[leader.as_str()];
         if status.0 == "Down" && status.1 == "Unreachable" { Ok(()) } else { Err(format!("{nodes:?}")) }

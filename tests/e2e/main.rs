@@ -68,6 +68,7 @@ mod problems;
 mod published_ports;
 mod published_udp;
 mod python_sdk;
+mod quorum_loss;
 mod readiness;
 mod rebalancing;
 mod registry;

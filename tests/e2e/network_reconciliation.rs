@@ -69,5 +69,5 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
     }
 
     lab.run_lab("kill", &["w2"]).success();
-    drover.wait_for_output(20, states, "w2 host  unknown");
+    drover.wait_for_output(60, states, "w2 host  unknown");
 }

@@ -141,7 +141,7 @@ fn until_worker(lab: &Lab, host: &str, observer: &str) {
 }
 
 fn until_status(lab: &Lab, observer: &str, host: &str, status: &str) {
-    eventually(20, &format!("{host} is {status}"), || {
+    eventually(60, &format!("{host} is {status}"), || {
         let nodes = lab.nodes(observer)?;
         if nodes.get(host).is_some_and(|(actual, _)| actual == status) {
             Ok(())

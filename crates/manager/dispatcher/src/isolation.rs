@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 /// The time for which sessions continue without a leader: longer than an election, shorter than the time after which
 /// the nodes would be considered down.
-const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 200 } else { 2500 });
+pub(crate) const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Publishes the reason to end sessions while there is one, until Raft has stopped. The status itself changes with each log
 /// entry, which would wake all sessions.
@@ -75,7 +75,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn election_ends_no_session_and_a_lost_cluster_does() {
         let (statuses, watched) = watch::channel(status(true));
         let connection_lost = wait_for_isolation(watched, Latency::default());

@@ -22,6 +22,7 @@ mod liveness_monitor;
 mod log_broker;
 mod log_collector;
 mod log_cursor;
+mod outage;
 mod pacing;
 mod progress;
 mod report_batcher;

@@ -14,6 +14,11 @@ const MISSED_HEARTBEATS_MAX: u32 = 3;
 const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
 /// The further time for that: an agent notices the failure after a stall, and then opens a session.
 const FAILOVER_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
+/// The longest backoff of an agent, and the time that it then spends on a manager that does not answer.
+const AGENT_BACKOFF_MAX: Duration = Duration::from_secs(4);
+const AGENT_OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for which a new leader may get buffered or forwarded heartbeats of sessions that have ended.
+const STALE_HEARTBEAT_WINDOW: Duration = Duration::from_secs(3);
 /// For each such number of nodes, the shortest heartbeat period is a second longer.
 const NODES_PER_PERIOD_STEP: usize = 500;
 /// The end of these steps, which is the default period of Swarm.
@@ -44,8 +49,11 @@ pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
 #[derive(Debug, Clone, Default)]
 pub struct Liveness {
     leader_since: Timestamp,
+    /// The further time for the first heartbeat of each node.
+    backoff_allowance: Duration,
     last_heartbeats: BTreeMap<NodeId, Timestamp>,
-    /// The time at which this leader first saw each new node that has not sent a heartbeat yet.
+    first_check_at: Option<Timestamp>,
+    /// The time at which this leader first saw each new node. Its creation time is that of the log, which can be ahead.
     admitted_at: BTreeMap<NodeId, Timestamp>,
     /// The longest round-trip time on the way of each node's last heartbeat.
     round_trips: BTreeMap<NodeId, Duration>,
@@ -53,6 +61,8 @@ pub struct Liveness {
     round_trip_max: Duration,
     /// The silences that have ended within [`CATCH_UP_TIME`].
     recent_silences: BTreeMap<NodeId, Range<Timestamp>>,
+    /// The last heartbeat before each manager's latest failure. Its nodes may still be reconnecting when it has returned.
+    manager_failures: BTreeMap<NodeId, Timestamp>,
     /// The last time at which many nodes were returning.
     reconnecting_at: Option<Timestamp>,
     /// The heartbeat period at the last check.
@@ -65,6 +75,15 @@ impl Liveness {
     /// Creates the detector of a manager that became the leader at `now`.
     pub fn new(now: Timestamp) -> Self {
         Self { leader_since: now, ..Self::default() }
+    }
+
+    /// Creates the detector of the first leader after an outage. Agents have reached their longest backoff, and may first try
+    /// each manager outside of the quorum.
+    pub(crate) fn after_outage(now: Timestamp, managers: usize) -> Self {
+        let failed_attempts = failure_tolerance(managers);
+        let backoff_allowance =
+            ((AGENT_BACKOFF_MAX + AGENT_OPEN_TIMEOUT) * failed_attempts).max(AGENT_BACKOFF_MAX);
+        Self { backoff_allowance, ..Self::new(now) }
     }
 
     pub(crate) fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
@@ -122,34 +141,21 @@ impl Liveness {
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
         let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
+        self.first_check_at.get_or_insert(now);
+        for node in view.unready_nodes().filter(|node| is_new(node)) {
+            self.admitted_at.entry(node.id).or_insert(now);
+        }
         let grace_period = self.grace_period(view, period, now);
-        let new_nodes = view.unready_nodes().filter(|node| is_new(node));
-        self.admitted_at =
-            new_nodes.map(|node| (node.id, *self.admitted_at.get(&node.id).unwrap_or(&now))).collect();
-        let silent_managers: Vec<(NodeId, Duration)> = view
+        self.manager_failures = view
             .managers()
-            .filter_map(|node| Some((node.id, self.manager_silence(node, period, now)?)))
+            .filter_map(|node| Some((node.id, self.last_failure(node, period, now)?)))
             .collect();
+        let managers: Vec<_> = view.managers().map(|node| node.id).collect();
         let unready = view.unready_nodes().map(|node| node.id);
         let candidates: BTreeSet<_> =
             self.nodes_without_heartbeat(view, period, now).chain(unready).collect();
         let changed_nodes = candidates.into_iter().filter_map(|id| view.node(id)).filter_map(|node| {
-            let failover_timeout = period * MISSED_HEARTBEATS_MAX_FAILOVER
-                + grace_period
-                + self.round_trip(node.id) * FAILOVER_ROUND_TRIPS;
-            let is_failover = !self.last_heartbeats.contains_key(&node.id)
-                || silent_managers
-                    .iter()
-                    .any(|(id, silence)| *id != node.id && *silence < failover_timeout + period * 2);
-            let timeout = match is_failover {
-                true if self.admitted_at.contains_key(&node.id) => failover_timeout.max(JOIN_TIMEOUT),
-                true => failover_timeout,
-                false => {
-                    period * MISSED_HEARTBEATS_MAX
-                        + grace_period
-                        + self.round_trip(node.id) * Latency::STALL_ROUND_TRIPS
-                }
-            };
+            let timeout = self.timeout(node, &managers, period, grace_period, now);
             self.update_state(node, period, timeout, now).map(Object::from)
         });
         let lost_nodes = view.down_nodes().filter(|node| is_lost(node, now));
@@ -157,6 +163,55 @@ impl Liveness {
             .chain(lost_nodes.flat_map(|node| orphans(view, node.id, now)))
             .map(Change::Put)
             .collect()
+    }
+
+    /// Returns the silence after which a node is down.
+    fn timeout(
+        &self,
+        node: &Node,
+        managers: &[NodeId],
+        period: Duration,
+        grace_period: Duration,
+        now: Timestamp,
+    ) -> Duration {
+        let round_trip = self.round_trip(node.id);
+        let first_attempt =
+            period * MISSED_HEARTBEATS_MAX_FAILOVER + grace_period + round_trip * FAILOVER_ROUND_TRIPS;
+        // An agent may try all failed managers before one that works.
+        let failover_timeout = |failures: u32| {
+            first_attempt
+                + (AGENT_OPEN_TIMEOUT + round_trip * FAILOVER_ROUND_TRIPS) * failures.saturating_sub(1)
+        };
+        let has_failed_within = |manager: NodeId, timeout: Duration| {
+            self.manager_failures
+                .get(&manager)
+                .is_some_and(|since| now.duration_since(*since) < timeout + period * 2)
+        };
+        let other_managers = || managers.iter().copied().filter(|id| *id != node.id);
+        let failures_max = failure_tolerance(managers.len());
+        let failed_managers = other_managers().filter(|id| {
+            self.overdue_since(*id, now).is_some() || has_failed_within(*id, failover_timeout(failures_max))
+        });
+        let timeout = failover_timeout(failures_max.min(failed_managers.count() as u32));
+        let has_heartbeat = self.has_fresh_heartbeat(node.id);
+        if has_heartbeat && !other_managers().any(|id| has_failed_within(id, timeout)) {
+            period * MISSED_HEARTBEATS_MAX + grace_period + round_trip * Latency::STALL_ROUND_TRIPS
+        } else if is_new(node) {
+            timeout.max(JOIN_TIMEOUT)
+        } else if has_heartbeat {
+            timeout
+        } else {
+            timeout.max(first_attempt + self.backoff_allowance)
+        }
+    }
+
+    /// Returns `true` if the node has sent a heartbeat since this manager became the leader.
+    fn has_fresh_heartbeat(&self, node: NodeId) -> bool {
+        let has_joined_since =
+            self.admitted_at.get(&node).is_some_and(|time| Some(*time) != self.first_check_at);
+        self.last_heartbeats
+            .get(&node)
+            .is_some_and(|last| has_joined_since || *last > self.leader_since.plus(STALE_HEARTBEAT_WINDOW))
     }
 
     /// Returns the further time that nodes have in a large cluster. It is longer while many nodes are still returning: the
@@ -167,7 +222,7 @@ impl Liveness {
             let is_long_after = |time| silence.end.duration_since(time) > period * MISSED_HEARTBEATS_MAX;
             now < silence.end.plus(CATCH_UP_TIME)
                 && is_long_after(silence.start.max(self.leader_since))
-                && view.node(**node).is_some_and(|node| is_long_after(node.meta.created_at))
+                && self.admitted_at.get(node).is_none_or(|time| is_long_after(*time))
         };
         if self.recent_silences.iter().filter(has_reconnected).count() >= RECONNECTING_NODES_MIN {
             self.reconnecting_at = Some(now);
@@ -187,13 +242,15 @@ impl Liveness {
         self.previous_period.map_or(period, |(previous, _)| previous.max(period))
     }
 
-    /// Returns for how long a manager has been silent, and with it the nodes that have their sessions there.
-    fn manager_silence(&self, node: &Node, period: Duration, now: Timestamp) -> Option<Duration> {
+    /// Returns when a manager last fell silent, and with it the nodes that had their sessions there.
+    fn last_failure(&self, node: &Node, period: Duration, now: Timestamp) -> Option<Timestamp> {
         if node.role != Role::Manager {
             return None;
         }
-        let silence = now.duration_since(*self.last_heartbeats.get(&node.id)?);
-        (silence >= period * 3 / 2 + self.round_trip(node.id) * DELAY_ROUND_TRIPS).then_some(silence)
+        let last = *self.last_heartbeats.get(&node.id)?;
+        let is_silent =
+            now.duration_since(last) >= period * 3 / 2 + self.round_trip(node.id) * DELAY_ROUND_TRIPS;
+        if is_silent { Some(last) } else { self.manager_failures.get(&node.id).copied() }
     }
 
     fn update_state(&self, node: &Node, period: Duration, timeout: Duration, now: Timestamp) -> Option<Node> {
@@ -233,6 +290,11 @@ pub fn heartbeat_period(view: &View) -> Duration {
     }
 }
 
+/// Returns the number of managers that can fail without the loss of the quorum.
+fn failure_tolerance(managers: usize) -> u32 {
+    (managers.saturating_sub(1) / 2) as u32
+}
+
 /// Returns `true` if no leader has had a heartbeat of the node. Its description can be stored before a follower has forwarded
 /// the first one. A node from a backup is `Unknown` as well, but with a message.
 fn is_new(node: &Node) -> bool {
@@ -256,210 +318,4 @@ fn orphans(view: &View, node: NodeId, now: Timestamp) -> impl Iterator<Item = Ob
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use model::{Availability, Meta, NodeSpec, NodeStatus, Version};
-
-    const SECOND: i64 = 1_000_000_000;
-
-    fn view(state: NodeState) -> View {
-        let spec = NodeSpec {
-            name: String::new(),
-            labels: Default::default(),
-            role: Role::Worker,
-            availability: Availability::Active,
-        };
-        let status = NodeStatus { state, message: String::new(), address: None };
-        let id = NodeId::from_bits(1);
-        let node = Node {
-            id,
-            meta: Meta::default(),
-            spec,
-            spec_based_on: Version(0),
-            role: Role::Worker,
-            description: None,
-            status,
-            number: None,
-        };
-        let mut view = View::default();
-        view.apply(1, Timestamp(0), [Change::Put(node.into())]).unwrap();
-        view
-    }
-
-    #[test]
-    fn node_is_silent_from_a_missed_heartbeat_until_it_has_had_time_to_report() {
-        let (view, node) = (view(NodeState::Ready), NodeId::from_bits(1));
-        let mut liveness = Liveness::new(Timestamp(0));
-
-        let silent_since = [1, 2, 3, 4, 5, 6, 7, 8, 9].map(|second| {
-            let now = Timestamp(second * SECOND);
-            if ![1, 5, 6].contains(&second) {
-                liveness.record_heartbeat(node, now);
-            }
-            liveness.silent_nodes(&view, now).get(&node).map(|since| since.0 / SECOND)
-        });
-
-        assert_eq!(silent_since, [Some(0), Some(0), Some(0), None, None, Some(4), Some(4), Some(4), None]);
-    }
-
-    #[test]
-    fn nodes_get_the_time_to_leave_a_manager_that_has_failed() {
-        let view = testkit::notation::parse("node m manager | node w");
-        let mut liveness = Liveness::new(Timestamp(0));
-        view.node_ids().for_each(|node| liveness.record_heartbeat(node, Timestamp(10 * SECOND)));
-        let mut down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
-
-        assert_eq!([13, 14, 16, 17].map(&mut down_at), [0, 1, 1, 2]);
-    }
-
-    #[test]
-    fn heartbeat_period_and_timeouts_grow_with_the_cluster() {
-        for (nodes, seconds) in [(499, 1), (500, 2), (2500, 5)] {
-            let view = testkit::notation::parse(
-                &(0..nodes).map(|number| format!("node n{number}\n")).collect::<String>(),
-            );
-            let mut liveness = Liveness::new(Timestamp(0));
-            let down =
-                [6, 7].map(|periods| liveness.changes(&view, Timestamp(periods * seconds * SECOND)).len());
-
-            assert_eq!((heartbeat_period(&view).as_secs(), down), (seconds as u64, [0, nodes]));
-        }
-    }
-
-    #[test]
-    fn failover_of_a_large_cluster_lasts_while_nodes_return_but_not_forever() {
-        let nodes: String = (0..2000).map(|number| format!("node n{number}\n")).collect();
-        let view = testkit::notation::parse(&nodes);
-        let seconds_until_down = |returning_seconds: i64| {
-            let start = view.nodes().next().unwrap().meta.created_at.0 + 1000 * SECOND;
-            let mut liveness = Liveness::new(Timestamp(start));
-            (1..100).find(|&second| {
-                let (now, returned) =
-                    (Timestamp(start + second * SECOND), 20 * second.min(returning_seconds) as usize);
-                view.node_ids().take(returned).for_each(|node| liveness.record_heartbeat(node, now));
-                !liveness.changes(&view, now).is_empty()
-            })
-        };
-
-        assert_eq!([10, 40, 99].map(seconds_until_down), [Some(33), Some(46), Some(53)]);
-    }
-
-    #[test]
-    fn heartbeat_period_grows_only_after_the_upgrade_of_all_managers() {
-        let workers: String = (0..500).map(|number| format!("node n{number}\n")).collect();
-        let view = |version| testkit::notation::parse(&format!("{workers}node m manager format={version}"));
-
-        assert_eq!([3, 4].map(|version| heartbeat_period(&view(version)).as_secs()), [1, 2]);
-    }
-
-    #[test]
-    fn new_node_whose_description_precedes_its_first_heartbeat_is_not_down() {
-        let view = testkit::notation::parse("node a unknown");
-        let mut liveness = Liveness::new(Timestamp(0));
-        let down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
-
-        assert!(view.nodes().all(|node| node.description.is_some()));
-        assert_eq!([100, 130, 131].map(down_at), [0, 0, 1]);
-    }
-
-    #[test]
-    fn only_a_distant_node_gets_more_time() {
-        let view = testkit::notation::parse("node near | node far | node unheard");
-        let mut liveness = Liveness::new(Timestamp(0));
-        liveness.set_round_trip_max(Duration::from_millis(600));
-        for (node, milliseconds) in view.node_ids().zip([0, 600]) {
-            liveness.set_round_trip(node, Duration::from_millis(milliseconds));
-            liveness.record_heartbeat(node, Timestamp(0));
-        }
-        let down_at = |now| liveness.changes(&view, Timestamp(now * SECOND)).len();
-
-        assert_eq!([3, 4, 9, 10, 24, 25].map(down_at), [0, 1, 1, 2, 2, 3]);
-    }
-
-    /// Each case: state in the view, seconds of the last heartbeat (leader since 0), now, expected state.
-    #[test]
-    fn node_state_follows_heartbeats() {
-        let cases = [
-            (NodeState::Ready, Some(10), 13, None),
-            (NodeState::Ready, Some(10), 14, Some(NodeState::Down)),
-            (NodeState::Down, Some(10), 11, Some(NodeState::Ready)),
-            (NodeState::Down, None, 99, None),
-            (NodeState::Ready, None, 6, None),
-            (NodeState::Ready, None, 7, Some(NodeState::Down)),
-            (NodeState::Unknown, Some(1), 2, Some(NodeState::Ready)),
-        ];
-
-        for (state, last_heartbeat, now, expected) in cases {
-            let mut liveness = Liveness::new(Timestamp(0));
-            if let Some(last_heartbeat) = last_heartbeat {
-                liveness.record_heartbeat(NodeId::from_bits(1), Timestamp(last_heartbeat * SECOND));
-            }
-
-            let changes = liveness.changes(&view(state), Timestamp(now * SECOND));
-
-            let new_state = changes.first().map(|change| match change {
-                Change::Put(Object::Node(node)) => node.status.state,
-                other => panic!("{other:?}"),
-            });
-            assert_eq!(new_state, expected, "{state:?} {last_heartbeat:?} {now}");
-        }
-    }
-
-    #[test]
-    fn period_shorter_than_managers_forward_heartbeats_takes_no_node_down() {
-        let mut view = testkit::notation::parse("node a");
-        let mut cluster = (**view.cluster().unwrap()).clone();
-        cluster.spec.heartbeat_period = Duration::from_millis(10);
-        view.apply_unchecked(&Change::Put(cluster.into()));
-        let mut liveness = Liveness::new(Timestamp(0));
-        liveness.record_heartbeat(view.nodes().next().unwrap().id, Timestamp(10 * SECOND));
-
-        assert_eq!(liveness.changes(&view, Timestamp(11 * SECOND)).len(), 0);
-        assert_eq!(liveness.changes(&view, Timestamp(14 * SECOND)).len(), 1);
-    }
-
-    #[test]
-    fn shorter_heartbeat_period_applies_once_agents_can_have_received_it() {
-        let with_period = |seconds| {
-            let mut view = testkit::notation::parse("node a");
-            let mut cluster = (**view.cluster().unwrap()).clone();
-            cluster.spec.heartbeat_period = Duration::from_secs(seconds);
-            view.apply_unchecked(&Change::Put(cluster.into()));
-            view
-        };
-        let (slow, fast) = (with_period(5), with_period(1));
-        let node = slow.nodes().next().unwrap().id;
-        let at = |seconds: i64| Timestamp(seconds * SECOND);
-        let mut liveness = Liveness::new(at(0));
-        liveness.record_heartbeat(node, at(10));
-
-        assert_eq!(liveness.changes(&slow, at(14)).len(), 0);
-        assert_eq!(liveness.changes(&fast, at(14)).len(), 0, "it sends a heartbeat every five seconds");
-        liveness.record_heartbeat(node, at(25));
-        assert_eq!(liveness.changes(&fast, at(28)).len(), 0);
-        assert_eq!(
-            liveness.changes(&fast, at(30)).len(),
-            1,
-            "it has had the time to learn of the new period"
-        );
-    }
-
-    #[test]
-    fn tasks_of_a_node_that_is_down_for_a_day_are_orphaned() {
-        let tasks = "web x5 : 1→a running, 2→a assigned, 3→a complete, 4→a running to-shutdown, 5→b running";
-        let view = testkit::notation::parse(&format!("node a down | node b | {tasks}"));
-        let down_since = view.nodes().next().unwrap().meta.updated_at;
-        let orphans = |hours: u32| {
-            let now = down_since.plus(Duration::from_secs(3600) * hours);
-            let changes = Liveness::new(now).changes(&view, now);
-            let slot = |change: &Change| match change {
-                Change::Put(Object::Task(task)) if task.status.state == TaskState::Orphaned => task.slot,
-                other => panic!("{other:?}"),
-            };
-            changes.iter().map(slot).collect::<Vec<_>>()
-        };
-
-        assert_eq!(orphans(23), [0u32; 0]);
-        assert_eq!(orphans(24), [1, 2, 4]);
-    }
-}
+mod tests;

@@ -15,6 +15,7 @@ use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::heartbeats::HeartbeatReceiver;
 use crate::liveness::{Liveness, SilentNodes};
+use crate::outage::OutageDetector;
 use crate::report_digests::ReportDigests;
 
 /// The interval of failure detection on the leader, and of forwarding on followers. It is a third of the shortest
@@ -59,6 +60,7 @@ impl LivenessMonitor {
     pub async fn run(mut self) {
         let mut role = MonitorRole::Follower { leader: None, forwarded_at: Instant::now() };
         let mut recent = RecentHeartbeats::new();
+        let mut outages = OutageDetector::default();
         let mut tick = tokio::time::interval(PERIOD);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -71,13 +73,19 @@ impl LivenessMonitor {
                 woken = self.heartbeats.wait_for_unready_node(), if is_small => if woken.is_none() { return },
                 _ = tick.tick() => {}
             }
-            self.process_heartbeats(&mut role, &mut recent).await;
+            self.process_heartbeats(&mut role, &mut recent, &mut outages).await;
         }
     }
 
-    async fn process_heartbeats(&mut self, role: &mut MonitorRole, recent: &mut RecentHeartbeats) {
+    async fn process_heartbeats(
+        &mut self,
+        role: &mut MonitorRole,
+        recent: &mut RecentHeartbeats,
+        outages: &mut OutageDetector,
+    ) {
         let status = self.proposer.status();
         let now = (self.clock)();
+        let follows_outage = status.leader.is_some() && outages.record_leader(now);
         // Heartbeats that were received during a long proposal count as well.
         record(recent, self.heartbeats.drain(), now);
         let latency = self.tls.latency();
@@ -96,14 +104,16 @@ impl LivenessMonitor {
                     liveness.set_round_trip(node, round_trip.max(to_managers));
                     liveness.record_heartbeat(node, now);
                 }
-                self.silent_nodes.send_replace(Some(liveness.silent_nodes(&self.proposer.view(), now)));
                 self.check_liveness(liveness, now).await;
                 *last_check = now;
             }
             (_, true) => {
                 self.silent_nodes.send_replace(None);
-                let (term, liveness) = (status.term, Liveness::new(now));
-                *role = MonitorRole::Leader { term, liveness, checked_at: now };
+                let liveness = match follows_outage {
+                    true => Liveness::after_outage(now, status.members.len()),
+                    false => Liveness::new(now),
+                };
+                *role = MonitorRole::Leader { term: status.term, liveness, checked_at: now };
             }
             (MonitorRole::Follower { leader: known_leader, forwarded_at }, false) => {
                 let Some(leader) = &status.leader else { return };
@@ -126,7 +136,11 @@ impl LivenessMonitor {
     }
 
     async fn check_liveness(&self, liveness: &mut Liveness, now: Timestamp) {
-        let changes: Vec<Change> = liveness.changes(&self.proposer.view(), now);
+        let changes: Vec<Change> = {
+            let view = self.proposer.view();
+            self.silent_nodes.send_replace(Some(liveness.silent_nodes(&view, now)));
+            liveness.changes(&view, now)
+        };
         if changes.is_empty() {
             return;
         }

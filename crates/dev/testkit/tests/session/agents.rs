@@ -1,6 +1,6 @@
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant, SystemTime};
 
 use identity::{Role, RootCa};
 use model::{NodeState, TaskState, Timestamp};
@@ -52,9 +52,21 @@ async fn node_reports_the_issuer_of_each_of_its_certificates() {
     assert_ne!(reported_tls().unwrap().issuer_public_key, first.issuer_public_key);
 }
 
+/// A clock that skips the pauses of a busy machine, after which a leader would restart failure detection.
+fn clock_without_pauses() -> Timestamp {
+    static LAST_READING: Mutex<Option<(Instant, Timestamp)>> = Mutex::new(None);
+    let mut last = LAST_READING.lock().unwrap();
+    let time = last.map_or_else(now, |(at, time)| time.plus(at.elapsed().min(Duration::from_millis(300))));
+    *last = Some((Instant::now(), time));
+    time
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_heartbeats_is_down_and_ready_when_it_reconnects() {
-    let cluster = Cluster::bootstrap().await;
+    let cluster = Cluster::bootstrap_with_clock(clock_without_pauses).await;
+    // Nodes from before the first check get the longer timeout of a failover.
+    let silent_since = cluster.dispatcher.silence_lookup();
+    wait_until("the leader detects failures", || silent_since(node_id("w1")).is_none()).await;
     let server = cluster.serve().await;
     let worker = cluster.start_worker("w1", &[&server]).await;
     cluster.wait_for_node_state("w1", NodeState::Ready).await;
