@@ -68,4 +68,5 @@ selection=(--locked --target "$TARGET" --package drover "${@/#/--package=}" --te
 "$CARGO" build "${selection[@]}" --bin drover
 qemu-aarch64 "$CARGO_TARGET_DIR/$TARGET/debug/drover" --version
 # Emulation is slow: fewer random cases, and none of the allocator's long cycles, which would take minutes.
-PROPTEST_CASES=${PROPTEST_CASES:-16} "$CARGO" test "${selection[@]}" --lib --quiet --no-fail-fast -- --skip come_and_go
+PROPTEST_CASES=${PROPTEST_CASES:-16} "$CARGO" test "${selection[@]}" --lib --quiet --no-fail-fast -- \
+    --skip hundred_thousand_allocations --skip under_churn

@@ -110,7 +110,7 @@ fn stage(name: &str, duration: Duration, failure: Option<String>) -> Stage {
 fn lints() -> Vec<Job> {
     let cargo = |args: &[&str]| {
         let mut cargo = workspace::cargo();
-        cargo.args(args);
+        workspace::disable_incremental(cargo.args(args));
         cargo
     };
     let clippy = ["clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
