@@ -35,4 +35,11 @@ fn only_the_manager_that_stays_frozen_is_down() {
     assert!(resumed_at.elapsed() > RECONNECT_TIMEOUT, "down after {:?}", resumed_at.elapsed());
     assert_eq!(eventually(20, "the tasks are listed", || tasks().into_result()).0, before);
     lab.run_lab("resume", &[frozen]).success();
+    for message in ["node is down", "node is ready again"] {
+        eventually(60, &format!("a leader logs {message:?}"), || {
+            let read = |host| std::fs::read_to_string(lab.host_dir(host).join("daemon.log")).unwrap();
+            let logs = ["m1", "m2", "m3"].map(read).concat();
+            if logs.contains(&format!("{message} name={frozen:?}")) { Ok(()) } else { Err(logs) }
+        });
+    }
 }

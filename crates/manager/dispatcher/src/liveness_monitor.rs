@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use consensus::Proposer;
 use identity::{Latency, Tls};
-use model::{NodeId, Timestamp};
-use store::Change;
+use model::{NodeId, NodeState, Timestamp};
+use store::View;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 use wire::pb;
@@ -136,11 +136,9 @@ impl LivenessMonitor {
     }
 
     async fn check_liveness(&self, liveness: &mut Liveness, now: Timestamp) {
-        let changes: Vec<Change> = {
-            let view = self.proposer.view();
-            self.silent_nodes.send_replace(Some(liveness.silent_nodes(&view, now)));
-            liveness.changes(&view, now)
-        };
+        let view = self.proposer.view();
+        self.silent_nodes.send_replace(Some(liveness.silent_nodes(&view, now)));
+        let changes = liveness.changes(&view, now);
         if changes.is_empty() {
             return;
         }
@@ -148,6 +146,18 @@ impl LivenessMonitor {
         if let Err(error) = self.proposer.propose_in_parts(changes).await {
             tracing::debug!(%error, "could not propose the states of nodes");
         }
+        log_state_changes(&view, &self.proposer.view());
+    }
+}
+
+/// Logs the nodes that have gone down or returned.
+fn log_state_changes(before: &View, after: &View) {
+    let is_in_state = |view: &View, id, state| view.node(id).is_some_and(|node| node.status.state == state);
+    for node in after.down_nodes().filter(|node| !is_in_state(before, node.id, NodeState::Down)) {
+        tracing::warn!(name = node.name(), node = %node.id, reason = node.status.message, "node is down");
+    }
+    for node in before.down_nodes().filter(|node| is_in_state(after, node.id, NodeState::Ready)) {
+        tracing::info!(name = node.name(), node = %node.id, "node is ready again");
     }
 }
 
