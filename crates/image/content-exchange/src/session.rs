@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::{FutureExt, StreamExt};
 use identity::{Latency, Tls};
 use image::{Digest, Inventory, TaggedImage};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -206,12 +207,18 @@ impl SessionLoop {
                         // The leader learns it from the command.
                         reported.digests.insert(*digest);
                     }
+                    // Otherwise the answer could be a tag that this node has just removed.
+                    if matches!(command, Command::FindImage { .. })
+                        && (report_at.take().is_some() || changes.next().now_or_never().flatten().is_some())
+                    {
+                        self.report_changes(&outbox, &mut reported).await?;
+                    }
                     match self.requests.start(command) {
                         Some(report) => send(&outbox, report).await?,
                         None => self.report_changes(&outbox, &mut reported).await?,
                     }
                 }
-                Some(_) = tokio_stream::StreamExt::next(&mut changes) => {
+                Some(_) = changes.next() => {
                     report_at = report_at.or(Some(Instant::now() + REPORT_DELAY));
                 }
                 () = wait_until(report_at) => {

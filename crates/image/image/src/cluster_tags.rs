@@ -29,17 +29,18 @@ impl ImageStore {
     /// The task of one user must not change what a name means for others. It therefore moves no tag of this node, and
     /// adds only those of registries, which hide no later image from services.
     pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
+        let announced = self.announced_tag(name);
         let known = self.known_tag(name).await.unwrap_or_else(|error| {
             tracing::warn!(image = name.familiar(), %error, "a task may get an earlier image");
             KnownTag { own: self.own_tag(name), newest: self.announced_tag(name) }
         });
         let source = match known.source_for_task() {
-            TagSource::Nodes(image) => return self.copy_for_task(name, image).await,
+            TagSource::Nodes(image) => return self.copy_for_task(name, image, announced).await,
             TagSource::Registry { fallback: None } => self.resolve_in_registry(name, auth).await?,
             TagSource::Registry { fallback: Some(fallback) } => {
                 match self.try_registry(name, auth, fallback).await {
                     Some(source) => source,
-                    None => return self.copy_for_task(name, fallback).await,
+                    None => return self.copy_for_task(name, fallback, announced).await,
                 }
             }
         };
@@ -48,7 +49,7 @@ impl ImageStore {
             return Ok(self.fetch_with_tag(name, source, pulled, &ProgressReporter::none()).await?.0);
         }
         let image = self.pull_without_tag(name, source).await?;
-        self.record_copy(name, pulled).await?;
+        self.record_copy(name, pulled, announced).await?;
         Ok(image)
     }
 
@@ -78,7 +79,12 @@ impl ImageStore {
     }
 
     /// Returns the image of a tag of the cluster. One for another platform yields to the image of this node.
-    async fn copy_for_task(&self, name: &Reference, tagged: TaggedImage) -> Result<Image, Error> {
+    async fn copy_for_task(
+        &self,
+        name: &Reference,
+        tagged: TaggedImage,
+        announced_before: Option<TaggedImage>,
+    ) -> Result<Image, Error> {
         let image = match self.find(&tagged.id.to_string()) {
             Some(image) => image,
             None => {
@@ -92,7 +98,7 @@ impl ImageStore {
                 }
             }
         };
-        self.record_copy(name, tagged).await?;
+        self.record_copy(name, tagged, announced_before).await?;
         Ok(image)
     }
 
@@ -119,15 +125,22 @@ impl ImageStore {
         state.tag_times.own_tag(state.index.tables(), &name.to_string())
     }
 
-    fn announced_tag(&self, name: &Reference) -> Option<TaggedImage> {
+    pub(crate) fn announced_tag(&self, name: &Reference) -> Option<TaggedImage> {
         let state = self.inner.lock_state();
         state.tag_times.announced_tag(state.index.tables(), &name.to_string())
     }
 
     /// Records the tag of a copied image with its original time, so that the name keeps its meaning if the node with
     /// the tag is lost.
-    pub(crate) async fn record_copy(&self, name: &Reference, tagged: TaggedImage) -> Result<(), Error> {
-        if self.announced_tag(name) == Some(tagged) {
+    ///
+    /// A tag that this node announced before the lookup is not recorded, since that would undo a concurrent removal.
+    pub(crate) async fn record_copy(
+        &self,
+        name: &Reference,
+        tagged: TaggedImage,
+        announced_before: Option<TaggedImage>,
+    ) -> Result<(), Error> {
+        if [announced_before, self.announced_tag(name)].contains(&Some(tagged)) {
             return Ok(());
         }
         let (images, name) = (self.clone(), name.clone());

@@ -315,9 +315,10 @@ impl ImageStore {
     /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag.
     async fn record_copied_tag(&self, name: &Reference, id: registry_client::Digest) -> Result<(), Error> {
         let Some(name) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
+        let announced = self.announced_tag(&name);
         let lookup = tokio::time::timeout(COPIED_TAG_TIMEOUT, self.inner.config.peers.find_image(&name));
         match lookup.await.ok().and_then(Result::ok).flatten() {
-            Some(tagged) if tagged.id == id => self.record_copy(&name, tagged).await,
+            Some(tagged) if tagged.id == id => self.record_copy(&name, tagged, announced).await,
             Some(_) | None => Ok(()),
         }
     }

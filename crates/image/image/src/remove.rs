@@ -178,6 +178,7 @@ impl ImageStore {
                 tables.references.remove(&name.to_string());
             }
         })?;
+        state.tag_times.remove_copies(id, &plan.names);
         Ok(plan.names.iter().map(|name| Removed::Untagged(name.familiar())).collect())
     }
 

@@ -65,6 +65,14 @@ impl TagTimes {
         self.replace(tags);
     }
 
+    /// Removes the copied tags of an image that loses these names.
+    pub(crate) fn remove_copies(&mut self, id: Digest, names: &[Reference]) {
+        let names: BTreeSet<String> = names.iter().map(Reference::to_string).collect();
+        let mut tags = self.tags.clone();
+        tags.copied.retain(|name, image| image.id != id || !names.contains(name));
+        self.replace(tags);
+    }
+
     /// Returns `true` if the image is the latest copy of a tag of the cluster.
     pub(crate) fn is_copy(&self, id: Digest) -> bool {
         self.tags.copied.values().any(|image| image.id == id && !image.is_from_registry)

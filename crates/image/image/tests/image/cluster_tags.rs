@@ -1,11 +1,11 @@
 //! Which image a tag means for services and their tasks.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use image::{
-    ContentRequest, Digest, Fallback, Image, NoLeader, NoRequest, Peers, ProgressReporter, Reference,
-    TaggedImage,
+    ContentRequest, Digest, Fallback, Force, Image, ImageStore, NoLeader, NoRequest, Peers, ProgressReporter,
+    Reference, TaggedImage,
 };
 
 use crate::peers::{Corruption, pull, store_beside};
@@ -26,6 +26,28 @@ impl Peers for FixedAnswer {
 
     async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
         self.0
+    }
+
+    async fn announce(&self) -> bool {
+        true
+    }
+}
+
+/// A cluster of one node, whose user removes a tag while the answer to its next lookup is in transit.
+#[derive(Debug, Default)]
+struct ConcurrentRemoval(Mutex<Option<ImageStore>>);
+
+#[async_trait]
+impl Peers for ConcurrentRemoval {
+    fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
+        Box::new(NoRequest(fallback))
+    }
+
+    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        let Some(images) = self.0.lock().unwrap().take() else { return Ok(None) };
+        let answer = images.inventory().tagged.remove(&name.to_string());
+        images.remove(&name.to_string(), Force::No, Vec::new()).await.unwrap();
+        Ok(answer)
     }
 
     async fn announce(&self) -> bool {
@@ -259,4 +281,41 @@ async fn without_a_leader_a_local_image_starts_tasks_but_pins_no_service() {
 
     assert!(matches!(pinned(&store, &name).await, Err(image::Error::NoLeader(_))));
     assert_eq!(version(&task(&store, &name).await), "old");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tag_that_is_removed_during_the_pull_of_a_task_stays_removed() {
+    let ((_registry, name), cluster) = (unpublished_name(), Arc::new(ConcurrentRemoval::default()));
+    let store = TestStore::open_with(|config| config.peers = cluster.clone()).await;
+    let id = store.load(archive("other:1", "old")).await.unwrap()[0].id;
+
+    let mut announced = Vec::new();
+    for is_pinned in [false, true] {
+        store.images.tag("other:1", &name.parse().unwrap()).await.unwrap();
+        *cluster.0.lock().unwrap() = Some(store.images.clone());
+        let image = match is_pinned {
+            true => pull(&store, &format!("{name}@{id}")).await.unwrap(),
+            false => task(&store, &name).await,
+        };
+        announced.push((image.id, store.images.inventory().tagged.remove(&name)));
+    }
+
+    assert_eq!(announced, [(id, None), (id, None)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removal_of_a_tag_includes_its_copy_only_for_the_same_image() {
+    for (own_version, stays) in [("new", false), ("old", true)] {
+        let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
+        let manager = store_beside(&worker, Corruption::None).await;
+        manager.load(archive(&name, own_version)).await.unwrap();
+        manager.images.tag(&name, &"other:1".parse().unwrap()).await.unwrap();
+        worker.load(archive(&name, "new")).await.unwrap();
+        task(&manager, &name).await;
+
+        manager.images.remove(&name, Force::No, Vec::new()).await.unwrap();
+
+        let announced = manager.reopen().await.images.inventory().tagged;
+        assert_eq!(announced.contains_key(&name), stays, "{own_version}");
+    }
 }
