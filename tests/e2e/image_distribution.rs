@@ -78,6 +78,28 @@ fn lone_image_survives_its_node(lab: &Lab) {
     assert_eq!(origin, "lone:1");
 }
 
+#[test]
+fn second_copy_follows_a_moved_tag_and_returns_after_its_removal() {
+    let lab = Lab::start("copies", 1, 1);
+    let [manager, worker] = ["m1", "w1"].map(|host| Client { lab: &lab, host, program: "drover" });
+    let commit = |version| worker.run(&format!("commit --message {version} source m1:1/shop")).success();
+    let wait_for_copy = |id: &str| {
+        eventually(60, "the manager has a copy", || {
+            manager.run(&format!("image inspect {id}")).into_result()
+        });
+    };
+    worker.run("create --name source drover/whoami").success();
+    let first = commit("first");
+    create(manager, "shop", "--replicas 0 --no-resolve-image m1:1/shop");
+    wait_for_copy(&first);
+
+    let second = commit("second");
+    wait_for_copy(&second);
+
+    manager.run(&format!("rmi {second}")).prints(&["Deleted"]);
+    wait_for_copy(&second);
+}
+
 fn build(client: Client<'_>, name: &str) {
     client.run(&format!("run --name build busybox sh -c 'echo {name} > /origin'")).success();
     client.run(&format!("commit build {name}")).success();

@@ -20,6 +20,8 @@ pub(crate) struct ImageCopy {
     pub owner: String,
     /// The image as in the specification of the service.
     pub image: String,
+    /// What `image` resolves to. A tag that has moved is announced again.
+    pub digest: Digest,
 }
 
 /// The copies that nodes were told to keep.
@@ -57,6 +59,17 @@ impl AnnouncedCopies {
         }
         self.nodes.extend(added.iter().map(|copy| copy.node));
         added
+    }
+
+    /// Lets the copies that a node has removed be announced again.
+    pub(crate) fn remove_content(&mut self, node: NodeId, removed: &[Digest]) {
+        if removed.is_empty() || !self.nodes.contains(&node) {
+            return;
+        }
+        let removed = BTreeSet::from_iter(removed);
+        for copies in self.by_service.values_mut() {
+            copies.retain(|copy| copy.node != node || !removed.contains(&copy.digest));
+        }
     }
 
     /// Lets the copies of a node be announced again.
@@ -97,7 +110,7 @@ fn copies_of(view: &View, tracker: &Tracker, owner: &str, image: &str) -> Vec<Im
     let Some(holder) = holders.first().and_then(|node| view.node(*node)) else { return Vec::new() };
     let second = if holders.len() < COPIES { second_node(view, tracker, holder, digest) } else { None };
     let nodes = holders.into_iter().chain(second);
-    nodes.map(|node| ImageCopy { node, owner: owner.to_owned(), image: image.to_owned() }).collect()
+    nodes.map(|node| ImageCopy { node, owner: owner.to_owned(), image: image.to_owned(), digest }).collect()
 }
 
 /// Chooses the node for the second copy by its XOR distance to the digest: the same node each time, and another one for

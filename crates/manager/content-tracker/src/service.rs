@@ -204,7 +204,9 @@ impl Leadership {
                         session.address.clone_from(&inventory.address);
                     }
                 }
-                self.tracker.update(node, inventory_change(inventory)?)
+                let change = inventory_change(inventory)?;
+                self.announced.remove_content(node, &change.removed);
+                self.tracker.update(node, change)
             }
             Report::Request(request) => self.tracker.request(node, content_request(request)?),
             Report::End(pb::RequestEnd { id, is_complete }) => {
@@ -336,7 +338,7 @@ impl Leadership {
                 scope = Scope::Written;
             }
         }
-        for ImageCopy { node, owner, image } in self.announced.update(view, &self.tracker, scope) {
+        for ImageCopy { node, owner, image, digest: _ } in self.announced.update(view, &self.tracker, scope) {
             self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
         }
     }
