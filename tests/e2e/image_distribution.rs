@@ -79,7 +79,7 @@ fn lone_image_survives_its_node(lab: &Lab) {
 }
 
 #[test]
-fn second_copy_follows_a_moved_tag_and_returns_after_its_removal() {
+fn second_copy_is_made_after_a_rebuild_a_removal_and_an_election() {
     let lab = Lab::start("copies", 1, 1);
     let [manager, worker] = ["m1", "w1"].map(|host| Client { lab: &lab, host, program: "drover" });
     let commit = |version| worker.run(&format!("commit --message {version} source m1:1/shop")).success();
@@ -98,6 +98,14 @@ fn second_copy_follows_a_moved_tag_and_returns_after_its_removal() {
 
     manager.run(&format!("rmi {second}")).prints(&["Deleted"]);
     wait_for_copy(&second);
+
+    // The next leader never sees the first image with a tag.
+    manager.run(&format!("rmi {first}")).prints(&["Deleted"]);
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.run_lab("start", &["m1"]).success();
+    eventually(60, "there is a leader", || lab.leader("m1"));
+    create(manager, "pinned", &format!("--replicas 0 --no-resolve-image m1:1/shop@{first}"));
+    wait_for_copy(&first);
 }
 
 fn build(client: Client<'_>, name: &str) {

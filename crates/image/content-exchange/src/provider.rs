@@ -12,6 +12,9 @@ pub trait ContentProvider: Send + Sync {
     fn digests(&self) -> BTreeSet<Digest>;
 
     /// Returns the images by their complete references with a tag.
+    ///
+    /// An image that has neither a tag nor an external registry is named by its id. A service may be pinned to that id, which
+    /// a new leader could not tell from the digest of a manifest otherwise.
     fn tagged_images(&self) -> BTreeMap<String, TaggedImage> {
         BTreeMap::new()
     }
@@ -30,7 +33,14 @@ impl ContentProvider for ImageStore {
     }
 
     fn tagged_images(&self) -> BTreeMap<String, TaggedImage> {
-        self.inventory().tagged
+        let (mut tagged, mut untagged) = (self.inventory().tagged, self.images_without_registry());
+        for image in tagged.values() {
+            untagged.remove(&image.id);
+        }
+        let by_id =
+            |id: Digest| (id.to_string(), TaggedImage { id, tagged_at_ms: 0, is_from_registry: false });
+        tagged.extend(untagged.into_iter().filter(Digest::is_sha256).map(by_id));
+        tagged
     }
 
     fn watch(&self) -> watch::Receiver<()> {
@@ -44,8 +54,7 @@ impl ContentProvider for ImageStore {
 
 /// Returns the content of all stores.
 pub(crate) fn inventory(providers: &[Box<dyn ContentProvider>]) -> Inventory {
-    Inventory {
-        digests: providers.iter().flat_map(|provider| provider.digests()).collect(),
-        tagged: providers.iter().flat_map(|provider| provider.tagged_images()).collect(),
-    }
+    // Tags are read first, so that none is reported before the id of its image.
+    let tagged = providers.iter().flat_map(|provider| provider.tagged_images()).collect();
+    Inventory { digests: providers.iter().flat_map(|provider| provider.digests()).collect(), tagged }
 }

@@ -79,7 +79,7 @@ struct Inventory {
 #[derive(Debug, Default)]
 struct Content {
     holders: Holders,
-    /// The digest has had a tag, and is thus the id of an image.
+    /// A node has reported a name for the digest, which is thus the id of an image.
     is_image_id: bool,
     requests: BTreeMap<(NodeId, u64), RequestState>,
     /// The requests without a source, by the numbers of their arrival.
