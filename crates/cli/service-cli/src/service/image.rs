@@ -27,8 +27,15 @@ impl UnresolvedImage {
 
     /// Warns that a service keeps its digest if it has one for this tag, and otherwise that it gets none.
     pub(crate) fn warn_of_update(&self, context: &mut Context, current: Option<&ServiceSpec>) {
-        let Some(current) = current.filter(|spec| self.is_pinned_in(spec)) else { return self.warn(context) };
-        self.warn_of_kept_image(context, image_of(current));
+        if let Some(current) = current.filter(|spec| self.is_pinned_in(spec)) {
+            return self.warn_of_kept_image(context, image_of(current));
+        }
+        self.warn(context);
+        if current.is_some_and(|spec| image_of(spec) == self.image) {
+            context.console.write_error_line(
+                "The service already has this tag: its tasks keep their image until they are replaced, as by --force.\n",
+            );
+        }
     }
 
     pub(crate) fn warn_of_kept_image(&self, context: &mut Context, kept: &str) {

@@ -45,6 +45,19 @@ async fn image_is_pinned_if_its_registry_responds() {
     assert_eq!(template["Placement"]["Platforms"], json!([{"Architecture": "amd64", "OS": "linux"}]));
     assert_eq!(plain.requests[2].1["TaskTemplate"]["ContainerSpec"]["Image"], json!("nginx:2"));
     assert!(plain.err.starts_with("image nginx:2 could not be accessed on a registry to record\n"));
+    assert!(!plain.err.contains("already has this tag"), "{}", plain.err);
+}
+
+#[tokio::test]
+async fn update_to_the_same_unresolved_tag_warns_that_tasks_keep_their_image() {
+    let service = json!({"ID": "abc", "Version": {"Index": 7},
+        "Spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "nginx:2"}}}});
+    let responses =
+        fake::responses([("GET /services/web", service), ("POST /services/abc/update", json!({}))]);
+
+    let output = fake::run("service update -d --image nginx:2 web", responses).await;
+
+    assert!(output.err.contains("its tasks keep their image"), "{}", output.err);
 }
 
 #[tokio::test]
