@@ -12,7 +12,7 @@ use dataplane::Dataplane;
 use docker_host::{DockerHost, SwarmPorts};
 use engine::Engine;
 use identity::{AnyManager, GrpcStream, Role, Tls};
-use image::ImageStore;
+use image::{ImageStore, Peers};
 use membership::{
     BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment,
 };
@@ -135,6 +135,7 @@ impl WorkerEnvironment for WorkerParts {
             .join(content, data_path.public, tls.clone(), managers, nodes, providers)
             .await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
+        let peers = parts.content_exchange.clone();
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         let (tls, port) = (tls.clone(), *manager_port);
         let manager_port = move || (tls.identity().role() == Role::Manager).then_some(port);
@@ -145,7 +146,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = host_report => never,
                 never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
                 never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,
-                never = exchange_content(exchange, runtime.clone()) => never,
+                never = exchange_content(exchange, runtime.clone(), peers) => never,
             }
         })
     }
@@ -169,10 +170,11 @@ impl WorkerEnvironment for WorkerParts {
 async fn exchange_content(
     exchange: std::io::Result<(Exchange, mpsc::Receiver<ImageToKeep>)>,
     runtime: Arc<Runtime>,
+    peers: ContentExchange,
 ) -> Infallible {
     match exchange {
         Ok((exchange, images)) => {
-            tokio::join!(exchange.run(), keep_images(runtime, images));
+            tokio::join!(exchange.run(), keep_images(runtime, peers, images));
         }
         Err(error) => tracing::error!(%error, "this node cannot exchange image content with others"),
     }
@@ -180,12 +182,12 @@ async fn exchange_content(
 }
 
 /// Pulls the images that this node has to keep for services.
-async fn keep_images(runtime: Arc<Runtime>, mut images: mpsc::Receiver<ImageToKeep>) {
+async fn keep_images(runtime: Arc<Runtime>, peers: ContentExchange, mut images: mpsc::Receiver<ImageToKeep>) {
     let mut pulls = JoinSet::new();
     loop {
         tokio::select! {
             image = images.recv() => match image {
-                Some(image) => drop(pulls.spawn(keep_image(runtime.clone(), image))),
+                Some(image) => drop(pulls.spawn(keep_image(runtime.clone(), peers.clone(), image))),
                 None => return,
             },
             Some(_ended) = pulls.join_next() => {}
@@ -193,10 +195,23 @@ async fn keep_images(runtime: Arc<Runtime>, mut images: mpsc::Receiver<ImageToKe
     }
 }
 
-async fn keep_image(runtime: Arc<Runtime>, ImageToKeep { service_id, image }: ImageToKeep) {
+async fn keep_image(
+    runtime: Arc<Runtime>,
+    peers: ContentExchange,
+    ImageToKeep { service_id, image }: ImageToKeep,
+) {
     for attempt in 0..KEEP_ATTEMPTS_MAX {
+        let inventory = runtime.images.watch_inventory();
         match runtime.keep_image(&service_id, &image).await {
-            Ok(()) => return,
+            Ok(id) => {
+                // The leader notices the removal of a copy only after it has learned of that copy.
+                if inventory.has_changed().unwrap_or(false) {
+                    peers.announce().await;
+                }
+                if runtime.images.find(&id.to_string()).is_some() {
+                    return;
+                }
+            }
             Err(error) => {
                 tracing::warn!(image, service = service_id, %error, "cannot keep an image of a service")
             }

@@ -320,11 +320,11 @@ impl Runtime {
         }
     }
 
-    /// Ensures that this node has the image of a service, and protects it from the garbage collection.
-    pub async fn keep_image(&self, service: &str, name: &str) -> Result<(), RuntimeError> {
+    /// Ensures that this node has the image of a service, and protects it from the garbage collection. Returns its id.
+    pub async fn keep_image(&self, service: &str, name: &str) -> Result<image::Digest, RuntimeError> {
         let image = self.image(name, None).await?;
         self.image_gc.record_service(service, image.id).await;
-        Ok(())
+        Ok(image.id)
     }
 
     /// Finds an image, or pulls it with the credentials of its service. A tag without a digest is resolved each time.
