@@ -83,21 +83,16 @@ fn second_copy_is_made_after_a_rebuild_a_removal_and_an_election() {
     let lab = Lab::start("copies", 1, 1);
     let [manager, worker] = ["m1", "w1"].map(|host| Client { lab: &lab, host, program: "drover" });
     let commit = |version| worker.run(&format!("commit --message {version} source m1:1/shop")).success();
-    let wait_for_copy = |id: &str| {
-        eventually(60, "the manager has a copy", || {
-            manager.run(&format!("image inspect {id}")).into_result()
-        });
-    };
     worker.run("create --name source drover/whoami").success();
     let first = commit("first");
     create(manager, "shop", "--replicas 0 --no-resolve-image m1:1/shop");
-    wait_for_copy(&first);
+    wait_for_copy(manager, &first);
 
     let second = commit("second");
-    wait_for_copy(&second);
+    wait_for_copy(manager, &second);
 
     manager.run(&format!("rmi {second}")).prints(&["Deleted"]);
-    wait_for_copy(&second);
+    wait_for_copy(manager, &second);
 
     // The next leader never sees the first image with a tag.
     manager.run(&format!("rmi {first}")).prints(&["Deleted"]);
@@ -105,7 +100,30 @@ fn second_copy_is_made_after_a_rebuild_a_removal_and_an_election() {
     lab.run_lab("start", &["m1"]).success();
     eventually(60, "there is a leader", || lab.leader("m1"));
     create(manager, "pinned", &format!("--replicas 0 --no-resolve-image m1:1/shop@{first}"));
-    wait_for_copy(&first);
+    wait_for_copy(manager, &first);
+}
+
+#[test]
+fn second_copy_of_a_pushed_image_is_made_after_its_removal() {
+    let lab = Lab::start("pushed-copy", 1, 1);
+    let [manager, worker] = ["m1", "w1"].map(|host| Client { lab: &lab, host, program: "drover" });
+    worker.load("busybox");
+    let id = worker.run("image inspect --format {{.Id}} busybox").success();
+    worker.run("tag busybox localhost:5000/shop").success();
+    eventually(60, "the image is pushed", || worker.run("push localhost:5000/shop").into_result());
+    create(manager, "shop", "--replicas 0 localhost:5000/shop");
+    wait_for_copy(manager, &id);
+    // The lookup of a new tag ends after the leader has learned of the copy.
+    manager.run("tag drover/whoami other").success();
+
+    manager.run(&format!("rmi {id}")).prints(&["Deleted"]);
+
+    wait_for_copy(manager, &id);
+}
+
+#[track_caller]
+fn wait_for_copy(client: Client<'_>, id: &str) {
+    eventually(60, "the node has a copy", || client.run(&format!("image inspect {id}")).into_result());
 }
 
 fn build(client: Client<'_>, name: &str) {

@@ -7,7 +7,7 @@ use image_reference::{Digest, Reference};
 use model::{Availability, MountKind, Node, NodeId, NodeState, Service, ServiceId, ServiceSpec};
 use store::View;
 
-use crate::tracker::Tracker;
+use crate::tracker::{InventoryChange, Tracker};
 
 /// The number of nodes that keep an image.
 const COPIES: usize = 2;
@@ -61,14 +61,18 @@ impl AnnouncedCopies {
         added
     }
 
-    /// Lets the copies that a node has removed be announced again.
-    pub(crate) fn remove_content(&mut self, node: NodeId, removed: &[Digest]) {
-        if removed.is_empty() || !self.nodes.contains(&node) {
+    /// Lets the copies that a node may have removed be announced again.
+    pub(crate) fn remove_content(&mut self, node: NodeId, change: &InventoryChange) {
+        if (change.removed.is_empty() && change.untagged.is_empty()) || !self.nodes.contains(&node) {
             return;
         }
-        let removed = BTreeSet::from_iter(removed);
+        let removed = BTreeSet::from_iter(&change.removed);
+        // The node's registry may keep the manifest of a removed image. A pinned image that still exists costs no request.
+        let may_be_removed = |copy: &ImageCopy| {
+            removed.contains(&copy.digest) || (!change.untagged.is_empty() && copy.image.contains('@'))
+        };
         for copies in self.by_service.values_mut() {
-            copies.retain(|copy| copy.node != node || !removed.contains(&copy.digest));
+            copies.retain(|copy| copy.node != node || !may_be_removed(copy));
         }
     }
 
@@ -155,7 +159,7 @@ mod tests {
     use testkit::notation;
 
     use super::*;
-    use crate::tracker::{InventoryChange, TaggedImage};
+    use crate::tracker::TaggedImage;
 
     /// Returns a tracker in which some nodes have the images `shop:1` and `localhost:5000/shop:1`.
     fn tracker(view: &View, holders: &[&str]) -> Tracker {

@@ -205,7 +205,7 @@ impl Leadership {
                     }
                 }
                 let change = inventory_change(inventory)?;
-                self.announced.remove_content(node, &change.removed);
+                self.announced.remove_content(node, &change);
                 self.tracker.update(node, change)
             }
             Report::Request(request) => self.tracker.request(node, content_request(request)?),
