@@ -67,7 +67,7 @@ fn each_stored_field_has_a_format_version() {
 
     assert!(
         problems.is_empty(),
-        "decide what other releases do with these, and update records.txt as docs/reference/formats.md says:\n{}",
+        "decide what other releases do with these, and update records.txt as docs/dev/formats.md says:\n{}",
         problems.join("\n")
     );
 }

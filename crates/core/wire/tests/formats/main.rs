@@ -60,7 +60,7 @@ fn each_declaration_has_a_format_version() {
     assert!(
         undecided.is_empty(),
         "decide what an earlier release does with these, and add them to proto/formats/ as \
-         docs/reference/formats.md says:\n{}",
+         docs/dev/formats.md says:\n{}",
         undecided.join("\n")
     );
 }

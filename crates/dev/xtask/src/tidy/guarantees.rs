@@ -1,4 +1,4 @@
-//! Checks the rows of `docs/guarantees.md` against the tests that they name.
+//! Checks the rows of `docs/dev/guarantees.md` against the tests that they name.
 
 use std::path::Path;
 
@@ -8,12 +8,12 @@ use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "guarantees",
-    description: "each row of docs/guarantees.md has conditions and a test, and what it names exists, so that no \
+    description: "each row of docs/dev/guarantees.md has conditions and a test, and what it names exists, so that no \
                   guarantee outlives its test; write `PATH::FUNCTION` or `mutant::NAME`",
     check,
 };
 
-pub const PAGE: &str = "docs/guarantees.md";
+pub const PAGE: &str = "docs/dev/guarantees.md";
 /// The directories whose functions outside of tests are invariants.
 const INVARIANT_DIRECTORIES: &[&str] = &["simulation", "testkit"];
 const MUTANT_PREFIX: &str = "mutant::";
