@@ -21,8 +21,9 @@ if [ $# -gt 0 ]; then
     chmod +x "$root/usr/sbin/policy-rc.d"
     if [ -x "$recipe/before.sh" ]; then ROOT=$root "$recipe/before.sh"; fi
     export DEBIAN_FRONTEND=noninteractive
-    chroot "$root" apt-get update -q
-    chroot "$root" apt-get install -y --no-install-recommends "$@"
+    # Descriptions are not needed, and an image that a crash interrupts is built again.
+    chroot "$root" apt-get update -q -o Acquire::Languages=none
+    chroot "$root" apt-get install -y --no-install-recommends -o DPkg::Options::=--force-unsafe-io "$@"
     chroot "$root" apt-get clean
     rm -rf "$root"/var/lib/apt/lists/* "$root"/var/log/* "$root/usr/sbin/policy-rc.d" "$root/etc/resolv.conf"
     umount -R "$root/dev" "$root/proc"
