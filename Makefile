@@ -1,5 +1,5 @@
 # Everything a person or a machine runs here. Building needs cargo and a C compiler; the rest needs root and
-# Debian's packages, which the targets install themselves when they are missing.
+# Debian's packages, which the targets provide themselves. They enable no service, and remove no package.
 
 CARGO ?= cargo
 NAME ?= lab
@@ -29,7 +29,7 @@ test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
 
 test-clients: root packages-test ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
-	@./tests/with-programs.sh clients $(CARGO) xtask test --clients
+	@./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask test --clients
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm
@@ -79,29 +79,6 @@ test-pure:
 root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }
 
-packages-package:
-	@./deploy/packages.sh cc=build-essential dpkg-deb=dpkg busybox-static ca-certificates
-
-packages-vm: packages-package
-	@./deploy/packages.sh qemu-system-x86_64=qemu-system-x86 mmdebstrap=mmdebstrap mke2fs=e2fsprogs docker=docker.io
-
-packages-arm64:
-	@./deploy/packages.sh cc=build-essential aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-aarch64=qemu-user
-
-packages-demo:
-	@./deploy/packages.sh cc=build-essential ip=iproute2 curl=curl
-
-packages-test:
-	@./deploy/packages.sh cc=build-essential ip=iproute2 nft=nftables curl=curl ps=procps busybox-static \
-		docker-registry=docker-registry skopeo=skopeo docker=docker.io mmdebstrap=mmdebstrap \
-		openssl=openssl htpasswd=apache2-utils nginx=nginx-light pebble=pebble knotd=knot tmux=tmux git=git sshd=openssh-server ssh=openssh-client \
-		prometheus=prometheus chromium=chromium chromedriver=chromium-driver node=nodejs tsc=node-typescript \
-		npm=npm tcpdump=tcpdump zsh=zsh fish=fish python3-docker python3-jsonschema \
-		rsyslog rsyslog-gnutls journalctl=systemd python3-msgpack python3-seccomp wireguard-go=wireguard-go
-
-packages-bench:
-	@./deploy/packages.sh cc=build-essential ip=iproute2 unshare=util-linux dockerd=docker.io containerd=containerd runc=runc \
-		mmdebstrap=mmdebstrap busybox-static docker-registry=docker-registry skopeo=skopeo \
-		nft=nftables haproxy=haproxy nginx=nginx-light wrk=wrk iperf3=iperf3 etcd=etcd-server openssl=openssl ps=procps \
-		caddy=caddy h2load=nghttp2-client pebble=pebble curl=curl wireguard-go=wireguard-go wg=wireguard-tools \
-		prometheus-node-exporter=prometheus-node-exporter chromium=chromium chromedriver=chromium-driver
+# deploy/packages.txt lists the packages of each set.
+packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench:
+	@./deploy/packages.sh $(@:packages-%=%)

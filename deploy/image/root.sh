@@ -13,12 +13,14 @@ install -D -m 755 "$binary" "$root/usr/bin/drover"
 install -m 755 "$(dirname "$0")/entrypoint.sh" "$root/usr/bin/"
 
 # Debian's static BusyBox for the entry point, and its certificate authorities for registries.
-install -D -m 755 /bin/busybox "$root/bin/busybox"
-for name in $(/bin/busybox --list | grep -vx busybox); do ln -s busybox "$root/bin/$name"; done
+busybox=$(realpath "$(command -v busybox)")
+install -D -m 755 "$busybox" "$root/bin/busybox"
+for name in $("$busybox" --list | grep -vx busybox); do ln -s busybox "$root/bin/$name"; done
 mkdir -p "$root/etc/ssl/certs"
 # Not the bundle of this machine, which may have private authorities.
 awk 1 /usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
-for package in busybox-static ca-certificates; do
-    copyright=/usr/share/doc/$package/copyright
-    [ ! -e "$copyright" ] || install -D -m 644 "$copyright" "$root$copyright"
+# BusyBox is unpacked into a directory of its own (packages.sh), and its licence with it.
+prefix=${busybox%/bin/busybox}
+for copyright in "${prefix%/usr}/usr/share/doc/busybox-static/copyright" /usr/share/doc/ca-certificates/copyright; do
+    [ ! -e "$copyright" ] || install -D -m 644 "$copyright" "$root/usr/share/doc/${copyright##*/doc/}"
 done

@@ -143,7 +143,7 @@ fn ssh_uses_the_agent_of_the_client(host: &Host<'_>) {
     );
     fs::write(host.dir.join("sshd_config"), config).unwrap();
     let start = |argv: &[&str]| BackgroundProcess::start(host.lab.command_on("m1", argv));
-    let _server = start(&["/usr/sbin/sshd", "-D", "-e", "-f", &format!("{dir}/sshd_config")]);
+    let _server = start(&["sshd", "-D", "-e", "-f", &format!("{dir}/sshd_config")]);
     let _agent = start(&["ssh-agent", "-D", "-a", &format!("{dir}/agent")]);
     eventually(30, "server and agent answer", || {
         host.sh("SSH_AUTH_SOCK=agent ssh-add other_key; ssh-keyscan -t ed25519 127.0.0.1").into_result()

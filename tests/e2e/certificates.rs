@@ -22,15 +22,13 @@ fn start_knot(lab: &Lab) -> BackgroundProcess {
     std::fs::write(format!("{dir}/zone"), zone).unwrap();
     std::fs::write(format!("{dir}/knot.conf"), config).unwrap();
     add_name(lab, "ns.shop.test", address);
-    let knot = BackgroundProcess::start(
-        lab.command_on("m1", &["/usr/sbin/knotd", "-c", &format!("{dir}/knot.conf")]),
-    );
+    let knot = BackgroundProcess::start(lab.command_on("m1", &["knotd", "-c", &format!("{dir}/knot.conf")]));
     eventually(30, "Knot has its zone", || zone_text(lab));
     knot
 }
 
 fn zone_text(lab: &Lab) -> Result<String, String> {
-    lab.sh("m1", "/usr/sbin/knotc -s /run/knot.sock zone-read shop.test").into_result()
+    lab.sh("m1", "knotc -s /run/knot.sock zone-read shop.test").into_result()
 }
 
 fn wait_for(lab: &Lab, line: &str, expected: &str) {

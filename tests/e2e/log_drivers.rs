@@ -113,7 +113,7 @@ fn rsyslog_receives_all_formats_over_all_transports() {
         action(type="omfile" file="{dir}/received" template="line")"#
     );
     fs::write(format!("{dir}/rsyslog.conf"), config).unwrap();
-    let _rsyslog = host.collector("/usr/sbin/rsyslogd -n -i NONE -f $PWD/rsyslog.conf", &listens(6514));
+    let _rsyslog = host.collector("rsyslogd -n -i NONE -f $PWD/rsyslog.conf", &listens(6514));
     let run = |name: &str, options: &str| {
         let options: String =
             options.split(' ').map(|option| format!("--log-opt syslog-{option} ")).collect();
@@ -149,7 +149,7 @@ fn journald_as_the_default_driver_receives_the_logs_of_tasks() {
         mkdir /run/systemd/journald.conf.d
         printf '[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\n' >/run/systemd/journald.conf.d/test.conf
         echo 0123456789abcdef0123456789abcdef >machine-id; mount --bind machine-id /etc/machine-id");
-    let _journald = host.collector("/lib/systemd/systemd-journald", "test -S /run/systemd/journal/socket");
+    let _journald = host.collector("systemd-journald", "test -S /run/systemd/journal/socket");
     let config = json!({"log-driver": "journald", "log-opts": {"labels-regex": "service.name$", "tag": "swarm/{{.ID}}"}});
     fs::write(format!("{}/daemon.json", host.dir), config.to_string()).unwrap();
     host.lab.run_lab("kill", &["--daemon", "m1"]).success();

@@ -34,7 +34,7 @@ fn start_server(dir: &Path, socket: &Path) -> (BackgroundProcess, u16) {
         socket.display()
     );
     fs::write(dir.join("sshd_config"), config).unwrap();
-    let mut server = Command::new("/usr/sbin/sshd");
+    let mut server = Command::new("sshd");
     server.args(["-D", "-e", "-f", &path("sshd_config")]);
     (BackgroundProcess::start(server), port)
 }

@@ -20,6 +20,7 @@ fn open(test: &str, format: &Path, change: impl FnOnce(&Path)) -> Lab {
     let extract = format!("-C {root_text} --xattrs --xattrs-include=* --numeric-owner -xf {archive}");
     lab.run_program("m1", "tar", &extract).success();
     lab.run_program("m1", "ip", "address add 192.0.2.1/24 dev eth0").success();
+    lab.run("m1", &[tests_dir().join("stored/mount-busybox.sh").to_str().unwrap()]).success();
     change(&root);
     lab.run_lab("start", &["m1"]).success();
     lab

@@ -10,6 +10,7 @@ mod host_inspection;
 mod lab;
 mod load;
 mod pebble;
+mod programs;
 mod service;
 mod site;
 mod terminal;

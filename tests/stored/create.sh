@@ -17,6 +17,7 @@ host=/var/lib/drover-lab/stored/hosts/m1
 lab up --managers 1 --workers 1 --no-init
 trap 'lab down; rm -r "$work"' EXIT
 
+on m1 "$(dirname "$output")/mount-busybox.sh"
 # The subnet of a lab varies, so that the manager gets a second, fixed address.
 on m1 ip address add 192.0.2.1/24 dev eth0
 on w1 ip address add 192.0.2.2/24 dev eth0

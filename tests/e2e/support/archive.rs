@@ -4,6 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::programs::program_path;
+
 /// The image name in [`box_archive`].
 const NAME: &str = "test/box:1";
 const APPLETS: [&str; 8] = ["sh", "sleep", "cat", "echo", "tail", "env", "httpd", "dd"];
@@ -22,8 +24,7 @@ pub fn box_archive_named(dir: &Path, name: &str) -> PathBuf {
     // Images with different names have different layers, because a host does not read a layer again that it already
     // has.
     fs::write(root.join("tmp/name"), name).unwrap();
-    let busybox = root.join("bin/busybox");
-    fs::copy("/bin/busybox", busybox).expect("the package busybox-static is installed");
+    fs::copy(program_path("busybox"), root.join("bin/busybox")).unwrap();
     for applet in APPLETS {
         std::os::unix::fs::symlink("busybox", root.join("bin").join(applet)).unwrap();
     }

@@ -13,7 +13,8 @@ impl BackgroundProcess {
 
     /// Starts a process whose stdout is already redirected.
     pub fn start_redirected(command: &mut Command) -> Self {
-        Self(command.stdin(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+        let child = command.stdin(Stdio::null()).stderr(Stdio::null()).spawn();
+        Self(child.unwrap_or_else(|error| panic!("start {command:?}: {error}")))
     }
 
     /// Waits until the process has exited, with any status.

@@ -17,7 +17,7 @@ impl CommandOutput {
         let args = command.get_args().map(|arg| arg.to_string_lossy().into_owned());
         let command_line = args.collect::<Vec<_>>().join(" ");
         let output = command.stdin(Stdio::null()).output();
-        Self::of(command_line.clone(), &output.unwrap_or_else(|error| panic!("{command_line}: {error}")))
+        Self::of(command_line, &output.unwrap_or_else(|error| panic!("start {command:?}: {error}")))
     }
 
     fn of(command_line: String, output: &Output) -> Self {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::command_output::CommandOutput;
+use super::programs;
 
 const LABS_DIR: &str = "/var/lib/drover-lab";
 /// The number of log lines per daemon that a failed test prints.
@@ -53,6 +54,7 @@ impl Lab {
         flags: &[&str],
         variables: &[(&str, &str)],
     ) -> Self {
+        programs::require_all();
         let mut lab = Self { name: format!("e2e-{test}-{}", std::process::id()), addresses: BTreeMap::new() };
         let (managers, workers) = (managers.to_string(), workers.to_string());
         let host_counts = ["--managers", &managers, "--workers", &workers];

@@ -6,10 +6,15 @@ set -eu
 
 dir=$(dirname "${DROVER_HOST#unix://}")
 [ "$(findmnt -n -o SOURCE /run | tail -1)" = drover-lab ] || { echo "not on the host of a lab" >&2; exit 1; }
+for program in dockerd containerd runc iptables; do
+    command -v $program >/dev/null || { echo "the PATH lacks $program: run \`make packages-test\`" >&2; exit 1; }
+done
 
 mkdir -p "$dir/etc-docker" /etc/docker
 [ -f "$dir/etc-docker/daemon.json" ] || echo "{\"data-root\": \"$dir/docker\"}" >"$dir/etc-docker/daemon.json"
 mountpoint -q /etc/docker || mount --bind "$dir/etc-docker" /etc/docker
+# The daemon looks for the file of a stopped dockerd in the directories of the system.
+mountpoint -q /usr/local/sbin || { mount -t tmpfs tmpfs /usr/local/sbin && : >/usr/local/sbin/dockerd; }
 
 # The containerd that dockerd would start writes to /opt of the machine.
 if [ ! -S /run/containerd/containerd.sock ]; then

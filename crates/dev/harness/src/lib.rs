@@ -6,7 +6,8 @@
 //! The caller creates the host and cleans it up; the harness does not know its type.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::process::ExitCode;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 /// A test: its name and its function.
@@ -38,6 +39,14 @@ pub fn run<Host>(tests: &[Test<Host>], args: &[String], with_host: impl Fn(fn(&H
     }
     eprintln!("failed: {}", failed.join(", "));
     ExitCode::FAILURE
+}
+
+/// Returns the path of an outside program. Panics if the PATH lacks it.
+#[track_caller]
+pub fn program_path(name: &str) -> PathBuf {
+    let output = Command::new("which").arg(name).output().expect("every Debian has `which`");
+    assert!(output.status.success(), "the PATH lacks {name}: run `make packages-test`");
+    String::from_utf8_lossy(&output.stdout).trim_end().into()
 }
 
 #[cfg(test)]

@@ -112,7 +112,7 @@ fn registry(directory: &Path) -> (Registry, String) {
     std::fs::write(&path, config.to_string()).expect("write the configuration");
     let mut command = Command::new("docker-registry");
     let process = command.arg("serve").arg(&path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    let registry = Registry(process.expect("start docker-registry; apt-get install docker-registry"));
+    let registry = Registry(process.expect("start docker-registry; `make packages-test` provides it"));
     let deadline = Instant::now() + Duration::from_secs(20);
     while TcpStream::connect(&address).is_err() {
         assert!(Instant::now() < deadline, "the registry listens");

@@ -31,8 +31,7 @@ async fn measure(parallel: usize) {
     let parent = format!("drover-latency-{}", std::process::id());
     let layer = base.join("layer");
     std::fs::create_dir_all(layer.join("bin")).expect("make the layer");
-    std::fs::copy("/bin/busybox", layer.join("bin/sleep"))
-        .expect("copy /bin/busybox (package busybox-static)");
+    std::fs::copy(harness::program_path("busybox"), layer.join("bin/sleep")).expect("copy busybox");
     let config = Config {
         root: base.join("root"),
         run: base.join("run"),

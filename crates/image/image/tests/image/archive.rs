@@ -73,7 +73,7 @@ async fn oci_archives_of_a_real_tool_load_to_the_same_image() {
             .arg(format!("docker-archive:{}", from.display()))
             .arg(format!("oci-archive:{}:other/{compression}:2", to.display()))
             .output()
-            .expect("run skopeo; apt-get install skopeo");
+            .expect("run skopeo; `make packages-test` provides it");
         assert!(copied.status.success(), "{}", String::from_utf8_lossy(&copied.stderr));
         let fresh = TestStore::open().await;
 

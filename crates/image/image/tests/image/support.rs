@@ -236,13 +236,13 @@ impl Registry {
             config["http"]["tls"]["clientcas"] = json!([path.join("clients.pem")]);
         }
         fs::write(path.join("config.yml"), config.to_string()).unwrap();
-        let process = Command::new("/usr/bin/docker-registry")
+        let process = Command::new("docker-registry")
             .arg("serve")
             .arg(path.join("config.yml"))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .expect("start /usr/bin/docker-registry; apt-get install docker-registry");
+            .expect("start docker-registry; `make packages-test` provides it");
         let registry = Self { process, address, directory };
         wait_until("registry listens", || TcpStream::connect(&registry.address).is_ok());
         registry
@@ -258,7 +258,7 @@ impl Registry {
             .arg(format!("docker-archive:{}", file.display()))
             .arg(format!("docker://{}/{name}", self.address))
             .output()
-            .expect("run skopeo; apt-get install skopeo");
+            .expect("run skopeo; `make packages-test` provides it");
         assert!(pushed.status.success(), "{}", String::from_utf8_lossy(&pushed.stderr));
     }
 

@@ -97,8 +97,10 @@ impl Drop for KillOnDrop {
 fn wireguard_go_is_a_peer_as_initiator_and_as_responder([a, b]: &[Host; 2]) {
     a.start(&[Peer { endpoint: None, ..b.as_peer() }]);
     b.enter();
-    let script = "mount -t tmpfs tmpfs /run; exec wireguard-go --foreground wg0";
-    let child = Command::new("unshare").args(["--mount", "sh", "-ec", script]).stderr(Stdio::null()).spawn();
+    let script = "mount -t tmpfs tmpfs /run; exec \"$0\" --foreground wg0";
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "sh", "-ec", script]).arg(harness::program_path("wireguard-go"));
+    let child = unshare.stderr(Stdio::null()).spawn();
     let child = KillOnDrop(child.unwrap());
     let run = format!("/proc/{}/root/run", child.0.id());
     let open = || UnixStream::connect(format!("{run}/wireguard/wg0.sock"));

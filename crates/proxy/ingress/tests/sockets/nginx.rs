@@ -36,7 +36,7 @@ impl Nginx {
             .args(["-c".into(), dir.join("nginx.conf"), "-p".into(), dir.clone()])
             .stderr(Stdio::null())
             .spawn()
-            .expect("the package nginx-light is installed");
+            .expect("start nginx; `make packages-test` provides it");
         let nginx = Nginx { child, dir, address };
         let end = Instant::now() + DEADLINE;
         while std::net::TcpStream::connect(nginx.address).is_err() {

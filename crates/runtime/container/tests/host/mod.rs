@@ -32,12 +32,11 @@ const APPLETS: &[&str] = &[
 ];
 /// The name prefix of files on which a network namespace is mounted.
 const NETWORK: &str = "net-";
-const BUSYBOX: &str = "/bin/busybox";
 
 /// Runs the tests whose names contain one of the arguments, or all tests.
 pub fn run(tests: &[Test], filters: impl Iterator<Item = OsString>) -> ExitCode {
-    if !nix::unistd::geteuid().is_root() || !Path::new(BUSYBOX).exists() {
-        eprintln!("these tests make containers: run them as root, with the package busybox-static installed");
+    if !nix::unistd::geteuid().is_root() {
+        eprintln!("these tests make containers: run them as root");
         return ExitCode::FAILURE;
     }
     unshare_mounts();
@@ -404,7 +403,7 @@ fn make_layer(layer: &Path) {
     for dir in ["bin", "etc", "tmp", "secret"] {
         fs::create_dir_all(layer.join(dir)).unwrap();
     }
-    fs::copy(BUSYBOX, layer.join("bin/busybox")).unwrap();
+    fs::copy(harness::program_path("busybox"), layer.join("bin/busybox")).unwrap();
     for applet in APPLETS {
         symlink("busybox", layer.join("bin").join(applet)).unwrap();
     }

@@ -33,7 +33,6 @@ pub type Test = harness::Test<TestHost>;
 /// Much longer than any operation takes on a loaded machine.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-const BUSYBOX: &str = "/bin/busybox";
 const APPLETS: &[&str] = &[
     "sh", "cat", "echo", "sleep", "ls", "id", "grep", "touch", "true", "false", "head", "rm", "pwd", "env",
     "stty", "kill", "trap", "test", "mkdir", "dd", "tty",
@@ -43,10 +42,6 @@ const IN_NAMESPACE: &str = "apart";
 
 /// Runs the tests whose names contain one of the arguments, or all tests, and reports failures.
 pub fn run(tests: &[Test]) -> ExitCode {
-    if fs::metadata(BUSYBOX).is_err() {
-        eprintln!("these tests make containers: run them as root, with the package busybox-static installed");
-        return ExitCode::FAILURE;
-    }
     let args: Vec<String> = std::env::args().skip(1).collect();
     if !args.iter().any(|arg| arg == IN_NAMESPACE) {
         let program = std::env::current_exe().unwrap();
@@ -320,7 +315,7 @@ fn tar_of_busybox(dir: &Path) -> PathBuf {
     for name in ["bin", "etc", "tmp", "srv", "store"] {
         fs::create_dir_all(root.join(name)).unwrap();
     }
-    fs::copy(BUSYBOX, root.join("bin/busybox")).unwrap();
+    fs::copy(harness::program_path("busybox"), root.join("bin/busybox")).unwrap();
     for applet in APPLETS {
         symlink("busybox", root.join("bin").join(applet)).unwrap();
     }

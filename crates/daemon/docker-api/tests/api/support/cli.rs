@@ -29,8 +29,7 @@ impl Docker {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let dirs = std::env::split_paths(&path).chain([PathBuf::from("/usr/local/bin")]);
         let program = dirs.map(|dir| dir.join("docker")).find(|program| Path::is_file(program));
-        let program =
-            program.expect("this test needs the docker client: apt-get install docker.io (or docker-cli)");
+        let program = program.expect("the PATH lacks docker; `make packages-test` provides it");
         let config = tempfile::tempdir().unwrap();
         Self { program, host: format!("unix://{}", host.socket.display()), config }
     }
