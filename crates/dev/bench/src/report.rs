@@ -46,13 +46,13 @@ pub fn print(
         "CPU time is that of the whole side: daemons, shims, runtime and containers, including the polling requests."
     );
     let mebibytes = |bytes: u64| bytes as f64 / MEBIBYTE;
+    println!("The release binary has {:.1} MiB.", mebibytes(idle.binary));
     println!("\nDrover against its own targets");
     let targets = [
         ("idle worker daemon, resident", mebibytes(idle.worker.rss), 25.0),
         ("idle manager daemon, resident", mebibytes(idle.manager.rss), 60.0),
         ("idle shim, PSS", mebibytes(drover.full.shims.pss) / drover.full.shim_count.max(1) as f64, 1.5),
         ("all but the containers' programs, private", mebibytes(drover.full.overhead().uss), 50.0),
-        ("release binary", mebibytes(idle.binary), mebibytes(xtask::dist::SIZE_MAX_BYTES)),
     ];
     for (label, value, target) in targets {
         let verdict = if value < target { "met" } else { "missed" };

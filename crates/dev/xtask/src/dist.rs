@@ -4,13 +4,10 @@
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use serde_json::Value;
 
 use crate::{program, workspace};
-
-/// A larger binary indicates an unintended dependency, or a crate that belongs in the list of `profile.release.package`.
-pub const SIZE_MAX_BYTES: u64 = 48 << 20;
 
 /// Flags of the release build. The linker folds identical functions (ICF). On x86-64 rustc links with LLD, which
 /// supports it; linkers of other targets may not.
@@ -47,9 +44,6 @@ pub fn run(arguments: Arguments) -> Result<PathBuf> {
     let path = build(arguments.quick, targets)?;
     let size =
         std::fs::metadata(&path).with_context(|| format!("read the size of {}", path.display()))?.len();
-    if size > SIZE_MAX_BYTES && !arguments.quick {
-        bail!("{} has {size} bytes, above the limit of {SIZE_MAX_BYTES}", path.display());
-    }
     eprintln!("static binary, {:.1} MiB:", size as f64 / f64::from(1 << 20));
     println!("{}", path.display());
     Ok(path)

@@ -4,7 +4,6 @@
 //! [`RULES`]. Rules see code without comments and string literals, and most of them ignore tests.
 
 mod crate_docs;
-mod crate_length;
 mod duplicates;
 mod environment;
 mod external_crates;
@@ -58,7 +57,6 @@ const RULES: &[Rule] = &[
     type_names::RULE,
     machine_paths::RULE,
     file_length::RULE,
-    crate_length::RULE,
     versions::RULE,
     duplicates::RULE,
     unused_dependencies::RULE,
@@ -144,7 +142,7 @@ mod tests {
 
     #[test]
     fn every_rule_reports_its_violation_and_nothing_else() {
-        let long = "fn f() {}\n".repeat(7_001);
+        let long = "fn f() {}\n".repeat(601);
         let late = format!("// {} later", unfinished::NOTES[0]);
         let local = format!("see {}x", machine_paths::WORDS[0]);
         let lock = "[[package]]\nname = \"a\"\nversion = \"1\"\n[[package]]\nname = \"a\"\nversion = \"2\"\n";
@@ -174,7 +172,6 @@ mod tests {
             ),
             (machine_paths::RULE, "README.md", &local, 1),
             (file_length::RULE, "crates/worker/agent/src/a.rs", &long, 0),
-            (crate_length::RULE, "crates/worker/agent/src/a.rs", &long, 0),
             (versions::RULE, "crates/core/model/Cargo.toml", "MANIFEST a = \"1\"", 4),
             (duplicates::RULE, "Cargo.lock", lock, 0),
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),

@@ -33,11 +33,6 @@ impl Source {
         self.code().filter(|(number, _)| !self.is_test[number - 1])
     }
 
-    /// Returns the number of non-blank lines of code outside of tests.
-    pub fn count_code_lines(&self) -> usize {
-        self.non_test_code().filter(|(_, line)| !line.trim().is_empty()).count()
-    }
-
     /// Returns the number of lines outside of tests, including comments and blank lines.
     pub fn count_lines(&self) -> usize {
         self.is_test.iter().filter(|is_test| !**is_test).count()
