@@ -35,7 +35,7 @@ test-vm: root packages-vm ## Test the package in an emulated machine with system
 	@$(CARGO) xtask vm
 
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
-	@CARGO="$(CARGO)" ./tests/arm64.sh model store orchestrator allocator scheduler explanation authorization wire engine-json privilege
+	@CARGO="$(CARGO)" ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
 
 test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
@@ -74,7 +74,7 @@ tidy:
 
 # Decisions only: no kernel, no network, no root.
 test-pure:
-	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p explanation -p authorization -p testkit -p wire -p engine-json -p openapi
+	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p diagnosis -p authorization -p testkit -p wire -p engine-json
 
 root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }

@@ -14,7 +14,7 @@ from requests import Response
 Json = dict[str, Any]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-SOURCE_DIRECTORY = Path("crates/daemon/openapi/document")
+SOURCE_DIRECTORY = Path("crates/daemon/docker-api/document")
 JSON_TYPES = ("application/json", "application/x-ndjson")
 # The keyword under which each part of a schema has the name of the whole, for messages.
 ORIGIN = "x-origin"

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use container::kernel_check::{Kernel, TooOld};
+use daemon::data_root::{DirectoryLock, engine_id, lock_directory};
 use daemon::listeners::{Listeners, SocketStore};
 use daemon::{Daemon, Listen, TcpEndpoint, TcpService, registry};
-use data_root::{DirectoryLock, engine_id, lock_directory};
 use docker_api::backend::Connection;
 use docker_api::{Access, Listener};
 use futures_util::{FutureExt, StreamExt};
-use kernel_check::{Kernel, TooOld};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use node_metrics::trace_export::TraceExporter;
 use tokio::signal::unix::{SignalKind, signal};
@@ -65,8 +65,8 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
 
 /// Releases what only the start has needed, and later what peaks of load leave behind.
 async fn reduce_resident_memory() {
-    resident_memory::set_malloc_thresholds();
-    while tokio::task::spawn_blocking(resident_memory::trim_heap).await.is_ok() {
+    daemon::resident_memory::set_malloc_thresholds();
+    while tokio::task::spawn_blocking(daemon::resident_memory::trim_heap).await.is_ok() {
         tokio::time::sleep(HEAP_TRIM_INTERVAL).await;
     }
 }
@@ -107,17 +107,17 @@ pub fn check_kernel(config: &Config) -> Result<Vec<String>, TooOld> {
 /// Creates the data root and the run directory. Returns the lock of the data root, and the id of this engine.
 async fn open_directories(config: &Config) -> anyhow::Result<(DirectoryLock, String)> {
     let root = &config.data_root;
-    data_root::version::check(root)?;
+    daemon::data_root::version::check(root)?;
     let sockets = config.api.listen.iter().filter_map(|address| match address {
         Listen::Unix(path) => Some(path.as_path()),
         Listen::Tcp(_) => None,
     });
-    data_root::create(root, config.data_root_target.as_deref(), &sockets.collect::<Vec<_>>())?;
+    daemon::data_root::create(root, config.data_root_target.as_deref(), &sockets.collect::<Vec<_>>())?;
     let lock = lock_directory(root, LOCK_FILE, "--data-root").await?;
-    data_root::version::record(root);
+    daemon::data_root::version::record(root);
     unauthenticated_api::record(&config.api.unconfirmed_addresses, root)?;
     let engine_id = engine_id::read_or_create(root);
-    data_root::create_run_directory(&config.exec_root)?;
+    daemon::data_root::create_run_directory(&config.exec_root)?;
     Ok((lock, engine_id))
 }
 

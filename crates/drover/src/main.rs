@@ -62,7 +62,7 @@ enum Command {
 }
 
 fn definition() -> clap::Command {
-    command_help::add_to(cli::allow_hyphen_values(Program::command()))
+    cli::command_help::add_to(cli::allow_hyphen_values(Program::command()))
 }
 
 /// Parses the commands that run once per container without the [`definition`] of all others, which takes 4 ms and 2 MiB.
@@ -91,7 +91,7 @@ fn main() -> ExitCode {
     match args.next().as_deref().and_then(OsStr::to_str) {
         Some("shim") => return container::shim_main(args),
         Some(log_driver::SUBCOMMAND) => return log_driver::forwarder_main(args),
-        Some(dataplane::SUBCOMMAND) => return dataplane::main(args, port_redirect::start),
+        Some(dataplane::SUBCOMMAND) => return dataplane::main(args, packet_filter::port_redirect::start),
         Some(userspace_wireguard::SUBCOMMAND) => return userspace_wireguard::main(),
         Some(_) | None => {}
     }
@@ -111,7 +111,7 @@ fn main() -> ExitCode {
             run_client(program.host, async |host| cli::run(command, host, Program::command).await)
         }
         Command::Complete { words } => {
-            let request = completion::Request::parse(Program::command(), &words);
+            let request = cli::shell_completion::Request::parse(Program::command(), &words);
             run_client(request.host.clone(), async |host| cli::complete(request, host).await)
         }
         Command::Daemon { validate: true, args } => with_config(args, validate),
@@ -159,7 +159,7 @@ fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()
 }
 
 fn validate(config: Config) -> anyhow::Result<()> {
-    data_root::version::check(&config.data_root)?;
+    daemon::data_root::version::check(&config.data_root)?;
     if let daemon::Tls::Files(files) = &config.api.tls {
         daemon::tls_acceptor(files)?;
     }
@@ -182,7 +182,11 @@ fn exit_code(result: anyhow::Result<()>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("drover: {error:#}");
-            if error.is::<kernel_check::TooOld>() { ExitCode::from(EXIT_CONFIG) } else { ExitCode::FAILURE }
+            if error.is::<container::kernel_check::TooOld>() {
+                ExitCode::from(EXIT_CONFIG)
+            } else {
+                ExitCode::FAILURE
+            }
         }
     }
 }
@@ -215,7 +219,7 @@ mod tests {
         let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
         let mut commands: Vec<&str> = visible.map(clap::Command::get_name).collect();
         let mut grouped: Vec<&str> =
-            command_help::GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+            cli::command_help::GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
         commands.sort_unstable();
         grouped.sort_unstable();
 
@@ -235,7 +239,7 @@ mod tests {
                 .map_err(|error| error.to_string())
         };
 
-        for examples in command_help::examples() {
+        for examples in cli::command_help::examples() {
             for (_, line) in examples.lines {
                 let start = line.find(&format!("drover {}", examples.commands[0])).expect(line);
                 assert_eq!(parse(&line[start..]), Ok(()), "{line}");
@@ -281,7 +285,7 @@ mod tests {
     fn command_reference_matches_the_help() {
         let path = "../../docs/reference/commands.md";
 
-        let expected = command_help::reference(definition());
+        let expected = cli::command_help::reference(definition());
 
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &expected).unwrap();

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use anyhow::Context;
 use daemon::Daemon;
+use daemon::self_update::Updater;
 use docker_api::LocalState;
 use docker_api::backend::Swarm;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
-use self_update::Updater;
 
 use crate::config::Config;
 
@@ -29,7 +29,7 @@ const REAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the updater of this daemon's binary.
 pub fn updater(config: &Config) -> anyhow::Result<Updater> {
-    Ok(Updater::new(self_update::Config {
+    Ok(Updater::new(daemon::self_update::Config {
         path: std::env::current_exe().context("find this program")?,
         running: "/proc/self/exe".into(),
         args: std::env::args_os().skip(1).collect(),

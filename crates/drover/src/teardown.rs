@@ -24,8 +24,8 @@ pub async fn run(config: Config) -> anyhow::Result<()> {
     if !data_root.join(LOCK_FILE).exists() {
         return Ok(());
     }
-    data_root::version::check(data_root)?;
-    let _lock = data_root::lock_directory(data_root, LOCK_FILE, "--data-root").await?;
+    daemon::data_root::version::check(data_root)?;
+    let _lock = daemon::data_root::lock_directory(data_root, LOCK_FILE, "--data-root").await?;
     let results = [
         stop_containers(&config).await,
         stop_dataplanes(&config),

@@ -5,8 +5,8 @@
 use std::path::Path;
 
 use anyhow::{Context, bail};
-use atomic_file::SyncMode;
-use data_root::engine_id;
+use daemon::data_root::engine_id;
+use file_system::atomic::SyncMode;
 
 /// The file in the data root with the allowed addresses, one per line.
 const FILE: &str = "unauthenticated-addresses";
@@ -28,7 +28,7 @@ pub fn record(unconfirmed: &[String], data_root: &Path) -> anyhow::Result<()> {
     if unconfirmed.is_empty() || !is_of_earlier_version(data_root) {
         return Ok(());
     }
-    atomic_file::replace(
+    file_system::atomic::replace(
         &data_root.join(FILE),
         unconfirmed.join("\n").as_bytes(),
         0o600,

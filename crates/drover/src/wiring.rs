@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use audit_log::AuditLog;
 use backup_schedule::BackupSchedule;
 use builder::Builder;
 use container::Containers;
 use content_exchange::{ContentExchange, ContentProvider};
+use daemon::audit_log::AuditLog;
 use daemon::registry::{ClusterLink, NodeRegistry, RegistryOptions};
 use daemon::{BuildHost, Daemon, MissingAddresses, NodeParts};
 use dataplane::Dataplane;
@@ -19,7 +19,7 @@ use local_network::LocalNetworks;
 use membership::{ControllerResources, Member};
 use network::Network;
 use node_metrics::NodeMetrics;
-use problem_notification::{HttpTransport, Notifier};
+use problem_monitor::notification::{HttpTransport, Notifier};
 use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
 use task_runtime::{DnsServer, Overlays, PressureMonitor, embedded_image};
@@ -251,7 +251,7 @@ pub async fn open_network_and_volumes(config: &Config) -> anyhow::Result<(Networ
     let (run, root) = (config.exec_root.join("net"), config.data_root.join("volumes"));
     let (settings, locals) = (config.networks.settings.clone(), config.data_root.join("networks"));
     let program = std::env::current_exe().context("find this program")?;
-    let tunnel = tunnel::Config {
+    let tunnel = network::tunnel::Config {
         directory: config.data_root.join("swarm/tunnel"),
         build: build_id(&program)?,
         program,

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use forwarded::proxy_protocol::{Parsed, parse};
+use router::forwarded::proxy_protocol::{Parsed, parse};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let header @ Parsed::Header { size_bytes, .. } = parse(bytes) {

@@ -25,7 +25,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         // Truncating a file would make ext4 flush it.
         let _absent = fs::remove_file(&path);
         fs::write(path, content).unwrap();
-        if let Ok(state) = swarm_state::read_once(&directory, None, 64 << 20) {
+        if let Ok(state) = swarm_import::swarm_state::read_once(&directory, None, 64 << 20) {
             assert!(state.services.iter().all(|service| service.json["ID"] == service.id));
         }
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use serde_json::{Value, json};
-use swarm_state::{Object, State};
+use swarm_import::swarm_state::{Object, State};
 
 use super::Swarm;
 use crate::support::{eventually, tests_dir};
@@ -64,7 +64,9 @@ fn read_during_writes(swarm: &Swarm, key: &str) {
         let (mut count, mut is_last) = (0, false);
         while !is_last {
             is_last = writer.is_finished();
-            let configs = swarm_state::read(&swarm.data_root("m1").join("swarm"), Some(key)).unwrap().configs;
+            let configs = swarm_import::swarm_state::read(&swarm.data_root("m1").join("swarm"), Some(key))
+                .unwrap()
+                .configs;
             assert!(configs.len() >= count);
             count = configs.len();
         }
@@ -101,7 +103,7 @@ fn named<'a>(objects: &'a [Object], name: &str) -> &'a Object {
 
 fn wait_until_equal(swarm: &Swarm, host: &str, key: Option<&str>) -> State {
     eventually(60, &format!("the directory of {host} has the state of the API"), || {
-        let state = swarm_state::read(&swarm.data_root(host).join("swarm"), key).unwrap();
+        let state = swarm_import::swarm_state::read(&swarm.data_root(host).join("swarm"), key).unwrap();
         let mut networks = state.networks.clone();
         networks.retain(|network| network.json["Labels"]["com.docker.swarm.predefined"].is_null());
         for (route, objects, paths) in [

@@ -1,4 +1,5 @@
 //! The client of builds: the command `build` ([`Arguments`], [`run`]), and the builds of a stack ([`build_stack`]).
+//! [`image`] has the other commands on images.
 //!
 //! A build is a `POST /build` with the classic output, which scripts read. Beside it runs a session of BuildKit's
 //! protocol, on which the daemon asks for changed files, secrets, SSH agents and credentials, and delivers exported
@@ -11,6 +12,7 @@ mod build;
 mod command;
 mod context;
 mod display;
+pub mod image;
 mod image_names;
 mod output;
 mod request;

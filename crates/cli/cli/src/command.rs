@@ -43,7 +43,7 @@ pub enum Command {
     Network(network::Command),
     /// Manage this node's images
     #[command(subcommand, arg_required_else_help = true)]
-    Image(image_cli::Command),
+    Image(build_cli::image::Command),
     /// Manage this node's containers
     #[command(subcommand, arg_required_else_help = true)]
     Container(container_cli::Command),
@@ -63,7 +63,7 @@ pub enum Command {
     #[command(subcommand, arg_required_else_help = true)]
     User(user::Command),
     /// List the problems of the cluster with their remedies; exit with 1 if there are any
-    Why(problem_cli::why::Arguments),
+    Why(service_cli::problems::why::Arguments),
     /// Show which changes were requested, by whom
     Audit(audit::Arguments),
     /// Display detailed information on objects of any kind
@@ -75,29 +75,29 @@ pub enum Command {
     Build(Box<build_cli::Arguments>),
     /// Build images, and manage the build cache
     #[command(subcommand, arg_required_else_help = true)]
-    Builder(image_cli::builder::Command),
+    Builder(build_cli::image::builder::Command),
     /// List images
-    Images(image_cli::ls::Arguments),
+    Images(build_cli::image::ls::Arguments),
     /// Download an image from a registry
-    Pull(image_cli::pull::Arguments),
+    Pull(build_cli::image::pull::Arguments),
     /// Upload an image to a registry
-    Push(image_cli::push::Arguments),
+    Push(build_cli::image::push::Arguments),
     /// Save images to a tar archive
-    Save(image_cli::save::Arguments),
+    Save(build_cli::image::save::Arguments),
     /// Create an image from a tar archive of a file system
-    Import(image_cli::import::Arguments),
+    Import(build_cli::image::import::Arguments),
     /// Log in to a registry
     Login(login::Login),
     /// Log out of a registry
     Logout(login::Logout),
     /// Load images from an archive
-    Load(image_cli::load::Arguments),
+    Load(build_cli::image::load::Arguments),
     /// Create a tag that refers to an image
-    Tag(image_cli::tag::Arguments),
+    Tag(build_cli::image::tag::Arguments),
     /// Remove images
-    Rmi(image_cli::rm::Arguments),
+    Rmi(build_cli::image::rm::Arguments),
     /// Show the history of an image
-    History(image_cli::history::Arguments),
+    History(build_cli::image::history::Arguments),
     /// Display information on the daemon and its host
     Info(system::info::Arguments),
     /// Show the versions of client and daemon
@@ -129,23 +129,23 @@ impl Command {
             Self::Ui(arguments) => ui::run(context, arguments).await,
             Self::PortForward(arguments) => port_forward::run(context, arguments).await,
             Self::User(command) => command.run(context).await,
-            Self::Why(arguments) => problem_cli::why::run(context, arguments).await,
+            Self::Why(arguments) => service_cli::problems::why::run(context, arguments).await,
             Self::Audit(arguments) => audit::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
-            Self::Push(arguments) => image_cli::push::run(context, arguments).await,
-            Self::Save(arguments) => image_cli::save::run(context, arguments).await,
-            Self::Import(arguments) => image_cli::import::run(context, arguments).await,
+            Self::Push(arguments) => build_cli::image::push::run(context, arguments).await,
+            Self::Save(arguments) => build_cli::image::save::run(context, arguments).await,
+            Self::Import(arguments) => build_cli::image::import::run(context, arguments).await,
             Self::Login(arguments) => login::login(context, arguments).await,
             Self::Logout(arguments) => login::logout(context, arguments),
             Self::System(command) => command.run(context).await,
             Self::Build(arguments) => build_cli::run(context, *arguments).await,
             Self::Builder(command) => command.run(context).await,
-            Self::Images(arguments) => image_cli::ls::run(context, arguments).await,
-            Self::Pull(arguments) => image_cli::pull::run(context, arguments).await,
-            Self::Load(arguments) => image_cli::load::run(context, arguments).await,
-            Self::Tag(arguments) => image_cli::tag::run(context, arguments).await,
-            Self::Rmi(arguments) => image_cli::rm::run(context, arguments).await,
-            Self::History(arguments) => image_cli::history::run(context, arguments).await,
+            Self::Images(arguments) => build_cli::image::ls::run(context, arguments).await,
+            Self::Pull(arguments) => build_cli::image::pull::run(context, arguments).await,
+            Self::Load(arguments) => build_cli::image::load::run(context, arguments).await,
+            Self::Tag(arguments) => build_cli::image::tag::run(context, arguments).await,
+            Self::Rmi(arguments) => build_cli::image::rm::run(context, arguments).await,
+            Self::History(arguments) => build_cli::image::history::run(context, arguments).await,
             Self::Info(arguments) => system::info::run(context, arguments).await,
             Self::Version(arguments) => system::version::run(context, arguments).await,
             Self::Events(arguments) => system::events::run(context, arguments).await,

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
+use crate::shell_completion::{Request, Shell};
 use anyhow::Result;
 use clap::{Args, Command};
 use client::{Console, Context, DaemonHost, EngineClient};
-use completion::{Request, Shell};
 
 /// Arguments of `completion`.
 #[derive(Debug, Args)]
@@ -15,7 +15,7 @@ pub struct Arguments {
 }
 
 pub(crate) fn run(context: &mut Context, arguments: Arguments, program: fn() -> Command) -> Result<()> {
-    Ok(context.console.write_bytes(&completion::script(arguments.shell, program))?)
+    Ok(context.console.write_bytes(&crate::shell_completion::script(arguments.shell, program))?)
 }
 
 /// Prints the candidates for a completion script. Fails if the shell should complete files.

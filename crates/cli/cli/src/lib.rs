@@ -4,11 +4,13 @@
 //! * [`DaemonHost`]: the address of the daemon.
 //! * [`run`]: runs a command and returns the exit code; [`print_usage_error`] reports an invalid command line, and
 //!   [`allow_hyphen_values`] has flag values parsed as docker does.
+//! * [`command_help`] and [`shell_completion`]: the help and the reference of all commands, and their completion.
 //!
 //! It uses only the daemon's API, so that scripts can do everything that the command line can.
 
 mod audit;
 mod command;
+pub mod command_help;
 mod completion;
 mod inspect;
 mod login;
@@ -18,10 +20,12 @@ mod port_forward;
 mod route;
 mod route_certificate;
 mod secret;
+pub mod shell_completion;
 mod swarm;
 mod system;
 mod top;
 mod ui;
+mod ui_proxy;
 mod upgrade;
 mod usage;
 mod user;

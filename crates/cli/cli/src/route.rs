@@ -84,11 +84,11 @@ impl Command {
         context.console.write(&Listing { columns: COLUMNS, extra: EXTRA, rows }.render(format)?)?;
         let list = problems_of(context, &routes).await?;
         if !list.incomplete.is_empty() {
-            context.console.write_error_line(&problem_cli::incomplete_note(&list.incomplete));
+            context.console.write_error_line(&service_cli::problems::incomplete_note(&list.incomplete));
         }
         if format.is_none() {
             // Standard output has only the table, which scripts read.
-            problem_cli::render(&list.problems)
+            service_cli::problems::render(&list.problems)
                 .lines()
                 .for_each(|line| context.console.write_error_line(line));
         }
@@ -98,7 +98,9 @@ impl Command {
 
 /// Returns the problems of routes, and those of their services that make requests fail.
 async fn problems_of(context: &Context, routes: &[RouteSummary]) -> Result<ProblemList> {
-    let mut list = problem_cli::fetch(&context.engine, None).await?.unwrap_or_else(problem_cli::unknown);
+    let mut list = service_cli::problems::fetch(&context.engine, None)
+        .await?
+        .unwrap_or_else(service_cli::problems::unknown);
     let services: BTreeSet<&String> = routes.iter().map(|route| &route.service_id).collect();
     list.retain(|problem| {
         (problem.is_about_routes() || problem.blocks_requests() || problem.severity == Severity::Critical)

@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use crate::ui_proxy::UiProxy;
 use anyhow::{Context as _, Result};
 use clap::Args;
 use client::Context;
-use ui_proxy::UiProxy;
 
 /// Arguments of `ui`.
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@
 //! * [`Project::stack`]: converts a project to the networks, secrets, configs and services of a [`Stack`], as the
 //!   docker CLI does, and validates them as a manager does.
 //! * [`Key`] and [`documentation`]: the keys of the Compose Specification, and how each is supported.
+//! * [`export`]: the compose file of a running stack.
 //!
 //! It opens no file and reads no environment variable: a [`HostEnvironment`] does that. It never connects to a daemon.
 
@@ -12,6 +13,7 @@ mod base_directory;
 mod build;
 mod canonical;
 mod convert;
+pub mod export;
 mod host;
 mod host_paths;
 mod load;
@@ -25,6 +27,7 @@ mod schema;
 mod secret_content;
 mod short_syntax;
 mod stack;
+pub mod syntax;
 
 #[cfg(test)]
 mod compatibility_tests;
@@ -33,7 +36,7 @@ mod fixture;
 #[cfg(test)]
 mod tests;
 
-use compose_syntax::{budget, env_file, interpolation, location, yaml};
+use crate::syntax::{budget, env_file, interpolation, location, yaml};
 
 pub use build::{Build, BuildMode};
 pub use host::HostEnvironment;

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::Context;
-use container_json::Inspect;
+use engine_json::container::Inspect;
 use flags::text::parse_bool;
 
 use crate::forward::{Forwarder, force_redraw};

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
-use container_json::Committed;
+use engine_json::container::Committed;
 
 /// Arguments of `commit`.
 #[derive(Debug, Args)]

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use archive::{MountPolicy, Owner, PackOptions, Replace, Root, TopEntry, TopMetadata, UnpackOptions};
 use clap::Args;
 use client::{Context, Route};
-use container_json::PathStat;
+use engine_json::container::PathStat;
 use format::size;
 use tokio::io::AsyncRead;
 use tokio_util::io::{ReaderStream, StreamReader, SyncIoBridge};

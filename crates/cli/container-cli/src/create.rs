@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 use clap::{ArgAction, Args};
 use client::{Context, ExitError, Route, credentials};
-use container_json::{ContainerCreated, CreateBody};
+use engine_json::container::{ContainerCreated, CreateBody};
 use flags::container::{ClientEnvironment, CreateFlags};
 use image_reference::{Digest, Reference};
 

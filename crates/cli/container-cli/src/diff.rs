@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
-use container_json::{ChangeKind, FilesystemChange};
+use engine_json::container::{ChangeKind, FilesystemChange};
 
 use crate::lifecycle::route;
 

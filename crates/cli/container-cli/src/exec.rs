@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, ExitError, Route, terminal};
-use container_json::{ExecBody, ExecCreated, ExecInspect, ExecStart};
+use engine_json::container::{ExecBody, ExecCreated, ExecInspect, ExecStart};
 use flags::container::{ClientEnvironment, EnvironmentFlags};
 use flags::text::parse_bool;
 

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, for_each_name, percent_encode_path};
-use container_json::WaitResponse;
+use engine_json::container::WaitResponse;
 
 /// Arguments of commands that only take containers.
 #[derive(Debug, Args)]

@@ -3,8 +3,8 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route, parse_timestamp};
-use container_json::Inspect;
 use engine_json::Channel;
+use engine_json::container::Inspect;
 
 use crate::lifecycle::route;
 

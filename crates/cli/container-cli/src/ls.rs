@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, parse_filters};
-use container_json::{Port, Summary};
 use engine_json::Time;
+use engine_json::container::{Port, Summary};
 use format::{Listing, duration, ellipsize, short_id, size};
 use serde_json::{Value, json};
 
@@ -116,7 +116,7 @@ fn row(container: &Summary, truncation: Truncation, now: Time) -> Value {
     let is_truncated = truncation == Truncation::Truncated;
     let created = Time::from_nanoseconds(container.created.saturating_mul(1_000_000_000));
     let command = &container.command;
-    let local = |mount: &&container_json::MountPoint| mount.driver == "local";
+    let local = |mount: &&engine_json::container::MountPoint| mount.driver == "local";
     let mounts: Vec<String> = container
         .mounts
         .iter()

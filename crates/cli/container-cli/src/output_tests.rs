@@ -461,7 +461,7 @@ async fn volume_commands_send_the_expected_requests_and_print_the_results() {
 }
 
 fn stat(name: &str, mode: u32) -> Value {
-    let stat = container_json::PathStat {
+    let stat = engine_json::container::PathStat {
         name: name.into(),
         mode,
         mtime: Time::from_nanoseconds(0),

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use anyhow::{Result, bail};
 use clap::Args;
 use client::Context;
-use container_json::{Inspect, PortBinding};
+use engine_json::container::{Inspect, PortBinding};
 use format::natural;
 
 use crate::lifecycle::route;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, parse_filters};
-use container_json::ContainersPruned;
+use engine_json::container::ContainersPruned;
 use format::size;
 
 /// Arguments of `container prune`.

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, ExitError, Hijacked, ResponseStream, Route, terminal};
-use container_json::{CreateBody, WaitResponse};
+use engine_json::container::{CreateBody, WaitResponse};
 use flags::text::parse_bool;
 
 use crate::create::{self, command_error, command_error_with_code, create};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, EngineClient, Route, percent_encode_path};
-use container_json::{Stats, Summary};
+use engine_json::container::{Stats, Summary};
 use format::Listing;
 use futures_util::future::join_all;
 use serde_json::Value;

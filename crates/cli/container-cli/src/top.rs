@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::Context;
-use container_json::Top;
+use engine_json::container::Top;
 use format::align_columns;
 
 use crate::lifecycle::route;

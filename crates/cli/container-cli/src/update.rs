@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, combine_failures};
-use container_json::UpdateResponse;
+use engine_json::container::UpdateResponse;
 use flags::container::UpdateFlags;
 
 use crate::lifecycle::route;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use client::{Context, Route, for_each_name, parse_filters, percent_encode_path};
-use container_json::{Volume, VolumeBody, VolumeImported, VolumesPruned};
+use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumesPruned};
 use flags::text::pairs;
 use serde_json::json;
 

@@ -4,8 +4,8 @@ use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use clap::Args;
 use client::{Context, Route, inspect, parse_filters, percent_encode_path};
-use container_json::{Volume, VolumeCopy, VolumeCopyList, VolumeList};
 use engine_json::Filters;
+use engine_json::container::{Volume, VolumeCopy, VolumeCopyList, VolumeList};
 use format::{Listing, natural, size};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use client::{Context, Route};
-use import_json::{Dockerd, Location};
+use engine_json::import::{Dockerd, Location};
 use serde_json::Value;
 use swarm_import::{Options, Plan, is_job};
 

@@ -1,6 +1,6 @@
 //! `swarm import`: the commands that move the services of a Docker Swarm on the same hosts to this cluster, and back.
 //!
-//! [`Command`] uses the Engine API of both daemons. `swarm-state` reads the directory of a manager of the swarm,
+//! [`Command`] uses the Engine API of both daemons. `swarm_import::swarm_state` reads the directory of a manager of the swarm,
 //! `swarm-import` converts its objects, and each node moves its own volumes and images.
 
 mod finish;

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, bail};
 use client::{Context, EngineClient, Error, ResponseStream, Route, percent_encode};
+use engine_json::import::{DONE, Dockerd};
 use format::escape;
-use import_json::{DONE, Dockerd};
 use serde_json::Value;
 
 use crate::source::text;

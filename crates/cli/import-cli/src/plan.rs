@@ -5,8 +5,8 @@ use clap::Args;
 use client::{Context, Error, Route};
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
+use swarm_import::swarm_state::State;
 use swarm_import::{Cluster, Finding, Level, Options, Plan};
-use swarm_state::State;
 
 use crate::source::{Source, SourceArguments};
 use crate::{node, validation};

@@ -4,8 +4,8 @@ use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::{Context, Error, Route};
 use format::escape;
+use swarm_import::swarm_state::State;
 use swarm_import::{Action, Group, Kind, Level, Object, Options, Plan};
-use swarm_state::State;
 
 use crate::source::{Source, SourceArguments};
 use crate::{node, plan, validation};

@@ -10,7 +10,7 @@ use clap::Args;
 use client::{DaemonHost, EngineClient, Route};
 use docker_host::DockerHost;
 use serde_json::Value;
-use swarm_state::{Object, State};
+use swarm_import::swarm_state::{Object, State};
 
 use crate::{lock, record};
 
@@ -85,7 +85,7 @@ impl Source {
     async fn read_confirmed(&self) -> Result<State> {
         let mut attempts = 0;
         loop {
-            let mut state = swarm_state::read(&self.directory, self.unlock_key.as_deref())?;
+            let mut state = swarm_import::swarm_state::read(&self.directory, self.unlock_key.as_deref())?;
             let Some(docker) = &self.docker else { return Ok(state) };
             let Some(kind) = differing_kind(docker, &state).await? else {
                 state.unconfirmed.clear();

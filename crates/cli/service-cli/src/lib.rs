@@ -1,8 +1,10 @@
 //! The commands on services and stacks: [`service::Command`] and [`stack::Command`].
 //!
-//! [`task`] prints lists of tasks, also for `node ps`. Flags and compose files are converted by `flags` and `compose`.
+//! [`task`] prints lists of tasks, also for `node ps`, and [`problems`] has the command `why`.
+//! Flags and compose files are converted by `flags` and `compose`.
 
 mod difference;
+pub mod problems;
 mod revision;
 pub mod service;
 pub mod stack;

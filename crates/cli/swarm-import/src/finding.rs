@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 
 use engine_json::ApiVersion;
-use ignored_fields::{Handling, RequestBody};
+use engine_json::ignored_fields::{Handling, RequestBody};
 use serde_json::Value;
 
 use crate::Risk;
@@ -73,7 +73,7 @@ impl Findings {
     }
 
     /// Starts with the fields of an object that the reader does not know.
-    pub fn with_unknown_fields(kind: &str, object: &swarm_state::Object) -> Self {
+    pub fn with_unknown_fields(kind: &str, object: &crate::swarm_state::Object) -> Self {
         let mut findings = Self::about(kind, object.name());
         for field in &object.unknown {
             findings.add(Level::Ignored, &format!("{field} is unknown to this version of Drover"));
@@ -102,7 +102,7 @@ impl Findings {
     /// Decodes a request as the API does, and adds the fields that the API would ignore.
     pub fn decode<T: RequestBody + Default>(&mut self, body: &Value) -> Option<T> {
         let decoded: T = self.ok_or_refuse(engine_json::decode(body.to_string().as_bytes()))?;
-        for field in ignored_fields::find(&decoded, body, ApiVersion::DEFAULT) {
+        for field in engine_json::ignored_fields::find(&decoded, body, ApiVersion::DEFAULT) {
             let level = if field.handling == Handling::Refuse { Level::Refused } else { Level::Ignored };
             self.add(level, &format!("{}: {}", field.path, field.reason));
         }

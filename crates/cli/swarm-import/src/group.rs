@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use import_json::Location;
-use swarm_state::State;
+use crate::swarm_state::State;
+use engine_json::import::Location;
 
 use crate::json::{list, text};
 use crate::service::{has_ended, push_new};

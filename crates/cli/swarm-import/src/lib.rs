@@ -4,7 +4,8 @@
 //! * A [`Group`] has the services that must be switched together, and the copies of their volumes.
 //! * A [`Finding`] is a setting that changes, is ignored or is refused, or a [`Risk`] that the user must accept.
 //!
-//! It does no I/O. `import-cli` fetches both states, adds the findings of a manager's dry run, and executes the plan.
+//! Only [`swarm_state`], which reads the files of a manager of the swarm, does I/O.
+//! `import-cli` fetches both states, adds the findings of a manager's dry run, and executes the plan.
 
 mod advice;
 mod dry_run;
@@ -23,13 +24,14 @@ mod secret;
 mod service;
 mod settings;
 mod slot;
+pub mod swarm_state;
 mod template;
 mod volume;
 
 use std::collections::BTreeMap;
 
+use crate::swarm_state::State;
 use serde_json::Value;
-use swarm_state::State;
 
 pub use finding::{Finding, Level};
 pub use group::Group;
@@ -52,7 +54,7 @@ pub struct Cluster {
     pub configs: Vec<Value>,
     pub services: Vec<Value>,
     /// The dockerd of each node on which one answers, by the id of the node in Drover.
-    pub dockerds: BTreeMap<String, import_json::Dockerd>,
+    pub dockerds: BTreeMap<String, engine_json::import::Dockerd>,
 }
 
 /// The choices of the user.

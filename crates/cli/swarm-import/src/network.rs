@@ -1,9 +1,9 @@
 //! Conversion of networks.
 
+use crate::swarm_state::State;
 use engine_json::NetworkCreate;
 use model::{NetworkSpec, Subnet};
 use serde_json::{Value, json};
-use swarm_state::State;
 
 use crate::finding::Findings;
 use crate::json::{NETWORKS, PORTS, entries, import_id, list, remove, text};
@@ -13,7 +13,7 @@ const FIELDS: [&str; 9] =
     ["Name", "Driver", "Labels", "Options", "IPAM", "EnableIPv6", "Internal", "Attachable", "Ingress"];
 
 /// Returns `true` for the networks `host` and `bridge`.
-pub(crate) fn is_predefined(network: &swarm_state::Object) -> bool {
+pub(crate) fn is_predefined(network: &crate::swarm_state::Object) -> bool {
     network.json["Labels"]["com.docker.swarm.predefined"].is_string()
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
     objects
 }
 
-fn convert(network: &swarm_state::Object, cluster: &Cluster) -> Object {
+fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
     let mut findings = Findings::with_unknown_fields("network", network);
     let mut body = json!({"Scope": "swarm"});
     for field in FIELDS {

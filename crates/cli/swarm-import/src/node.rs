@@ -1,8 +1,8 @@
 //! The counterparts of Swarm's nodes, and their labels and availability.
 
-use import_json::Dockerd;
+use crate::swarm_state::State;
+use engine_json::import::Dockerd;
 use serde_json::Value;
-use swarm_state::State;
 
 use crate::finding::Findings;
 use crate::json::{CONSTRAINTS, at, entries, import_id, import_state, list, number, remove, text};
@@ -68,7 +68,11 @@ fn is_ready(node: &Value) -> bool {
 }
 
 /// Finds the node on the same host. Its dockerd knows; without one, a host name decides if it is unambiguous.
-fn counterpart<'a>(source: &swarm_state::Object, state: &State, cluster: &'a Cluster) -> Option<&'a Value> {
+fn counterpart<'a>(
+    source: &crate::swarm_state::Object,
+    state: &State,
+    cluster: &'a Cluster,
+) -> Option<&'a Value> {
     let reported = |node: &Value| cluster.dockerds.get(text(node, "/ID")).map_or("", |it| &it.node_id);
     if let Some(node) = cluster.nodes.iter().find(|node| reported(node) == source.id) {
         return Some(node);
@@ -84,7 +88,7 @@ fn counterpart<'a>(source: &swarm_state::Object, state: &State, cluster: &'a Clu
 }
 
 /// Applies what has changed in Swarm since the last import, so that changes in Drover are kept.
-fn merge(source: &swarm_state::Object, present: &Value, cluster: &Cluster) -> Value {
+fn merge(source: &crate::swarm_state::Object, present: &Value, cluster: &Cluster) -> Value {
     let (wanted, imported) = (&source.json["Spec"], import_state(present));
     let mut spec = present.clone();
     // Changing a label in Swarm must not move the tasks of Drover.

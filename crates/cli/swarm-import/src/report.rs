@@ -1,6 +1,6 @@
 //! A plan as text and as JSON. Neither has specs, which may contain secrets.
 
-use import_json::Location;
+use engine_json::import::Location;
 use serde_json::{Value, json};
 
 use crate::{Finding, Group, Kind, Node, Object, Plan, Risk, Volume};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::swarm_state::State;
 use engine_json::{SecretKind, SecretSpec};
 use serde_json::Value;
-use swarm_state::State;
 
 use crate::finding::Findings;
 use crate::json::{import_id, list, number, text};
@@ -30,7 +30,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
     objects
 }
 
-fn convert(kind: Kind, secret: &swarm_state::Object, existing: &Value, cluster: &Cluster) -> Object {
+fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cluster: &Cluster) -> Object {
     let mut findings = Findings::with_unknown_fields(kind.as_str(), secret);
     let mut body = secret.json["Spec"].clone();
     body["Labels"][label::IMPORT_ID.name] = secret.id.as_str().into();

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::swarm_state::State;
 use engine_json::ServiceSpec;
 use serde_json::Value;
-use swarm_state::State;
 
 use crate::finding::Findings;
 use crate::json::{
@@ -20,7 +20,7 @@ pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/dock
 pub(crate) const DROVER_SOCKET: &str = "/run/drover.sock";
 
 /// The container of a task in dockerd, and its node.
-pub(crate) type RunningContainer<'a> = (&'a Node, &'a import_json::Container);
+pub(crate) type RunningContainer<'a> = (&'a Node, &'a engine_json::import::Container);
 
 /// A service of the swarm.
 #[derive(Clone, Default)]
@@ -82,7 +82,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options
     let (mut objects, mut existing, mut order) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     objects.extend(plan.objects.iter().map(|object| object.swarm_id.as_str()).zip(0..));
     existing.extend(cluster.services.iter().map(|service| (text(service, "/Spec/Name"), service)));
-    order.extend(state.services.iter().map(swarm_state::Object::name).zip(0_usize..));
+    order.extend(state.services.iter().map(crate::swarm_state::Object::name).zip(0_usize..));
     let mut containers: BTreeMap<&str, Vec<RunningContainer<'_>>> = BTreeMap::new();
     for node in &plan.nodes {
         for container in node.dockerd.iter().flat_map(|dockerd| &dockerd.containers).filter(|it| it.started) {
@@ -126,7 +126,7 @@ struct Converter<'a> {
 }
 
 impl Converter<'_> {
-    fn convert(&self, source: &swarm_state::Object) -> Service {
+    fn convert(&self, source: &crate::swarm_state::Object) -> Service {
         let tasks = self.tasks.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
         let containers = self.containers.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
         let mut service = Service {

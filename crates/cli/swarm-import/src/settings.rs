@@ -1,6 +1,6 @@
 //! The settings of the swarm, which are compared and not imported.
 
-use swarm_state::State;
+use crate::swarm_state::State;
 
 use crate::finding::Findings;
 use crate::json::{at, list, text};

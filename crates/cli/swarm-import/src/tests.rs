@@ -1,6 +1,6 @@
 //! Plans for small swarms with the nodes `a` and `b`, which are `new-a` and `new-b` in Drover.
 
-use import_json::{Container, Dockerd, Location};
+use engine_json::import::{Container, Dockerd, Location};
 use serde_json::json;
 
 use super::*;
@@ -16,9 +16,9 @@ struct Sides {
     cluster: Cluster,
 }
 
-fn object(id: &str, mut json: Value) -> swarm_state::Object {
+fn object(id: &str, mut json: Value) -> crate::swarm_state::Object {
     json["ID"] = id.into();
-    swarm_state::Object { id: id.into(), json, ..Default::default() }
+    crate::swarm_state::Object { id: id.into(), json, ..Default::default() }
 }
 
 fn mounting(source: &str) -> Value {
@@ -87,7 +87,7 @@ impl Sides {
     fn volumes(&mut self, copies: &str) {
         for (name, node) in copies.split_whitespace().map(|copy| copy.split_once('@').unwrap()) {
             let (name, location, reason) = (name.into(), Location::Docker, String::new());
-            self.dockerd(node).volumes.push(import_json::Volume {
+            self.dockerd(node).volumes.push(engine_json::import::Volume {
                 name,
                 location,
                 options: BTreeMap::new(),

@@ -11,7 +11,7 @@ pub(crate) mod selection;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use import_json::Location;
+use engine_json::import::Location;
 use model::{Mode, Mount, MountKind, ServiceSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -66,7 +66,7 @@ pub(crate) struct Storage {
 
 impl Node {
     /// Returns a volume of its dockerd.
-    pub(crate) fn volume(&self, name: &str) -> Option<&import_json::Volume> {
+    pub(crate) fn volume(&self, name: &str) -> Option<&engine_json::import::Volume> {
         let volumes = &self.dockerd.as_ref()?.volumes;
         volumes.binary_search_by(|volume| volume.name.as_str().cmp(name)).ok().map(|index| &volumes[index])
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine_json::RouteSummary;
-use extension_json::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint, UsageReport, WatchEvent};
+use engine_json::extension::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint, UsageReport, WatchEvent};
 use problem::ProblemList;
 
 /// The cluster state and the current resource usage.

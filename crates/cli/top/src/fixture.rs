@@ -1,7 +1,7 @@
 //! A cluster for tests, with a healthy service and a crashing one.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
-use extension_json::UsagePoint;
+use engine_json::extension::UsagePoint;
 use serde_json::json;
 
 use crate::TopState;

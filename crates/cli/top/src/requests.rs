@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use client::{EngineClient, Error, ResponseStream, Route};
+use engine_json::extension::WatchEvent;
 use engine_json::{DryRunRequest, DryRunResult};
-use extension_json::WatchEvent;
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
 use tokio::time::{sleep, timeout};
 

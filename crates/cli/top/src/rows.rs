@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use engine_json::RouteSummary;
-use extension_json::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint};
+use engine_json::extension::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint};
 use problem::{Problem, Severity};
 
 use crate::cluster::Cluster;

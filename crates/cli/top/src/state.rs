@@ -1,7 +1,7 @@
 //! The state of the interface, and its changes by responses of the daemon.
 
 use engine_json::RouteSummary;
-use extension_json::{UsageReport, WatchEvent};
+use engine_json::extension::{UsageReport, WatchEvent};
 use jiff::tz::TimeZone;
 use problem::ProblemList;
 

@@ -5,7 +5,7 @@
 //! archives may be hostile, and trees may change during the operation. [`TarReader`] reads an archive entry by entry,
 //! for callers that extract it themselves.
 //!
-//! Paths are resolved with `openat2(2)` and `RESOLVE_IN_ROOT`: symbolic links cannot lead out of the root. Tree walks
+//! Paths are resolved by [`path_resolution`], with `openat2(2)`: symbolic links cannot lead out of the root. Tree walks
 //! do not follow links at all. `/proc` is not needed, so that this also works on a thread inside a container's mount
 //! namespace.
 //!
@@ -18,6 +18,7 @@ mod error;
 mod extract;
 mod layer;
 mod pack;
+pub mod path_resolution;
 mod reader;
 mod root;
 mod staging;

@@ -90,7 +90,7 @@ impl Root {
         resolve: ResolveFlag,
     ) -> Result<File, Error> {
         self.resolve(path, OFlag::O_PATH, resolve)
-            .and_then(|found| path_resolution::reopen_regular(found, flags)?.ok_or(Errno::EINVAL))
+            .and_then(|found| crate::path_resolution::reopen_regular(found, flags)?.ok_or(Errno::EINVAL))
             .map_err(Error::from_errno("open", path))
     }
 
@@ -105,7 +105,7 @@ impl Root {
         let inside = ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS;
         let how = OpenHow::new().flags(flags | OFlag::O_CLOEXEC).resolve(resolve | inside);
         let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
-        path_resolution::openat2(&self.directory, path, how)
+        crate::path_resolution::openat2(&self.directory, path, how)
     }
 
     /// Opens the parent directory of a path. As usual, a symbolic link at the end is followed only if the path ends in

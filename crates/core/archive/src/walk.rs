@@ -226,7 +226,7 @@ impl VisitedFile<'_> {
         if !is_same_file(&fstat(&found)?, self.stat) {
             return Err(Errno::ESTALE);
         }
-        path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)
+        crate::path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use file_system::{FileSystem, RealFileSystem};
 
 use crate::format::MAGIC;
@@ -51,8 +51,14 @@ pub(crate) fn save(
     passphrase: &Passphrase,
 ) -> Result<Backup, SaveError> {
     let backup = encrypted.open(passphrase).map_err(SaveError::Verify)?;
-    atomic_file::replace_in(file_system, path, encrypted.as_bytes(), 0o600, SyncMode::FileAndDirectory)
-        .map_err(|error| SaveError::file("write", error.path)(error.source))?;
+    file_system::atomic::replace_in(
+        file_system,
+        path,
+        encrypted.as_bytes(),
+        0o600,
+        SyncMode::FileAndDirectory,
+    )
+    .map_err(|error| SaveError::file("write", error.path)(error.source))?;
     if file_system.read(path).map_err(SaveError::file("read", path))? != encrypted.as_bytes() {
         return Err(SaveError::Differs(path.to_owned()));
     }

@@ -136,7 +136,7 @@ mod tests {
         let other_cluster =
             Directory::new(file_system::real(), dir.path(), ClusterId::from_bits(2)).name(day(1));
         let mut kept = [name(3), name(4), name(30), other_cluster, name(1) + ".keep", "notes".into()];
-        let leftover = atomic_file::temporary_path(Path::new(&name(2))).display().to_string();
+        let leftover = file_system::atomic::temporary_path(Path::new(&name(2))).display().to_string();
         for name in kept.iter().chain(&[name(1), name(2), leftover]) {
             std::fs::write(dir.path().join(name), "").unwrap();
         }

@@ -4,6 +4,8 @@
 //! * [`ServiceSpec`] converts to and from [`model::ServiceSpec`] without loss: clients read back what they sent.
 //! * [`Service`], [`Task`], [`Node`], [`Network`] and [`Swarm`] are made from objects of the model.
 //! * [`Filters`], [`RegistryAuth`] and [`Frame`] are the encodings beside the bodies.
+//! * [`container`] has the types of containers and volumes, [`extension`] and [`import`] those of Drover's own routes.
+//! * [`ignored_fields`] finds the fields of a request that have no effect.
 //!
 //! It does no I/O, except that [`Time::now`] reads the clock, and knows no HTTP; paths, status codes and headers belong
 //! to its users.
@@ -12,6 +14,7 @@ mod api_version;
 mod audit;
 mod auth;
 mod certificate;
+pub mod container;
 mod container_spec;
 mod decode;
 mod driver;
@@ -21,9 +24,12 @@ mod endpoint;
 mod error;
 mod event;
 mod explanation;
+pub mod extension;
 mod filters;
 mod host_ip;
+pub mod ignored_fields;
 mod image;
+pub mod import;
 mod label_warning;
 mod meta;
 mod mount;

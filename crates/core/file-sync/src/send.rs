@@ -87,7 +87,7 @@ fn serve<R: Read>(
 
 fn open(root: &OwnedFd, path: &Path, options: &SendOptions) -> io::Result<Take<File>> {
     let found = source::open_beneath(root, path, OFlag::O_PATH)?;
-    let file = path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)?;
+    let file = archive::path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)?;
     let metadata = file.metadata()?;
     if options.has_versions {
         std::thread::sleep(time_until_next_tick(&metadata));

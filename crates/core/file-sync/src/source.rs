@@ -20,7 +20,11 @@ use crate::{DEPTH_MAX, Error, Limits, SendOptions};
 pub(crate) fn open_beneath(root: impl AsFd, path: &Path, flags: OFlag) -> nix::Result<OwnedFd> {
     let resolve = ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS;
     let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
-    path_resolution::openat2(root, path, OpenHow::new().flags(flags | OFlag::O_CLOEXEC).resolve(resolve))
+    archive::path_resolution::openat2(
+        root,
+        path,
+        OpenHow::new().flags(flags | OFlag::O_CLOEXEC).resolve(resolve),
+    )
 }
 
 /// Opens a directory, and returns its sorted names.

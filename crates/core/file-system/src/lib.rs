@@ -4,11 +4,13 @@
 //! * [`RealFileSystem`] passes each of them to the kernel.
 //! * `SimulatedFileSystem`, with the feature `simulation`, is in memory and has the faults of a real one.
 //! * [`unblock`] calls a file system from asynchronous code.
+//! * [`atomic`] replaces small files atomically.
 //!
 //! It has no symbolic links, owners or times. Containers, images and volumes use `std::fs`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod atomic;
 mod real;
 #[cfg(any(test, feature = "simulation"))]
 mod simulated;

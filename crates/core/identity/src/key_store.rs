@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use file_system::{FileSystem, ignore_not_found};
 
 use crate::unlock_key::UnlockKey;
@@ -157,7 +157,7 @@ impl KeyStore {
             Some(key) => &[ENCRYPTED_PREFIX, &key.encrypt(plaintext)].concat(),
             None => plaintext,
         };
-        atomic_file::replace_in(&*self.file_system, path, contents, 0o600, SyncMode::FileAndDirectory)
+        file_system::atomic::replace_in(&*self.file_system, path, contents, 0o600, SyncMode::FileAndDirectory)
             .map_err(|error| error.source)
     }
 }

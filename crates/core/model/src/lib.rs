@@ -4,6 +4,7 @@
 //!   [`VolumeBinding`], [`Revision`], [`Cluster`]: the objects of a cluster.
 //! * [`ParsedLabels`]: labels with the typed values of those that Drover interprets.
 //! * [`TaskState`]: the state machine of a task, which only moves forward.
+//! * [`schedule`]: cron expressions, time zones and their due times.
 //!
 //! It never does I/O, never reads a clock, and knows neither JSON nor a wire format.
 
@@ -37,6 +38,7 @@ mod revision;
 mod run;
 mod run_summary;
 mod scaling;
+mod schedule;
 mod secret;
 mod service;
 mod status_text;

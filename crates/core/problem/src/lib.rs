@@ -3,12 +3,14 @@
 //! * [`Problem`]: what is wrong with an object, with its evidence and a [`Remedy`].
 //! * [`ProblemList`]: the response of `/drover/problems`.
 //! * [`Detected`]: a problem as a detector returns it.
+//! * [`node_report`]: what a node observes, as the evidence of problems.
 //!
 //! It detects nothing.
 
 mod detected;
 mod entry;
 mod list;
+pub mod node_report;
 mod remedy;
 mod subject;
 

@@ -1,6 +1,6 @@
 //! Conversion of YAML to JSON: [`parse`] reads a document in a [`Dialect`]. `saphyr-parser` does the parsing.
 //!
-//! It ignores tags, and keeps no locations of values. Compose files need both, and are read by `compose-syntax`.
+//! It ignores tags, and keeps no locations of values. Compose files need both, and are read by `compose::syntax`.
 
 use std::collections::BTreeMap;
 

@@ -21,7 +21,7 @@ use ::image::ImageStore;
 use docker_api::backend::ContainerEngine;
 use docker_api::{ApiError, Backend, Status};
 
-use audit_log::AuditLog;
+use crate::audit_log::AuditLog;
 use membership::Member;
 use node_metrics::NodeMetrics;
 use task_runtime::host::HostProperties;
@@ -49,11 +49,11 @@ pub struct Daemon {
     pub disk: Arc<task_runtime::PressureMonitor>,
     /// `None` if it could not be opened.
     pub registry: Option<registry_server::Registry>,
-    pub updater: self_update::Updater,
+    pub updater: crate::self_update::Updater,
     pub importer: Arc<import_node::Importer>,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,
-    pub reporter: node_report::Reporter,
+    pub reporter: problem::node_report::Reporter,
     /// The cluster membership of this host.
     pub member: Arc<Member>,
     /// The networks of the cluster that are in use on this host.

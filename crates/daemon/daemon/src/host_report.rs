@@ -6,8 +6,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use identity::Tls;
 use membership::Member;
-use node_report::Reporter;
-use node_report::host::LowDisk;
+use problem::node_report::Reporter;
+use problem::node_report::host::LowDisk;
 use task_runtime::PressureMonitor;
 
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -4,13 +4,16 @@
 //! * [`NodeParts`] are those that a node of a cluster uses.
 //! * [`listeners`] and [`TcpEndpoint`] accept clients of the Engine API, also over TLS.
 //! * [`registry`] serves the image registry of the host.
+//! * [`data_root`], [`audit_log`] and [`self_update`] manage its directories, its audit log and its binary.
 //!
 //! It reads no configuration, creates no components and handles no signals: the binary does that.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api_config;
+pub mod audit_log;
 mod backend;
+pub mod data_root;
 pub mod docker_socket;
 mod error;
 mod host_report;
@@ -18,6 +21,8 @@ pub mod listeners;
 mod node_parts;
 pub mod registry;
 mod registry_audit;
+pub mod resident_memory;
+pub mod self_update;
 mod socket_group;
 mod tcp_endpoint;
 mod tls_connections;

@@ -57,7 +57,7 @@ pub struct NodeParts {
     /// The proxy of published ports.
     pub dataplane: Dataplane,
     /// The evidence of problems on this node.
-    pub reporter: node_report::Reporter,
+    pub reporter: problem::node_report::Reporter,
 }
 
 /// The components that a worker uses.

@@ -5,20 +5,27 @@
 //! * [`serve`] serves the API on one listener, whose clients have a certain [`Access`].
 //! * Each route declares its `permission`, from which authorization, `masking` and the records of `audit` follow.
 //! * `forward` sends requests for containers of other nodes to these.
-//! * `routes` has one file per kind of object, on the extractors and responses of `api-http`.
+//! * `routes` has one file per kind of object, on the extractors and responses of `api_http`. `openapi` describes them.
 //!
 //! It makes no decisions, and has no state of its own.
 
+mod api_http;
 mod audit;
+pub mod backend;
 mod forward;
+mod list_filter;
 mod masking;
+mod openapi;
 mod permission;
 mod routes;
 mod server;
+mod terminal_screen;
 
-use api_http::{access, hijack, ignored_input, json_array, omitted_fields, request, respond, shared_body};
+use crate::api_http::{
+    access, hijack, ignored_input, json_array, omitted_fields, request, respond, shared_body,
+};
 
 pub use access::Access;
-pub use api_backend::{self as backend, ApiError, Backend, LocalState, Membership, Status};
 pub use audit::ApiUser;
+pub use backend::{ApiError, Backend, LocalState, Membership, Status};
 pub use server::{Listener, serve};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use container_json::TASK_LABEL;
+use engine_json::container::TASK_LABEL;
 use engine_json::container_id;
 use futures_util::StreamExt;
 use http::header;

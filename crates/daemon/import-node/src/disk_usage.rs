@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use import_json::DiskSpace;
+use engine_json::import::DiskSpace;
 
 use crate::Error;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use docker_host::DockerHost;
 use engine_json::Labels;
-use import_json::Container;
+use engine_json::import::Container;
 use serde_json::{Value, json};
 
 use crate::Error;

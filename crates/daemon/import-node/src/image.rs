@@ -13,7 +13,7 @@ use crate::dockerd::{Dockerd, items, text};
 use crate::progress::Reporter;
 
 /// Adds Drover's tags, and its copies of dockerd's images, to a description that has the digests of these.
-pub(crate) fn add_drover_images(images: &ImageStore, found: &mut import_json::Dockerd) {
+pub(crate) fn add_drover_images(images: &ImageStore, found: &mut engine_json::import::Dockerd) {
     for image in images.list() {
         let id = image.id.to_string();
         let manifests = image.repo_digests.iter().filter_map(|name| Some(name.split_once('@')?.1));

@@ -65,10 +65,10 @@ impl Importer {
     }
 
     /// Describes dockerd, and changes nothing.
-    pub fn inspect(&self, scope: InspectScope) -> Result<import_json::Dockerd, Error> {
+    pub fn inspect(&self, scope: InspectScope) -> Result<engine_json::import::Dockerd, Error> {
         let dockerd = Dockerd::find()?;
         let (containers, data_root) = (dockerd.containers()?, dockerd.data_root.display().to_string());
-        let mut found = import_json::Dockerd { containers, data_root, ..Default::default() };
+        let mut found = engine_json::import::Dockerd { containers, data_root, ..Default::default() };
         match scope {
             InspectScope::Containers => {}
             InspectScope::Inventory => {

@@ -1,6 +1,6 @@
 //! Which daemon has the files of a volume; pure.
 
-use import_json::Location;
+use engine_json::import::Location;
 
 /// The content of a directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

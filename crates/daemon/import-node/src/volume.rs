@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use import_json::{Container, DiskSpace, DroverMount, Location, Volume};
+use engine_json::import::{Container, DiskSpace, DroverMount, Location, Volume};
 use serde_json::Value;
 use volume::{CreateOptions, DRIVER};
 

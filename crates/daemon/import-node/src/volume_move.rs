@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use engine_json::Labels;
-use import_json::Location;
+use engine_json::import::Location;
 use volume::{CopyProgress, RemovalCondition, Volume, Volumes};
 
 use crate::Error;

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use serde::{Deserialize, Serialize};
 
 use crate::delay::Delay;
@@ -53,7 +53,7 @@ impl State {
     pub(crate) fn save(&self, dir: &Path) -> Result<()> {
         let path = dir.join(STATE_FILE);
         let text = serde_json::to_string_pretty(self).expect("the state has only text keys");
-        atomic_file::replace(&path, text.as_bytes(), 0o666, SyncMode::None)
+        file_system::atomic::replace(&path, text.as_bytes(), 0o666, SyncMode::None)
             .map_err(|error| Error::file("write", &path)(error.source))
     }
 }

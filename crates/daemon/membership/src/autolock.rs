@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use atomic_file::SyncMode;
 use consensus::Proposer;
+use file_system::atomic::SyncMode;
 use file_system::ignore_not_found;
 use identity::UnlockKey;
 
@@ -104,7 +104,7 @@ async fn apply_unlock_key(
         return Ok(());
     }
     proposer.raft().replace_data_key().await.map_err(NodeError::DataKey)?;
-    atomic_file::replace_in(&**file_system, &path, &digest, 0o600, SyncMode::FileAndDirectory)
+    file_system::atomic::replace_in(&**file_system, &path, &digest, 0o600, SyncMode::FileAndDirectory)
         .map_err(StateError::Replace)?;
     tracing::info!("the log of this manager has a new data key");
     Ok(())

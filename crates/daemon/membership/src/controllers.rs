@@ -13,8 +13,8 @@ use dispatcher::{Dispatcher, ManagerAddresses};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use node_client::NodeClient;
+use problem_monitor::notification::Notifier;
 use problem_monitor::{ProblemMonitor, ProblemState, SnapshotFile};
-use problem_notification::Notifier;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 

@@ -175,7 +175,7 @@ pub enum StateError {
     #[error(transparent)]
     List(io::Error),
     #[error(transparent)]
-    Replace(atomic_file::Error),
+    Replace(file_system::atomic::Error),
     #[error("{path} is missing beside {}: {RECOVERY_HINT}", .leftovers.join(", "))]
     MissingRecord { path: PathBuf, leftovers: Vec<String> },
     #[error("{path} is damaged: {RECOVERY_HINT}")]

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use file_system::{FileSystem, OpenMode, ignore_not_found};
 use identity::{KeyStore, NodeIdentity, UnlockKey};
 use serde::{Deserialize, Serialize};
@@ -285,7 +285,13 @@ impl StateDir {
     }
 
     fn replace_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        Ok(atomic_file::replace_in(&**self.file_system(), path, content, 0o666, SyncMode::FileAndDirectory)?)
+        Ok(file_system::atomic::replace_in(
+            &**self.file_system(),
+            path,
+            content,
+            0o666,
+            SyncMode::FileAndDirectory,
+        )?)
     }
 
     /// Removes all state.

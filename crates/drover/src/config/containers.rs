@@ -6,7 +6,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use container::Seccomp;
 use container_config::spec::{LOG_DRIVERS, LogSettings};
 use container_config::{DaemonDefaults, SeccompProfile};
-use container_json::LogConfig;
+use engine_json::container::LogConfig;
 use engine_json::{Labels, Ulimit};
 use serde::Deserialize;
 use serde_json::Value;

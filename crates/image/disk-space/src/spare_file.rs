@@ -7,7 +7,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use atomic_file::{Error, SyncMode};
+use file_system::atomic::{Error, SyncMode};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 
 use crate::is_full;
@@ -22,7 +22,7 @@ pub fn replace_with_spare(path: &Path, contents: &[u8]) -> Result<(), Error> {
     let failed = |source| Error { path: path.to_owned(), source };
     let is_growing = || fs::metadata(path).map_or(true, |current| current.len() < size_bytes);
     extend(&spare, size_bytes).map_err(failed)?;
-    match atomic_file::replace(path, contents, 0o666, SyncMode::FileAndDirectory) {
+    match file_system::atomic::replace(path, contents, 0o666, SyncMode::FileAndDirectory) {
         Err(error) if is_full(&error.source) && !is_growing() => {
             exchange(&spare, path, contents).map_err(failed)
         }

@@ -6,7 +6,7 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 
 /// An error of a file system operation.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub(crate) fn disk_error(action: &'static str, path: &Path) -> impl FnOnce(io::E
 
 /// Replaces a file atomically and durably: after a crash, it has either the old or the new content.
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), Error> {
-    atomic_file::replace(path, bytes, 0o666, SyncMode::FileAndDirectory)
+    file_system::atomic::replace(path, bytes, 0o666, SyncMode::FileAndDirectory)
         .map_err(|error| disk_error("write", path)(error.source))
 }
 

@@ -181,8 +181,8 @@ impl<R: Read> Read for HeaderStream<R> {
 fn copy_content(root: &File, path: &OsStr, size: u64, out: &mut impl Write) -> io::Result<()> {
     let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC).resolve(ResolveFlag::RESOLVE_IN_ROOT);
     // A later entry of the layer may have replaced the file by a device.
-    let found = path_resolution::openat2(root, path, how)?;
-    let file = path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or_else(corrupt)?;
+    let found = archive::path_resolution::openat2(root, path, how)?;
+    let file = archive::path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or_else(corrupt)?;
     if io::copy(&mut file.take(size), out)? < size {
         return Err(corrupt());
     }

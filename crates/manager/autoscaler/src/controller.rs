@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Proposer;
-use extension_json::{LoadQuery, LoadReport};
+use engine_json::extension::{LoadQuery, LoadReport};
 use model::{NodeId, Service, ServiceId, Version};
 use node_client::NodeClient;
 use store::{Change, View};
@@ -147,8 +147,12 @@ impl AutoscaledService {
         if observer.now < self.unplaceable_until {
             return None;
         }
-        let limit =
-            explanation::placement_limit(observer.view, &self.service, decision.replicas, observer.log_time);
+        let limit = diagnosis::explanation::placement_limit(
+            observer.view,
+            &self.service,
+            decision.replicas,
+            observer.log_time,
+        );
         let Some(limit) = limit else { return Some(decision) };
         self.unplaceable_until = observer.now + PLACEMENT_BACKOFF;
         let reason = format!("{}; further replicas cannot be placed", decision.reason);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
+use engine_json::extension::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
 use model::{
     FormatVersion, ForwardingMode, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task,
     TaskState, Timestamp,
@@ -223,7 +223,7 @@ pub(crate) fn is_too_old_to_report(node: &Node) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use extension_json::{ProxyLoad, TaskLoad};
+    use engine_json::extension::{ProxyLoad, TaskLoad};
     use testkit::notation::{NOW, id_bits, parse};
 
     use super::*;

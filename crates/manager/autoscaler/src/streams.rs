@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use extension_json::LoadQuery;
+use engine_json::extension::LoadQuery;
 use model::{Node, NodeId, NodeState};
 use node_client::NodeClient;
 use store::View;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine_json::Time;
-use node_report::host::Backups;
+use problem::node_report::host::Backups;
 use prometheus_text::{Encoder, MetricType};
 
 /// The state of the manager of a host.

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use extension_json::{TaskEntry, WatchEvent};
+use engine_json::extension::{TaskEntry, WatchEvent};
 use model::{NodeId, ServiceId, SpecVersion, StatusText, Task, TaskId, TaskState};
 use store::{Difference, Object};
 

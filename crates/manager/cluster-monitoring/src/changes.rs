@@ -1,7 +1,7 @@
 //! Conversion of the cluster state to [`WatchEvent`]s. Pure.
 
 use engine_json::UpdateStatus;
-use extension_json::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};
+use engine_json::extension::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};
 use model::{Mode, Node, STACK_LABEL, Service, Task, Timestamp};
 use store::{Difference, Object, View};
 

@@ -149,7 +149,7 @@ fn restarts(differences: &[Difference], after: &View) -> Vec<ServiceId> {
 
 #[cfg(test)]
 mod tests {
-    use extension_json::WatchEvent;
+    use engine_json::extension::WatchEvent;
     use testkit::TestCluster;
 
     use super::*;

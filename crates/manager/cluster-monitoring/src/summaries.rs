@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use extension_json::{ServiceEntry, WatchEvent};
+use diagnosis::service_problems::Summary;
+use engine_json::extension::{ServiceEntry, WatchEvent};
 use model::ServiceId;
 use problem::{ObjectKind, Problem};
-use service_problems::Summary;
 use store::View;
 
 use crate::changes::service_entry;

@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use authorization::{Denied, Operation, Principal};
 use consensus::{Proposer, UpdateError};
-use revision::Author;
+use orchestrator::revision::Author;
 use store::{Change, Key, View};
 
 /// A proposer that refuses the changes which its client may not make.
@@ -33,13 +33,13 @@ impl AuthorizedProposer {
 
     fn with_revisions(&self, view: &View, mut changes: Vec<Change>) -> Vec<Change> {
         let count = changes.len();
-        revision::record(view, &self.author, self.inner.now(), &mut changes);
+        orchestrator::revision::record(view, &self.author, self.inner.now(), &mut changes);
         // A very large service remains writable, without revisions.
         if changes.len() > count && !self.inner.fits_one_entry(&changes) {
             changes.truncate(count);
             for index in 0..count {
                 if let Key::Service(id) = changes[index].key() {
-                    changes.extend(revision::discard(view, id));
+                    changes.extend(orchestrator::revision::discard(view, id));
                 }
             }
         }

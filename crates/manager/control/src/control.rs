@@ -5,7 +5,7 @@ use std::sync::Arc;
 use authorization::Principal;
 use consensus::{Proposer, ReadError, UpdateError};
 use model::{RegistryAuth, Timestamp};
-use revision::Author;
+use orchestrator::revision::Author;
 use store::View;
 use tokio::sync::Mutex;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use authorization::Operation;
 use model::{Revision, ServiceId};
-use revision::{Action, Rollback, RollbackError, Step};
+use orchestrator::revision::{Action, Rollback, RollbackError, Step};
 use store::{Change, Feature, Object, View};
 
 use crate::{Control, Error, ErrorKind, find, registry_auth, version_check};
@@ -39,7 +39,7 @@ impl Control {
                 Rollback::of_service(view, service, *number, now)?
             }
             RollbackTarget::Stack { name, number } => {
-                if let Some(revision) = revision::of_stack(view, name, now).pop() {
+                if let Some(revision) = orchestrator::revision::of_stack(view, name, now).pop() {
                     self.proposer.authorize(view, Operation::Edit(&revision.into()))?;
                 }
                 Rollback::of_stack(view, name, *number, now)?

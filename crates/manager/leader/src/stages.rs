@@ -18,7 +18,7 @@ pub const STAGES: &[Stage] = &[
     Stage { name: "orchestrator", plan: orchestrator::plan },
     Stage { name: "allocator", plan: allocator::plan },
     Stage { name: "scheduler", plan: scheduler::plan },
-    Stage { name: "revisions", plan: revision::plan },
+    Stage { name: "revisions", plan: orchestrator::revision::plan },
 ];
 
 /// Runs all stages on a view and returns the combined plan.

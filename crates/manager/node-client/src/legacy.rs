@@ -3,9 +3,9 @@
 //! When these versions are no longer supported, delete the modules `legacy` of this crate, `dispatcher`, `agent` and
 //! `wire`, and the sections of `dispatcher.proto` that name them.
 
-use container_json::VolumeImported;
 use dispatcher::Dispatcher;
 use dispatcher::legacy::{ReportError, VolumeError, VolumeErrorKind};
+use engine_json::container::VolumeImported;
 use futures_util::{StreamExt, TryStreamExt};
 use http::StatusCode;
 use model::{FormatVersion, ImportOptions, Node, NodeId, Role};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use bytes::BytesMut;
 use engine_json::Explanation;
-use extension_json::{LoadQuery, LoadReport};
+use engine_json::extension::{LoadQuery, LoadReport};
 use http::{Method, Request, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use container_json::NetworkReport;
+use engine_json::container::NetworkReport;
 use futures_util::{StreamExt, stream};
 use model::{NodeId, NodeState};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::NodeId;
-use node_report::{NodeReport, REPORT_BYTES_MAX};
+use problem::node_report::{NodeReport, REPORT_BYTES_MAX};
 use serde::de::DeserializeOwned;
 
 use crate::{Error, NodeClient};
@@ -17,7 +17,7 @@ impl NodeClient {
         if json.len() > REPORT_BYTES_MAX {
             return Err(Error::InvalidResponse { reason: "the report is too long".to_owned() });
         }
-        Ok((parse(&json)?, node_report::digest(&json)))
+        Ok((parse(&json)?, problem::node_report::digest(&json)))
     }
 
     /// Waits for the state of problems on the leader to differ from a version. Returns `None` if it still has that version.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use extension_json::{SeriesSubject, UsageQuery, UsageReport};
+use engine_json::extension::{SeriesSubject, UsageQuery, UsageReport};
 use futures_util::future::join_all;
 use model::NodeId;
 

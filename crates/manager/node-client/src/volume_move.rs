@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use container_json::{Summary, TASK_LABEL, Volume, VolumeState};
 use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
 use engine_json::Filters;
+use engine_json::container::{Summary, TASK_LABEL, Volume, VolumeState};
 use http::Method;
 use hyper::body::Incoming;
 use model::{ImportMode, ImportOptions, NodeId, VolumeId};

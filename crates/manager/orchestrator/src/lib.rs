@@ -6,6 +6,7 @@
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
 //! * [`start_version`]: puts a new spec into effect.
+//! * [`revision`]: the revisions of services and stacks, and the steps that restore one.
 //!
 //! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
 //! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
@@ -25,6 +26,7 @@ mod rebalance;
 mod replicated;
 mod replicated_job;
 mod restart;
+pub mod revision;
 mod rollout;
 mod scale;
 mod scheduled_job;

@@ -5,8 +5,8 @@ pub(crate) mod manager;
 pub(crate) mod node;
 
 use model::Timestamp;
-use node_report::Reports;
 use problem::Detected;
+use problem::node_report::Reports;
 use store::View;
 
 type DetectFn = fn(&View, &Reports, Timestamp) -> Vec<Detected>;
@@ -16,8 +16,8 @@ const DETECTORS: &[DetectFn] = &[node::problems, host::problems];
 /// All detectors, with the results that they reuse while their input is unchanged.
 #[derive(Default)]
 pub(crate) struct Detectors {
-    services: service_problems::Detector,
-    networks: network_problems::Detector,
+    services: diagnosis::service_problems::Detector,
+    networks: diagnosis::network_problems::Detector,
 }
 
 impl Detectors {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Member;
+use diagnosis::network_problems::{FIREWALL_DROP, is_under_maintenance};
 use model::{Node, NodeId, NodeState, Role, Timestamp};
-use network_problems::{FIREWALL_DROP, is_under_maintenance};
 use problem::{Detected, NODE_UNREPORTED, ObjectKind, Problem, ProblemList, name_some};
 use store::View;
 

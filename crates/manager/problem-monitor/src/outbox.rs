@@ -102,7 +102,7 @@ impl Outbox {
 
     /// Sets the receiver after [`Self::observe`]. Open problems that were sent to another URL are due again.
     pub fn address_to(&mut self, url: &str, problems: &[&Problem]) {
-        let receiver = node_report::digest(url.as_bytes()) as u32;
+        let receiver = problem::node_report::digest(url.as_bytes()) as u32;
         for problem in problems {
             if let Some(entry) = self.0.get_mut(&problem.id).filter(|entry| entry.receiver != receiver) {
                 entry.problem = Problem { since: entry.problem.since, ..summary(problem) };

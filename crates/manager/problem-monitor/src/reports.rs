@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{NodeId, NodeState};
 use node_client::Error;
-use node_report::{EMPTY_DIGEST, NodeReport, Reports};
+use problem::node_report::{EMPTY_DIGEST, NodeReport, Reports};
 use store::View;
 
 /// The number of heartbeat periods for which a report stays valid. A silent node is down before that.

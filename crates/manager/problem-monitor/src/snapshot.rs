@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use atomic_file::SyncMode;
 use file_system::FileSystem;
+use file_system::atomic::SyncMode;
 use problem::{Problem, ProblemList};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -91,9 +91,15 @@ impl SnapshotFile {
         }
     }
 
-    fn save(&self, snapshot: &Snapshot) -> Result<(), atomic_file::Error> {
+    fn save(&self, snapshot: &Snapshot) -> Result<(), file_system::atomic::Error> {
         let json = serde_json::to_vec(&snapshot.without_evidence()).expect("all keys are text");
-        atomic_file::replace_in(&*self.file_system, &self.path, &json, 0o600, SyncMode::FileAndDirectory)
+        file_system::atomic::replace_in(
+            &*self.file_system,
+            &self.path,
+            &json,
+            0o600,
+            SyncMode::FileAndDirectory,
+        )
     }
 }
 

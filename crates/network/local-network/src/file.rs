@@ -4,8 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use atomic_file::SyncMode;
 use engine_json::GoDeserializer;
+use file_system::atomic::SyncMode;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ const UNFINISHED: &str = "tmp";
 pub(crate) fn write(directory: &Path, definition: &NetworkDefinition) -> io::Result<()> {
     let path = path(directory, &definition.inspect.id);
     let text = serde_json::to_vec(definition)?;
-    atomic_file::replace(&path, &text, 0o666, SyncMode::FileAndDirectory).map_err(|error| {
+    file_system::atomic::replace(&path, &text, 0o666, SyncMode::FileAndDirectory).map_err(|error| {
         // If only its directory could not be synced, the file of the refused network is there.
         let _ = fs::remove_file(path);
         error.into()

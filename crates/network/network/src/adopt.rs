@@ -66,7 +66,7 @@ impl NetworkController {
             transparent_proxy: TransparentProxyTable::new(open(Protocol::Netfilter)?),
             firewall,
             data_path,
-            tunnel: Mutex::new(tunnel::Tunnel::open(tunnel.clone())?),
+            tunnel: Mutex::new(crate::tunnel::Tunnel::open(tunnel.clone())?),
             conntrack,
             bridges,
             bridge_mtu: mtu,

@@ -43,7 +43,7 @@ pub(crate) struct NetworkController {
     pub(crate) firewall: HostFirewall,
     pub(crate) data_path: DataPathFilter,
     /// No other lock is taken while it is held.
-    pub(crate) tunnel: Mutex<tunnel::Tunnel>,
+    pub(crate) tunnel: Mutex<crate::tunnel::Tunnel>,
     pub(crate) conntrack: Conntrack,
     /// The interface indices of the bridges.
     pub(crate) bridges: PerBridge<AtomicU32>,
@@ -88,7 +88,7 @@ pub(crate) struct State {
     /// What carries the overlays, as last applied: the underlay or the tunnel, with the MTU of the cluster's paths.
     pub(crate) carrier: Option<Underlay>,
     /// The limits of the probed paths, by the address of the other node inside the overlay.
-    pub(crate) path_limits: BTreeMap<Ipv4Addr, path_mtu::PathLimit>,
+    pub(crate) path_limits: BTreeMap<Ipv4Addr, crate::path_mtu::PathLimit>,
     pub(crate) overlays: BTreeMap<String, Arc<OverlayNamespace>>,
     pub(crate) containers: BTreeMap<String, ContainerEntry>,
 }

@@ -111,7 +111,7 @@ pub enum Error {
     )]
     UdpOverIpv6 { port: String },
     #[error(transparent)]
-    Tunnel(#[from] tunnel::Error),
+    Tunnel(#[from] crate::tunnel::Error),
     /// The worker thread panicked.
     #[error("the thread to {action} panicked")]
     Thread { action: &'static str },

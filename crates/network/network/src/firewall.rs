@@ -86,8 +86,11 @@ impl HostFirewall {
                 (!bridges.contains(&link.name)).then(|| (found.address, (link.name.clone(), link.index)))
             })
             .collect();
-        let towards_clients: Vec<_> =
-            outside.iter().map(|(_, link)| link.clone()).filter(|(name, _)| name != tunnel::LINK).collect();
+        let towards_clients: Vec<_> = outside
+            .iter()
+            .map(|(_, link)| link.clone())
+            .filter(|(name, _)| name != crate::tunnel::LINK)
+            .collect();
         let of_nodes = udp_sockets.iter().filter_map(|&(local, port)| {
             let links = std::slice::from_ref(&outside.iter().find(|(address, _)| *address == local)?.1);
             Some(InputPort { protocol: Protocol::Udp, port, senders: "other nodes", links })

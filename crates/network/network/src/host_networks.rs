@@ -51,7 +51,7 @@ fn collect(links: &[Link], addresses: &[LinkAddress], routes: &[Route]) -> Vec<H
             subnet: net.network(),
             link: name(link).unwrap_or_default(),
         })
-        .filter(|network| network.link != tunnel::LINK && network.subnet != tunnel::SUBNET)
+        .filter(|network| network.link != crate::tunnel::LINK && network.subnet != crate::tunnel::SUBNET)
         .collect();
     all.sort();
     all.dedup();
@@ -104,8 +104,12 @@ impl NetworkController {
     pub(crate) fn subnets_in_use(&self) -> Result<Vec<Ipv4Net>, Error> {
         let pools: Vec<_> = self.settings.address_pools.iter().map(|pool| pool.base()).collect();
         let mut subnets = conflicting_subnets(&list(&self.socket)?, &pools);
-        subnets
-            .extend(links(&self.socket)?.iter().any(|it| it.name == tunnel::LINK).then_some(tunnel::SUBNET));
+        subnets.extend(
+            links(&self.socket)?
+                .iter()
+                .any(|it| it.name == crate::tunnel::LINK)
+                .then_some(crate::tunnel::SUBNET),
+        );
         let overlays: Vec<_> = self.state().overlays.values().cloned().collect();
         subnets.extend(overlays.iter().filter_map(|overlay| Some(overlay.attach_settings().ok()?.subnet)));
         Ok(subnets)

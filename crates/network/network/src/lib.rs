@@ -5,7 +5,7 @@
 //! [`Network`] owns everything it creates. [`Network::apply`] takes the desired [`Overlay`]s and sends only
 //! the differences to the kernel; [`Network::attach`] creates a container's namespace with its interfaces and
 //! returns its [`AttachmentStatus`]. [`Network::reconcile`] repairs what others changed. A [`Transport`] moves
-//! the overlays into the encrypted tunnel.
+//! the overlays into the encrypted [`tunnel`].
 //!
 //! A *host* is the network namespace of the thread that calls [`Network::open`]. Several may share one
 //! kernel, so no name here is global. After a restart, existing state is found again through
@@ -36,6 +36,7 @@ mod mtu_report;
 mod namespace;
 mod network;
 mod overlay;
+mod path_mtu;
 mod path_probe;
 mod plan;
 mod pool;
@@ -48,11 +49,12 @@ mod settings;
 mod socket_activation;
 mod transparent_proxy;
 mod transport;
+pub mod tunnel;
 mod underlay;
 mod unreadable;
 mod virtual_ips;
 
-pub use ::tunnel::SUBNET as TUNNEL_SUBNET;
+pub use crate::tunnel::SUBNET as TUNNEL_SUBNET;
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use container_sockets::ContainerSockets;

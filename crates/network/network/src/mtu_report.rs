@@ -53,7 +53,7 @@ impl NetworkController {
 /// all address ranges.
 fn measure_all(local: IpAddr, sizes: &BTreeMap<IpAddr, u32>) -> BTreeMap<IpAddr, u32> {
     let measure = |node: IpAddr, size: u32| {
-        let measured = path_mtu::measure(Some(local), node, size, None);
+        let measured = crate::path_mtu::measure(Some(local), node, size, None);
         Some((
             node,
             measured

@@ -27,7 +27,7 @@ pub struct Config {
     pub settings: Settings,
     /// The subnets of stored local networks, which the host's own bridges avoid.
     pub local_subnets: Vec<Ipv4Net>,
-    pub tunnel: tunnel::Config,
+    pub tunnel: crate::tunnel::Config,
 }
 
 impl Config {
@@ -35,7 +35,7 @@ impl Config {
     pub fn new(run: impl Into<PathBuf>, underlay: Option<IpAddr>) -> Config {
         let run_directory = run.into();
         Config {
-            tunnel: tunnel::Config::in_directory(&run_directory),
+            tunnel: crate::tunnel::Config::in_directory(&run_directory),
             run_directory,
             underlay,
             settings: Settings::default(),
@@ -219,7 +219,7 @@ impl Network {
     /// Runs a blocking operation on the tunnel.
     pub async fn with_tunnel<T: Send + 'static>(
         &self,
-        operation: impl FnOnce(&mut tunnel::Tunnel) -> T + Send + 'static,
+        operation: impl FnOnce(&mut crate::tunnel::Tunnel) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let controller = self.controller.clone();
         let operation = move || Ok(operation(&mut controller.lock_tunnel()));
@@ -392,7 +392,7 @@ impl Network {
     }
 
     /// Returns for each tunnel address whether its node answers VXLAN packets of full size on the path that overlays do
-    /// not use: the tunnel if both nodes are in [`tunnel::Phase::Prepared`], and clear text in [`tunnel::Phase::Sending`].
+    /// not use: the tunnel if both nodes are in [`crate::tunnel::Phase::Prepared`], and clear text in [`crate::tunnel::Phase::Sending`].
     pub async fn probe_next_path(&self, addresses: Vec<Ipv4Addr>) -> Result<Vec<bool>, Error> {
         let controller = self.controller.clone();
         let operation = move || controller.probe_next_path(&addresses);

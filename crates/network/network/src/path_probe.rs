@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
-use path_mtu::{PATH_MTU_MIN, PathLimit, measure};
+use crate::path_mtu::{PATH_MTU_MIN, PathLimit, measure};
 
 use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_inside};

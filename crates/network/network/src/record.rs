@@ -5,7 +5,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 
 use crate::{Attachment, Bridge, Error, HostPort, Mac, OverlayAddress, Protocol, Resolver, Uplink};
 
@@ -107,7 +107,7 @@ impl AttachmentRecord {
 /// Writes a file atomically, by renaming a temporary one.
 pub(crate) fn write_text(path: &Path, text: &str) -> Result<(), Error> {
     // An id never starts with a dot, so the temporary file is never read as a record.
-    atomic_file::replace(path, text.as_bytes(), 0o666, SyncMode::None)
+    file_system::atomic::replace(path, text.as_bytes(), 0o666, SyncMode::None)
         .map_err(|error| Error::file("write", path)(error.source))
 }
 

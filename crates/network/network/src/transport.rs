@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{MutexGuard, PoisonError};
 
-use path_mtu::PATH_MTU_MIN;
-use tunnel::{Phase, Tunnel};
+use crate::path_mtu::PATH_MTU_MIN;
+use crate::tunnel::{Phase, Tunnel};
 
 use crate::controller::NetworkController;
 use crate::drift::{Action, CheckResult};
@@ -23,7 +23,7 @@ const PADDING_BYTES: u32 = 16;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Transport {
     /// From [`Phase::Sending`] on, [`Peer::node`] must be a tunnel address.
-    pub tunnel: Option<tunnel::Settings>,
+    pub tunnel: Option<crate::tunnel::Settings>,
     /// The smallest path MTU of the cluster. All nodes need the same, since an interface drops larger packets silently.
     pub path_mtu: Option<u32>,
 }
@@ -37,7 +37,7 @@ impl Transport {
         }
     }
 
-    fn through(&self, tunnel: &tunnel::Settings, link: Underlay) -> Underlay {
+    fn through(&self, tunnel: &crate::tunnel::Settings, link: Underlay) -> Underlay {
         let address = tunnel.address.into();
         let (outer, inner) = (tunnel.overhead_bytes(link.address), header_bytes(address));
         let payload = self.packet_bytes_max(link) - outer;
@@ -67,7 +67,7 @@ impl Transport {
             Phase::Sending => Underlay { mtu: through_tunnel.mtu, ..link },
             Phase::Enforced => return None,
         };
-        let peer = |(&address, peer): (&Ipv4Addr, &tunnel::Peer)| {
+        let peer = |(&address, peer): (&Ipv4Addr, &crate::tunnel::Peer)| {
             let node = if carrier == through_tunnel { address.into() } else { peer.node };
             (node.is_ipv4() == carrier.address.is_ipv4()).then(|| Peer {
                 address,
@@ -80,7 +80,7 @@ impl Transport {
             // No network can have it.
             vni: 0,
             port: tunnel.vxlan_port,
-            subnet: tunnel::SUBNET,
+            subnet: crate::tunnel::SUBNET,
             overflow_subnet: None,
             mtu: None,
             node_addresses: Vec::from_iter(Ipv4Net::new(tunnel.address, 32)),

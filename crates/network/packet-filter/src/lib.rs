@@ -8,6 +8,8 @@
 //! [`balance`], [`dns_redirect`], [`proxy_redirect`] and [`return_path`]. Every change is one transaction, and each table can be compared with its
 //! desired contents, as [`Difference`]s.
 //!
+//! [`port_redirect`] accepts the connections to a port that dockerd still holds.
+//!
 //! It never creates links or namespaces, and never decides which ports or addresses exist.
 //!
 //! [`Difference`]: netlink::Difference
@@ -25,6 +27,7 @@ mod input;
 pub mod iptables_legacy;
 mod ipv6;
 mod local;
+pub mod port_redirect;
 mod protocol;
 pub mod proxy_redirect;
 pub mod return_path;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coarse_timer::{EvictionScope, Timer};
+use crate::coarse_timer::{EvictionScope, Timer};
 use futures_util::FutureExt;
 use http1::{ClientInfo, ProxyRole};
 use tokio::net::{TcpListener, TcpStream};
@@ -104,11 +104,13 @@ async fn acquire_permit(workers: &WorkerPool, port: &Port) {
         }
         if !is_granted {
             evict_idle(EvictionScope::Port(port.key.0));
-            tokio::time::sleep(coarse_timer::TICK).await;
+            tokio::time::sleep(crate::coarse_timer::TICK).await;
             continue;
         }
         evict_idle(EvictionScope::All);
-        if let Ok(Ok(permit)) = tokio::time::timeout(coarse_timer::TICK, workers.permits.acquire()).await {
+        if let Ok(Ok(permit)) =
+            tokio::time::timeout(crate::coarse_timer::TICK, workers.permits.acquire()).await
+        {
             return permit.forget();
         }
     }
@@ -116,7 +118,7 @@ async fn acquire_permit(workers: &WorkerPool, port: &Port) {
 
 /// Evicts an eighth of the idle connections.
 fn evict_idle(scope: EvictionScope) {
-    coarse_timer::evict_idle(scope);
+    crate::coarse_timer::evict_idle(scope);
     http::close_expired();
 }
 

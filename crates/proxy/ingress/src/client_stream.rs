@@ -62,7 +62,7 @@ impl ClientStream {
         if let Ok(false) = poll_fn(|context| self.poll_peek_end(context)).await {
             // With unread data the socket stays readable, so that there is no event to wait for.
             while self.socket().ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
-                tokio::time::sleep(coarse_timer::TICK).await;
+                tokio::time::sleep(crate::coarse_timer::TICK).await;
             }
         }
     }

@@ -364,7 +364,7 @@ impl Ingress {
 
     /// Names the file for the requests of routes with an access log. Only the first call has an effect.
     pub fn set_access_log(&self, path: PathBuf) {
-        self.shared.routes.access_log.get_or_init(|| Arc::new(request_telemetry::AccessLog::new(path)));
+        self.shared.routes.access_log.get_or_init(|| Arc::new(crate::telemetry::AccessLog::new(path)));
     }
 
     /// Removes and returns the spans of traced requests. If they are never taken, the oldest are lost.

@@ -22,13 +22,16 @@
 //! table changes, and uses nothing of the kernel but sockets and their namespaces.
 
 mod accept;
+mod auth_client;
 mod client_address;
 mod client_stream;
+mod coarse_timer;
 mod connect;
 mod counters;
 mod datagram;
 mod final_write;
 mod http;
+pub mod http1_client;
 mod ingress;
 mod listen;
 mod port;
@@ -36,9 +39,11 @@ mod ports;
 mod proxy_header;
 mod read_buffer;
 mod routes;
+mod splice;
 mod stream;
 mod table;
 mod takeover;
+mod telemetry;
 mod timeouts;
 mod tls;
 mod virtual_ip;
@@ -46,12 +51,12 @@ mod worker;
 mod worker_pool;
 mod worker_state;
 
+pub use crate::telemetry::{HttpCounters, Span};
 pub use counters::PortCounters;
-pub use forwarded::proxy_protocol::ProxyVersion;
 pub use ingress::{Config, Error, Ingress};
 pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, ServiceCounters};
-pub use request_telemetry::{HttpCounters, Span};
 pub use route::TrustedProxies;
+pub use router::forwarded::proxy_protocol::ProxyVersion;
 pub use router::{HostCertificate, Pem};
 pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, PublishedPort, RouteDelta, RoutedService,

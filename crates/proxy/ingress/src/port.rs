@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
+use crate::telemetry::HttpMetrics;
 use load_balancer::{BackendRegistry, Service, Services, Upstream, UpstreamCounters};
-use request_telemetry::HttpMetrics;
 use tokio::sync::watch;
 
 use crate::timeouts::PortTimeouts;

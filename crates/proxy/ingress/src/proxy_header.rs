@@ -3,9 +3,9 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 
-use coarse_timer::Timer;
-use forwarded::proxy_protocol::{Parsed, parse};
+use crate::coarse_timer::Timer;
 use http1::{ClientInfo, ProxyRole};
+use router::forwarded::proxy_protocol::{Parsed, parse};
 use tokio::net::TcpStream;
 
 use crate::read_buffer;

@@ -5,10 +5,10 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
-use forwarded::Trust;
+use crate::telemetry::AccessLog;
 use load_balancer::BackendRegistry;
-use request_telemetry::AccessLog;
 use route::{Route, Scheme};
+use router::forwarded::Trust;
 use router::{Certificates, HostCertificate, Pem, Router};
 
 use crate::port::{Port, PortConfig};

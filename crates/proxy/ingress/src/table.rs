@@ -8,9 +8,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use forwarded::proxy_protocol::ProxyVersion;
 use load_balancer::{Backend, Policy};
 use route::{Route, TrustedProxies};
+use router::forwarded::proxy_protocol::ProxyVersion;
 use router::{HostCertificate, Pem};
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use coarse_timer::Timer;
+use crate::coarse_timer::Timer;
 use http1::{ClientInfo, ProxyRole};
 use rustls::server::{Accepted, Acceptor};
 use tokio::net::TcpStream;

@@ -111,10 +111,10 @@ impl EventLoop {
         let state = self.context.state.clone();
         // The task ends with the runtime.
         tokio::spawn(async move {
-            let mut tick = tokio::time::interval(coarse_timer::TICK);
+            let mut tick = tokio::time::interval(crate::coarse_timer::TICK);
             loop {
                 tick.tick().await;
-                coarse_timer::tick();
+                crate::coarse_timer::tick();
                 http::close_expired();
                 // No table tells a draining worker that a task stops, which waits for its connections to close.
                 if state.is_draining() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use request_telemetry::Tracer;
+use crate::telemetry::Tracer;
 use tokio::sync::Notify;
 
 use crate::client_address::LocalSubnets;

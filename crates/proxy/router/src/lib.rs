@@ -4,6 +4,7 @@
 //! * [`Target::admit`] passes a request through the middlewares of the route. The result is a [`Reply`] of
 //!   the proxy, or an [`AdmittedRequest`], whose response is filtered.
 //! * [`Certificates`] has the TLS configuration of each host, and the responses to ACME challenges.
+//! * [`forwarded`] finds the client and the scheme of requests from trusted proxies.
 //!
 //! It opens no sockets and moves no bodies: that is done by the crate `ingress`, for HTTP/1 and HTTP/2 alike.
 
@@ -15,6 +16,7 @@ mod basic_auth;
 mod certificates;
 mod compression;
 mod condition;
+pub mod forwarded;
 mod host;
 mod message;
 mod middleware;

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use container_json::{Config, CreateBody, HostConfig};
 use engine::{DiskUsageQuery, Engine, RemoveOptions};
+use engine_json::container::{Config, CreateBody, HostConfig};
 use image::{Digest, ImageStore};
 use tokio::sync::{RwLock, oneshot};
 use tokio_util::task::TaskTracker;

@@ -31,7 +31,7 @@ pub(crate) enum Location {
 
 impl Location {
     pub(crate) fn of(text: &str) -> Self {
-        if git_checkout::is_repository(text) {
+        if crate::git_checkout::is_repository(text) {
             Self::GitRepository
         } else if SCHEMES.iter().any(|scheme| text.starts_with(scheme)) {
             Self::File
@@ -72,7 +72,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Request(#[from] FileDownloadError),
     #[error(transparent)]
-    Git(#[from] git_checkout::Error),
+    Git(#[from] crate::git_checkout::Error),
     #[error(transparent)]
     Build(#[from] crate::Error),
 }
@@ -100,7 +100,7 @@ impl Build<'_> {
     }
 
     async fn download_repository(&self, url: &str, copy: &Copy) -> Result<Download, Error> {
-        let mut source: git_checkout::Source = url.parse()?;
+        let mut source: crate::git_checkout::Source = url.parse()?;
         if let Some(checksum) = &copy.checksum {
             source.set("checksum", checksum)?;
         }

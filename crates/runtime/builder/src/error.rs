@@ -13,7 +13,7 @@ pub enum Error {
     #[error(transparent)]
     Download(#[from] image::FileDownloadError),
     #[error(transparent)]
-    Git(#[from] git_checkout::Error),
+    Git(#[from] crate::git_checkout::Error),
     #[error("the secret {0} is sent in an HTTP header, and must be one line of text")]
     InvalidHeaderSecret(String),
     #[error("create a directory for the build in {}", .path.display())]

@@ -1,6 +1,6 @@
 //! Git repositories as sources, with the credentials of the client and the proxies of the daemon.
 
-use git_checkout::{Checkout, RemoteAccess, Source, token_authorization};
+use crate::git_checkout::{Checkout, RemoteAccess, Source, token_authorization};
 
 use crate::Error;
 use crate::build::Build;
@@ -22,7 +22,7 @@ impl Build<'_> {
             proxies: self.builder.images.registry_config().proxies.variables(source.remote()),
             ..RemoteAccess::default()
         };
-        Ok((git_checkout::checkout(source, &access, workspace.path()).await?, workspace))
+        Ok((crate::git_checkout::checkout(source, &access, workspace.path()).await?, workspace))
     }
 
     /// Returns the `Authorization` header for a server. Secrets that name it take precedence.

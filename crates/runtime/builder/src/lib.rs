@@ -8,7 +8,7 @@
 //! Layers are cached by a digest over everything that a step depends on: the steps and files before it, the command with
 //! its environment, and the content of copied files, but not their times. Steps see the real times of files.
 //!
-//! The syntax of Dockerfiles is that of the crate `dockerfile`. This crate knows no network protocol.
+//! The syntax of Dockerfiles is that of the crate `dockerfile`. Repositories are fetched by the host's `git`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -28,6 +28,7 @@ mod export;
 mod file_filter;
 mod files;
 mod git;
+pub mod git_checkout;
 mod limits;
 mod mount;
 mod mount_history;

@@ -53,7 +53,7 @@ pub(crate) async fn read(
 }
 
 async fn checkout(build: &Build<'_>, url: &str) -> Result<BuildContext, Error> {
-    let mut source: git_checkout::Source = url.parse()?;
+    let mut source: crate::git_checkout::Source = url.parse()?;
     if let Some(value) = build.request.build_args.get(KEEP_GIT_DIR).filter(|value| !value.is_empty()) {
         source.set("keep-git-dir", value)?;
     }

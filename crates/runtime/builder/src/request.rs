@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use container_json::Resources;
+use engine_json::container::Resources;
 use image::{Auth, Platform, Reference};
 use tokio::io::AsyncRead;
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use container_json::{Config, HostConfig, LogConfig};
 use dockerfile::{Command, HereDocument, Run, Scope};
 use engine::{AttachOptions, Secrets, WaitCondition};
 use engine_json::Frame;
+use engine_json::container::{Config, HostConfig, LogConfig};
 use image::{Digest, PinnedLayer, StagedImage, shell_command};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, DuplexStream};

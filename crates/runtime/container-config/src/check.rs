@@ -6,7 +6,7 @@ mod mode;
 mod resources;
 
 use container::Signal;
-use container_json::{Config, HostConfig, NetworkingConfig};
+use engine_json::container::{Config, HostConfig, NetworkingConfig};
 
 use crate::restart::Policy;
 use crate::{Error, health, mounts, ports};
@@ -129,7 +129,7 @@ pub(crate) mod tests {
 
     /// Validates a request in JSON and returns the error message.
     pub(crate) fn error_text(json: &str) -> Option<String> {
-        let body: container_json::CreateBody = engine_json::decode(json.as_bytes()).unwrap();
+        let body: engine_json::container::CreateBody = engine_json::decode(json.as_bytes()).unwrap();
         let input = CreateInput {
             config: &body.config,
             host_config: &body.host_config,

@@ -2,8 +2,8 @@
 //! that inspect shows them, and a later change leaves existing containers as they are.
 
 use container::Seccomp;
-use container_json::{HostConfig, LogConfig};
 use engine_json::Ulimit;
+use engine_json::container::{HostConfig, LogConfig};
 
 use crate::spec::{self, HostSettings, LOG_DRIVERS, LogSettings};
 use crate::{Error, IpcMode};

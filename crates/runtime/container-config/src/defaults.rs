@@ -1,7 +1,7 @@
 //! Defaults that Docker fills in when a container is created, and then shows in inspect.
 
 use container::{MASKED_PATHS, READ_ONLY_PATHS};
-use container_json::{Config, HostConfig};
+use engine_json::container::{Config, HostConfig};
 
 use crate::check::NetworkMode;
 use crate::spec::LOG_DRIVERS;

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use container_json::EndpointSettings;
+use engine_json::container::EndpointSettings;
 use network::{InterfaceOptions, InterfaceSysctl};
 
 use crate::Error;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use container_json::{EndpointSettings, HostConfig, NetworkingConfig};
+use engine_json::container::{EndpointSettings, HostConfig, NetworkingConfig};
 use network::{InterfaceSysctl, Ipv4Net, Ipv6Net, Ipv6Request, Mac, mac_of};
 
 use crate::Error;
@@ -197,7 +197,7 @@ pub fn endpoint_id(container: &str, network: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use container_json::EndpointIpam;
+    use engine_json::container::EndpointIpam;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Validation and interpretation of container configurations.
 //!
-//! Clients send a [`Config`](container_json::Config) and a [`HostConfig`](container_json::HostConfig) in Docker's
+//! Clients send a [`Config`](engine_json::container::Config) and a [`HostConfig`](engine_json::container::HostConfig) in Docker's
 //! JSON format.
 //!
 //! * [`check`] validates them, [`DaemonDefaults`] and [`defaults`] fill in missing values, and [`update`] applies later

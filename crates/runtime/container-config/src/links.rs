@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use container_json::{Config, EndpointSettings, HostConfig};
+use engine_json::container::{Config, EndpointSettings, HostConfig};
 
 use crate::Error;
 use crate::check::NetworkMode;

@@ -8,8 +8,8 @@ mod short_syntax;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use container_json::{Config, HostConfig};
 use engine_json::Labels;
+use engine_json::container::{Config, HostConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
@@ -254,8 +254,8 @@ pub fn clean_path(path: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use container_json::Config;
     use engine_json::EmptyObject;
+    use engine_json::container::Config;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 
-use container_json::{Config, HostConfig, Port, PortBinding};
+use engine_json::container::{Config, HostConfig, Port, PortBinding};
 use network::{HostPort, Protocol};
 
 use crate::Error;

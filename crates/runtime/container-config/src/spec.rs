@@ -14,8 +14,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
 use container::{InlineFile, MountKind, Propagation, Spec, TerminalSize};
-use container_json::Config;
 use engine_json::Labels;
+use engine_json::container::Config;
 
 use crate::Error;
 use crate::mounts::{Mount, MountSource, Submounts};
@@ -251,7 +251,7 @@ fn sysctls(sysctls: &Labels, network_namespace: &NetworkNamespace) -> Labels {
 mod tests {
     use container::UtsNamespace;
     use container::{IpcNamespace, PidNamespace};
-    use container_json::HostConfig;
+    use engine_json::container::HostConfig;
 
     use super::*;
     use crate::mounts;

@@ -1,6 +1,6 @@
 //! Updates of the resource limits of existing containers (`docker update`).
 
-use container_json::Resources;
+use engine_json::container::Resources;
 
 use crate::Error;
 

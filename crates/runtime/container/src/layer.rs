@@ -7,10 +7,10 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
+use archive::path_resolution::openat2;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag};
 use nix::libc;
-use path_resolution::openat2;
 
 /// The attribute of opaque directories, which hide the directories of lower layers.
 const OPAQUE: &std::ffi::CStr = c"trusted.overlay.opaque";

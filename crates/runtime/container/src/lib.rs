@@ -4,7 +4,7 @@
 //! streams, starts exec processes, and reads logs and resource usage. [`Spec`] describes a container, [`Process`] an
 //! exec process. The shim is the crate `shim`, and runs as another process of this binary. It owns the standard
 //! streams and writes the exit status to disk. After a restart of the daemon, [`Containers::open`] reconnects to the
-//! running shims.
+//! running shims. [`kernel_check`] tests whether the kernel can run containers.
 //!
 //! This crate does not pull or unpack images (it gets the directories of layers), does not configure networks (it
 //! gets the path of a network namespace), and knows nothing of clusters, services or tasks.
@@ -19,6 +19,7 @@ mod entry;
 mod error;
 mod exec;
 mod in_memory_file;
+pub mod kernel_check;
 mod launch;
 mod layer;
 mod lifecycle;

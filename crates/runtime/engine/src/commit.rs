@@ -1,7 +1,7 @@
 //! Images made from containers (`docker commit`, steps of builds).
 
 use container_config::spec::merge_image_config;
-use container_json::Config;
+use engine_json::container::Config;
 use image::{HistoryEntry, Image, ImageConfig, ImageContent, LayerTransfer, PinnedLayer, Reference};
 
 use crate::events::Action;

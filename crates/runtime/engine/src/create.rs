@@ -7,8 +7,8 @@ use std::sync::Arc;
 use container_config::mounts::{self, Mount, MountSource};
 use container_config::spec::{self, HostFiles, NetworkNamespace, SpecInput};
 use container_config::{IpcMode, PidMode, check, defaults, names};
-use container_json::{Config, ContainerCreated, CreateBody, HostConfig};
 use engine_json::Time;
+use engine_json::container::{Config, ContainerCreated, CreateBody, HostConfig};
 use image::Image;
 
 use crate::events::Action;

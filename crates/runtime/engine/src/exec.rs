@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use container::{ExecStatus, Process, Spec, Streams, TerminalSize};
 use container_config::spec::terminal_size;
-use container_json::{ExecBody, ExecCreated, ExecInspect, ExecProcess, ExecStart};
+use engine_json::container::{ExecBody, ExecCreated, ExecInspect, ExecProcess, ExecStart};
 use rand::RngCore;
 use tokio::time::timeout;
 

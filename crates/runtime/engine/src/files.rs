@@ -5,7 +5,7 @@ use std::path::Path;
 
 use archive::{MountPolicy, Owner, PackOptions, Replace, Root, Stat, TopEntry, TopMetadata, UnpackOptions};
 use container_config::mounts::clean_path;
-use container_json::{FilesystemChange, PathStat};
+use engine_json::container::{FilesystemChange, PathStat};
 use tokio::sync::mpsc;
 
 use crate::decompressor::Decompressor;
@@ -121,9 +121,9 @@ impl Engine {
         let changes = self.containers().changes(&entry.id).await?;
         let to_json = |change: container::Change| FilesystemChange {
             kind: match change.kind {
-                container::ChangeKind::Modified => container_json::ChangeKind::Modified,
-                container::ChangeKind::Added => container_json::ChangeKind::Added,
-                container::ChangeKind::Deleted => container_json::ChangeKind::Deleted,
+                container::ChangeKind::Modified => engine_json::container::ChangeKind::Modified,
+                container::ChangeKind::Added => engine_json::container::ChangeKind::Added,
+                container::ChangeKind::Deleted => engine_json::container::ChangeKind::Deleted,
             },
             path: change.path.display().to_string(),
         };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use container_config::links::Link;
 use container_config::mounts::{Mount, MountSource};
 use container_config::{defaults, endpoints, ports, spec};
-use container_json::{
+use engine_json::container::{
     EndpointSettings, Inspect, MountPoint, NetworkSettings, Summary, SummaryHostConfig, SummaryNetworks,
 };
 use engine_json::{GraphDriver, Time};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use container_config::links::{self, Link, LinkedContainer};
 use container_config::restart::Policy;
 use container_config::spec::ExtraHost;
-use container_json::Config;
+use engine_json::container::Config;
 use network::DEFAULT_NETWORK;
 
 use crate::lifecycle::LifecycleState;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::time::{Duration, SystemTime};
 
 use container::{LogLine, LogQuery, LogStream};
-use container_json::LogConfig;
+use engine_json::container::LogConfig;
 use engine_json::{Channel, Frame, Time};
 use tokio::sync::mpsc;
 

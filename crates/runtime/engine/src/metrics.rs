@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use container::Stats;
-use container_json::Resources;
+use engine_json::container::Resources;
 use engine_json::{Labels, Time};
 
 use crate::lifecycle::LifecycleState;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use container_config::endpoint_options::{interface_name, interface_options};
 use container_config::endpoints::{self, GatewayCandidate};
 use container_config::links::Link;
-use container_json::EndpointSettings;
+use engine_json::container::EndpointSettings;
 use local_network::LocalNetworks;
 use network::{GATEWAY_NETWORK, LocalAttachment, LocalEndpoint, Network};
 

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use container_config::check::{NetworkMode, check_can_connect, on_network};
 use container_config::endpoints;
 use container_config::spec::{self, DnsDefaults, DnsServers};
-use container_json::{EndpointSettings, NetworkConnect, NetworkDisconnect};
+use engine_json::container::{EndpointSettings, NetworkConnect, NetworkDisconnect};
 use network::LocalAttachment;
 
 use crate::events::Action;

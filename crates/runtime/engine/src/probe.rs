@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use container::{Exit, Signal, Started};
 use container_config::health::{self, Health, ProbeConfig, ProbeOutput, ProbeResult};
-use container_json::ExecBody;
+use engine_json::container::ExecBody;
 use engine_json::{Channel, Frame};
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;

@@ -1,6 +1,6 @@
 //! Pruning stopped containers (`docker container prune`).
 
-use container_json::ContainersPruned;
+use engine_json::container::ContainersPruned;
 use engine_json::{Filters, Time};
 
 use crate::events::{Action, EventSubject, PrunedObjects};

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use container_json::EndpointSettings;
+use engine_json::container::EndpointSettings;
 
 use crate::lifecycle::LifecycleState;
 use crate::table::ContainerEntry;

@@ -4,11 +4,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use atomic_file::SyncMode;
 use container_config::mounts::Mount;
 use container_config::spec::ContainerMetadata;
-use container_json::{Config, HostConfig, NetworkingConfig};
+use engine_json::container::{Config, HostConfig, NetworkingConfig};
 use engine_json::{GoDeserializer, Time};
+use file_system::atomic::SyncMode;
 use serde::de::{self, DeserializeOwned, Deserializer};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -162,7 +162,7 @@ impl Record {
     /// Writes the record atomically into the directory of records.
     pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
         let text = serde_json::to_vec(self)?;
-        Ok(atomic_file::replace(&path(dir, &self.id), &text, FILE_MODE, SyncMode::None)?)
+        Ok(file_system::atomic::replace(&path(dir, &self.id), &text, FILE_MODE, SyncMode::None)?)
     }
 
     /// Removes a record from the directory; succeeds if it does not exist.

@@ -2,8 +2,8 @@
 
 use container::{Phase, Status};
 use container_config::health::{self, Health};
-use container_json::{HealthcheckResult, State};
 use engine_json::Time;
+use engine_json::container::{HealthcheckResult, State};
 
 use crate::Engine;
 use crate::engine::json_time;
@@ -26,7 +26,7 @@ impl Engine {
 }
 
 /// Converts the health of a container; `None` without a health check.
-fn health(health: &Health) -> Option<container_json::Health> {
+fn health(health: &Health) -> Option<engine_json::container::Health> {
     if health.status == health::Status::None && health.log.is_empty() {
         return None;
     }
@@ -36,7 +36,7 @@ fn health(health: &Health) -> Option<container_json::Health> {
         exit_code: probe.code.into(),
         output: probe.output.clone(),
     });
-    Some(container_json::Health {
+    Some(engine_json::container::Health {
         status: health.status.as_str().to_owned(),
         failing_streak: health.failing_streak.into(),
         log: results.collect(),
@@ -118,7 +118,7 @@ mod tests {
             exit_code: 3,
             started_at: at(40),
             finished_at: at(95),
-            health: health.map(|status| container_json::Health {
+            health: health.map(|status| engine_json::container::Health {
                 status: status.to_owned(),
                 ..container_json::Health::default()
             }),

@@ -1,7 +1,7 @@
 //! Resource usage of containers in the format of the Engine API.
 
 use container::{BlockEntry, BlockIo, Cpu, Memory, Network, Pids};
-use container_json::{
+use engine_json::container::{
     BlkioEntry, BlkioStats, CpuStats, CpuUsage, MemoryStats, NetworkStats, PidsStats, Stats, ThrottlingData,
 };
 

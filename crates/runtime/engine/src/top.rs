@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Stdio;
 
-use container_json::Top;
+use engine_json::container::Top;
 
 use crate::events::Action;
 use crate::{Engine, Error};

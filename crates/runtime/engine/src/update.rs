@@ -2,7 +2,7 @@
 
 use container_config::restart::Policy;
 use container_config::{check, spec, update};
-use container_json::{Resources, RestartPolicy, UpdateBody, UpdateResponse};
+use engine_json::container::{Resources, RestartPolicy, UpdateBody, UpdateResponse};
 
 use crate::events::Action;
 use crate::record::{Origin, Record};

@@ -5,8 +5,10 @@ use std::io::{Read, Write};
 use std::path::PathBuf;
 
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
-use container_json::{Volume as Json, VolumeBody, VolumeImported, VolumeState, VolumeUsage, VolumesPruned};
 use engine_json::Filters;
+use engine_json::container::{
+    Volume as Json, VolumeBody, VolumeImported, VolumeState, VolumeUsage, VolumesPruned,
+};
 use tokio::sync::{mpsc, watch};
 use volume::{
     CreateOptions, DRIVER, ImportOptions, Imported, RemovalCondition, Unreadable, Volume, VolumeId, Volumes,
@@ -233,7 +235,7 @@ impl VolumeService {
         let mut containers = BTreeMap::new();
         for entry in self.table.entries_using_volume(name) {
             let record = entry.record();
-            let service = record.config.labels.get(container_json::SERVICE_LABEL);
+            let service = record.config.labels.get(engine_json::container::SERVICE_LABEL);
             containers
                 .insert(record.name.clone(), service.filter(|_| record.origin == Origin::Task).cloned());
         }

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 
+use archive::path_resolution::openat2;
 use libc::{c_int, c_long, c_ulong, sock_filter, sock_fprog};
 use nix::fcntl::{FcntlArg, OFlag, OpenHow, ResolveFlag, fcntl};
 use nix::sched::CloneFlags;
-use path_resolution::openat2;
 use privilege::capability::CapabilitySet;
 
 use crate::TerminalSize;

@@ -6,7 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use serde::{Deserialize, Serialize};
 
 use crate::{ExecStatus, Exit, Spec, Started};
@@ -50,7 +50,8 @@ impl LaunchConfig {
     /// Writes the record atomically.
     pub fn write(&self) -> io::Result<()> {
         let text = serde_json::to_vec(self)?;
-        atomic_file::replace(&self.paths.launch(), &text, 0o666, SyncMode::None).map_err(|error| error.source)
+        file_system::atomic::replace(&self.paths.launch(), &text, 0o666, SyncMode::None)
+            .map_err(|error| error.source)
     }
 }
 
@@ -67,7 +68,7 @@ impl ContainerPaths {
     /// The temporary files that are renamed to [`ContainerPaths::launch`]: the present one, and that of earlier
     /// versions.
     pub fn launch_drafts(&self) -> [PathBuf; 2] {
-        [atomic_file::temporary_path(&self.launch()), self.dir.join("container.new")]
+        [file_system::atomic::temporary_path(&self.launch()), self.dir.join("container.new")]
     }
     /// The writable layer (overlayfs `upperdir`).
     pub fn upper(&self) -> PathBuf {

@@ -6,9 +6,9 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use archive::path_resolution::openat2;
 use libc::{MS_PRIVATE, MS_SHARED, MS_SLAVE};
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag};
-use path_resolution::openat2;
 
 use crate::detached_mount::{Depth, DetachedMount, flags};
 use crate::error::{InvalidSpec, SetupError};

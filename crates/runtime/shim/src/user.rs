@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use archive::path_resolution::reopen_regular;
 use nix::fcntl::OFlag;
-use path_resolution::reopen_regular;
 
 use crate::kernel::open_in_root;
 

@@ -11,7 +11,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use model::{VolumeContent, VolumeId};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde::{Deserialize, Serialize};
@@ -370,7 +370,7 @@ pub(crate) fn remove_content(trash: &Path) -> Result<(), Error> {
 
 fn write_metadata(path: &Path, metadata: &Metadata) -> Result<(), Error> {
     let text = serde_json::to_vec(metadata).map_err(|error| Error::file("write", path)(error.into()))?;
-    atomic_file::replace(path, &text, 0o666, SyncMode::File)
+    file_system::atomic::replace(path, &text, 0o666, SyncMode::File)
         .map_err(|error| Error::file("write", path)(error.source))
 }
 

@@ -8,7 +8,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use model::VolumeId;
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
@@ -82,7 +82,7 @@ impl Identity {
         text.extend(parent.iter().map(|stamp| format!("parent {stamp}\n")));
         text.extend(former.iter().map(|(id, stamp)| format!("former {id} {stamp}\n")));
         let path = dir.join(FILE);
-        atomic_file::replace(&path, text.as_bytes(), 0o666, SyncMode::FileAndDirectory)
+        file_system::atomic::replace(&path, text.as_bytes(), 0o666, SyncMode::FileAndDirectory)
             .map_err(|error| Error::file("write", &path)(error.source))
     }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use model::VolumeId;
 
 use crate::Error;
@@ -53,7 +53,7 @@ impl Tombstones {
 
     pub(crate) fn write(&self) -> Result<(), Error> {
         let text: String = self.ids.iter().map(|id| format!("{id}\n")).collect();
-        atomic_file::replace(&self.path, text.as_bytes(), 0o666, SyncMode::FileAndDirectory)
+        file_system::atomic::replace(&self.path, text.as_bytes(), 0o666, SyncMode::FileAndDirectory)
             .map_err(|error| Error::file("write", &self.path)(error.source))
     }
 }

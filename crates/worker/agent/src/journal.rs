@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use file_system::{FileSystem, OpenMode};
 use wire::assignment::AssignmentItems;
 use wire::journal::Statuses;
@@ -97,7 +97,7 @@ impl Journal {
 
     fn write_snapshot(&self, state: &Arc<AgentState>) -> io::Result<FileContents> {
         let snapshot = encode_entry(&AgentState::default(), state);
-        atomic_file::replace_in(&*self.file_system, &self.path, &snapshot, 0o666, SyncMode::None)
+        file_system::atomic::replace_in(&*self.file_system, &self.path, &snapshot, 0o666, SyncMode::None)
             .map_err(|error| error.source)?;
         Ok(FileContents { state: state.clone(), snapshot_bytes: snapshot.len(), appended_bytes: 0 })
     }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use file_system::{FileSystem, unblock};
 use model::{TaskId, Timestamp};
 use tokio::sync::watch;
@@ -202,8 +202,9 @@ impl Leases {
         self.writing.spawn(async move {
             let files = file_system.clone();
             // No container survives a power loss, so that the file needs no sync.
-            let write =
-                move || atomic_file::replace_in(&*files, &path, text.as_bytes(), 0o666, SyncMode::None);
+            let write = move || {
+                file_system::atomic::replace_in(&*files, &path, text.as_bytes(), 0o666, SyncMode::None)
+            };
             if let Err(error) = unblock(&*file_system, write).await {
                 tracing::debug!(error = %error.source, "could not store the leases of tasks");
             }

@@ -267,7 +267,7 @@ mod tests {
             image: "nginx:1".into(),
             labels: [("com.docker.swarm.service.name".to_owned(), "web".to_owned())].into(),
             started_at: Default::default(),
-            resources: container_json::Resources { nano_cpus: 500_000_000, ..Default::default() },
+            resources: engine_json::container::Resources { nano_cpus: 500_000_000, ..Default::default() },
             stats,
         }
     }

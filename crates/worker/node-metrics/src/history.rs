@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use extension_json::{INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries};
-pub use extension_json::{SeriesSubject, UsageQuery};
+use engine_json::extension::{
+    INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries,
+};
+pub use engine_json::extension::{SeriesSubject, UsageQuery};
 
 use crate::reading::{Subject, UsageBetween};
 

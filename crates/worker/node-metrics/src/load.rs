@@ -9,7 +9,7 @@ use std::time::Duration;
 use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
 use engine::Engine;
-use extension_json::{LOAD_HEARTBEAT, LoadQuery, LoadReport};
+use engine_json::extension::{LOAD_HEARTBEAT, LoadQuery, LoadReport};
 use futures_util::{Stream, stream};
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
 use engine::{ContainerMetrics, Engine};
-use extension_json::{
+use engine_json::extension::{
     DiskSpace, INTERVAL_SECONDS, LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsageReport,
 };
 use futures_util::Stream;

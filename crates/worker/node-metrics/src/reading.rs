@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use engine::ContainerMetrics;
-use extension_json::{IngressPoint, UsagePoint};
+use engine_json::extension::{IngressPoint, UsagePoint};
 use ingress::PortCounters;
 
 use crate::container_metrics::working_set;
@@ -54,8 +54,8 @@ impl Reading {
         let tasks = containers.iter().filter_map(|container| {
             let label = |name: &str| container.labels.get(name).cloned();
             let subject = Subject::Task {
-                service: label(container_json::SERVICE_LABEL)?,
-                task: label(container_json::TASK_LABEL)?,
+                service: label(engine_json::container::SERVICE_LABEL)?,
+                task: label(engine_json::container::TASK_LABEL)?,
             };
             Some((subject, counters(container)))
         });

@@ -8,7 +8,7 @@ use container::{Device, InMemoryFile, Resources, Seccomp};
 use container_config::mounts::Mount;
 use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, ulimit};
 use container_config::{DaemonDefaults, check};
-use container_json::Config;
+use engine_json::container::Config;
 use image::Image;
 use model::{
     AppArmor, ContainerSpec, GenericResource, HostDevice, Limits, NodeId, PredefinedNetwork, Privileges,
@@ -113,7 +113,7 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
         (TASK_LABEL, task.id.to_string()),
         ("com.docker.swarm.task.name", assignment.container_name()),
         ("com.docker.swarm.node.id", node.to_string()),
-        (container_json::SERVICE_LABEL, task.service.to_string()),
+        (engine_json::container::SERVICE_LABEL, task.service.to_string()),
         ("com.docker.swarm.service.name", spec.service_name.clone()),
     ];
     let mut labels = spec.task.container.labels.to_map();

@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime};
 use engine::Engine;
 use model::{Listeners, PortSet, ServiceId, Task, TaskId};
 use network::ContainerSockets;
-use node_report::Reporter;
-use node_report::task::{LastOutput, Sockets, Symptoms, TasksReport};
+use problem::node_report::Reporter;
+use problem::node_report::task::{LastOutput, Sockets, Symptoms, TasksReport};
 use tokio::sync::{Notify, OnceCell};
 
 use crate::container_id;

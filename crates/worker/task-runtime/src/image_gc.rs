@@ -158,7 +158,7 @@ impl ImageGc {
     fn services_with_containers(&self) -> BTreeSet<String> {
         let containers = self.engine.containers().list().into_iter();
         containers
-            .filter_map(|mut container| container.labels.remove(container_json::SERVICE_LABEL))
+            .filter_map(|mut container| container.labels.remove(engine_json::container::SERVICE_LABEL))
             .collect()
     }
 }

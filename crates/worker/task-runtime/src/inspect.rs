@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent::TaskAssignment;
 use container::{Device, Seccomp};
 use container_config::spec::HostSettings;
-use container_json::{DeviceMapping, DeviceRequest, EndpointSettings, HostConfig, Resources};
+use engine_json::container::{DeviceMapping, DeviceRequest, EndpointSettings, HostConfig, Resources};
 
 use crate::container_spec::uses_host_network;
 use crate::dns_server::short_id;

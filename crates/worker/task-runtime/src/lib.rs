@@ -52,9 +52,9 @@ use tokio::sync::watch;
 use host::HostProperties;
 use image_gc::ImageGc;
 
-pub use container_json::TASK_LABEL;
 pub use disk_space::PressureMonitor;
 pub use dns_server::DnsServer;
+pub use engine_json::container::TASK_LABEL;
 pub use evidence::TaskEvidence;
 pub use network_error::NetworkError;
 pub use networks::Networks;
@@ -71,7 +71,7 @@ pub struct Runtime {
     pub disk: Arc<PressureMonitor>,
     pub engine: Engine,
     pub networks: Networks,
-    pub reporter: node_report::Reporter,
+    pub reporter: problem::node_report::Reporter,
     pub evidence: TaskEvidence,
 }
 

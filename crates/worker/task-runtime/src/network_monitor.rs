@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use model::NodeId;
 use network::{Network, PathFault, Peer, Protocol};
-use node_report::Reporter;
-use node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
+use problem::node_report::Reporter;
+use problem::node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
 use tokio::sync::watch;
 
 use crate::DnsServer;

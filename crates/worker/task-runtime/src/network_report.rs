@@ -1,8 +1,8 @@
 //! Reports on the reconciliation of this host's networks, for the Engine API here and on other nodes.
 
-use container_json::{NetworkReport, NetworkReportItem};
 use engine::Engine;
 use engine_json::Time;
+use engine_json::container::{NetworkReport, NetworkReportItem};
 use model::PortFailure;
 use network::{RepairHistory, Report, Subject};
 

@@ -13,7 +13,7 @@ use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
 use network::{
     Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
-use node_report::Reporter;
+use problem::node_report::Reporter;
 use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;

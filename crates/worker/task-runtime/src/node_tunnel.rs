@@ -9,10 +9,10 @@ use agent::{NetworkState, TunnelPeer};
 use model::{
     EncryptionPhase, NodeId, TunnelImplementation, TunnelKey, TunnelSettings, TunnelStatus, tunnel_address,
 };
+use network::tunnel::{Implementation, Phase};
 use network::{Network, Overlay, Transport};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tunnel::{Implementation, Phase};
 
 use crate::NetworkError;
 use crate::networks::node_address;
@@ -131,7 +131,7 @@ impl NodeTunnel {
         let applied =
             self.applied.borrow().as_ref().map(|applied| (applied.settings, applied.failure.clone()));
         let Some((TunnelSettings { phase, epoch, .. }, overlay_failure)) = applied else { return Ok(None) };
-        let tunnel::Status { public_keys, implementation, failure } =
+        let network::tunnel::Status { public_keys, implementation, failure } =
             self.network.with_tunnel(|tunnel| tunnel.status().clone()).await?;
         let mut status = TunnelStatus {
             epoch,
@@ -207,10 +207,10 @@ impl NodeTunnel {
     }
 }
 
-fn link_settings(tunnel: &agent::Tunnel) -> tunnel::Settings {
+fn link_settings(tunnel: &agent::Tunnel) -> network::tunnel::Settings {
     let agent::Tunnel { settings, data_path_port, number, peers } = tunnel;
     let TunnelSettings { phase, epoch: _, port, key_generation, next_key_generation } = *settings;
-    tunnel::Settings {
+    network::tunnel::Settings {
         phase: match phase {
             EncryptionPhase::Prepared | EncryptionPhase::Probing => Phase::Prepared,
             EncryptionPhase::Sending => Phase::Sending,
@@ -226,7 +226,7 @@ fn link_settings(tunnel: &agent::Tunnel) -> tunnel::Settings {
     }
 }
 
-fn link_peer(peer: &TunnelPeer) -> (Ipv4Addr, tunnel::Peer) {
+fn link_peer(peer: &TunnelPeer) -> (Ipv4Addr, network::tunnel::Peer) {
     let TunnelPeer { node: _, number, address, key, is_probed: _ } = *peer;
-    (tunnel_address(number), tunnel::Peer { node: address, public_key: key.map(|key| key.0) })
+    (tunnel_address(number), network::tunnel::Peer { node: address, public_key: key.map(|key| key.0) })
 }

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, percent_encode_path};
-use container_json::{EndpointIpam, EndpointSettings, NetworkConnect, NetworkDisconnect};
+use engine_json::container::{EndpointIpam, EndpointSettings, NetworkConnect, NetworkDisconnect};
 use flags::text::pairs;
 
 /// Arguments of `network connect`.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, ExitError, Route};
-use container_json::{NetworkReport, NetworkReportItem};
+use engine_json::container::{NetworkReport, NetworkReportItem};
 use engine_json::{NetworkInspect, Time};
 use format::{Listing, duration, escape, short_id};
 use http::StatusCode;
@@ -64,11 +64,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.format.is_none() {
         context.console.write(&details(&parts))?;
         if !list.problems.is_empty() {
-            context.console.write(&format!("\n{}", problem_cli::render(&list.problems)))?;
+            context.console.write(&format!("\n{}", service_cli::problems::render(&list.problems)))?;
         }
     }
     if !list.incomplete.is_empty() {
-        context.console.write_error_line(&problem_cli::incomplete_note(&list.incomplete));
+        context.console.write_error_line(&service_cli::problems::incomplete_note(&list.incomplete));
     }
     let is_healthy = list.is_healthy()
         && parts.iter().all(|(report, part, _)| report.error.is_empty() && part.differences.is_empty());
@@ -80,9 +80,9 @@ async fn network_problems(context: &Context) -> Result<ProblemList> {
     let is_no_manager = |error: &client::Error| {
         matches!(error, client::Error::ErrorResponse { status: StatusCode::SERVICE_UNAVAILABLE, .. })
     };
-    let mut list = match problem_cli::fetch(&context.engine, None).await {
+    let mut list = match service_cli::problems::fetch(&context.engine, None).await {
         Err(error) if error.downcast_ref().is_some_and(is_no_manager) => ProblemList::default(),
-        result => result?.unwrap_or_else(problem_cli::unknown),
+        result => result?.unwrap_or_else(service_cli::problems::unknown),
     };
     list.retain(Problem::is_about_networks);
     Ok(list)

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, parse_filters};
 use container_cli::prune::print_removed;
-use container_json::NetworksPruned;
+use engine_json::container::NetworksPruned;
 
 /// Arguments of `network prune`.
 #[derive(Debug, Args)]

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
 use container_cli::{ls, volume};
-use container_json::{DiskUsage, UsageSummary};
+use engine_json::container::{DiskUsage, UsageSummary};
 use engine_json::{ImageSummary, Time};
 use format::{Listing, duration, short_id, size};
 use image_reference::Reference;

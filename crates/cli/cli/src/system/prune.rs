@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route, parse_filters};
 use container_cli::prune::{print_reclaimed, print_removed};
-use container_json::{BuildCachePruned, ContainersPruned, NetworksPruned, VolumesPruned};
+use engine_json::container::{BuildCachePruned, ContainersPruned, NetworksPruned, VolumesPruned};
 
 /// Arguments of `system prune`.
 #[derive(Debug, Args)]
@@ -47,7 +47,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     // Before the images, whose layers it shares.
     let cache: BuildCachePruned = context.engine.post(route("/build/prune"), &empty_body).await?;
     reclaimed_bytes += cache.space_reclaimed;
-    reclaimed_bytes += image_cli::prune::prune(context, filters, arguments.all).await?;
+    reclaimed_bytes += build_cli::image::prune::prune(context, filters, arguments.all).await?;
     print_reclaimed(context, reclaimed_bytes)
 }
 

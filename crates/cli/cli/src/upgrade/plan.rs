@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::Node;
-use extension_json::RunningBinary;
+use engine_json::extension::RunningBinary;
 
 const MANUAL_STEPS: &str = "\
 To upgrade a node by hand, run `apt install ./drover_*.deb` there, or without the package:

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{EngineClient, Error, Route};
 use engine_json::Node;
-use extension_json::{RunningBinary, StagedBinary};
+use engine_json::extension::{RunningBinary, StagedBinary};
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use client::{Context, EngineClient};
-use extension_json::StagedBinary;
+use engine_json::extension::StagedBinary;
 
 use super::lock::Lock;
 use super::plan::{NodeState, Plan};

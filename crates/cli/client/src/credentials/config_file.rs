@@ -3,10 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use atomic_file::SyncMode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine_json::RegistryAuth;
+use file_system::atomic::SyncMode;
 use serde::Serialize as _;
 use serde_json::{Map, Value, json};
 
@@ -116,7 +116,7 @@ impl ConfigFile {
         let mut text = Vec::new();
         let tabs = serde_json::ser::PrettyFormatter::with_indent(b"\t");
         self.fields.serialize(&mut serde_json::Serializer::with_formatter(&mut text, tabs))?;
-        atomic_file::replace(&path, &text, 0o600, SyncMode::File).map_err(|error| error.source)
+        file_system::atomic::replace(&path, &text, 0o600, SyncMode::File).map_err(|error| error.source)
     }
 }
 

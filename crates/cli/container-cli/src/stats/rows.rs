@@ -1,6 +1,6 @@
 //! Formatting of container statistics.
 
-use container_json::{BlkioEntry, CpuStats, MemoryStats, Stats};
+use engine_json::container::{BlkioEntry, CpuStats, MemoryStats, Stats};
 use format::{short_id, size};
 use serde_json::{Value, json};
 
@@ -11,7 +11,8 @@ const CACHES: [&str; 2] = ["total_inactive_file", "inactive_file"];
 pub(super) fn row(requested_name: &str, stats: &Stats, no_trunc: bool) -> Value {
     let used_memory = used(&stats.memory_stats);
     let limit = stats.memory_stats.limit;
-    let sum = |of: fn(&container_json::NetworkStats) -> u64| stats.networks.values().map(of).sum::<u64>();
+    let sum =
+        |of: fn(&engine_json::container::NetworkStats) -> u64| stats.networks.values().map(of).sum::<u64>();
     let disks = &stats.blkio_stats.io_service_bytes_recursive;
     let memory_share = if limit == 0 { 0.0 } else { used_memory as f64 / limit as f64 * 100.0 };
     json!({

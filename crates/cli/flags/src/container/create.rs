@@ -3,8 +3,8 @@
 use crate::text::{pair, parse_bool};
 use crate::{InvalidFlag, Result, refuse};
 use clap::Args;
-use container_json::{Config, CreateBody, HostConfig, LogConfig, RestartPolicy};
 use engine_json::Labels;
+use engine_json::container::{Config, CreateBody, HostConfig, LogConfig, RestartPolicy};
 
 use super::ClientEnvironment;
 use super::isolation::IsolationFlags;

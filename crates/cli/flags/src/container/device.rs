@@ -3,7 +3,7 @@
 use crate::text::{number, pair, split_commas};
 use crate::{InvalidFlag, Result, refuse};
 use clap::Args;
-use container_json::{DeviceMapping, DeviceRequest, Resources, ThrottleDevice, WeightDevice};
+use engine_json::container::{DeviceMapping, DeviceRequest, Resources, ThrottleDevice, WeightDevice};
 use engine_json::{HostDevice, is_cdi_name};
 use format::size;
 

@@ -4,8 +4,8 @@ use crate::env_file::open_error;
 use crate::text::{capability, pair, parse_bool};
 use crate::{InvalidFlag, Result, refuse};
 use clap::Args;
-use container_json::HostConfig;
 use engine_json::Labels;
+use engine_json::container::HostConfig;
 
 use super::text::sysctl;
 

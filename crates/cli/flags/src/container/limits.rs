@@ -3,8 +3,8 @@
 use crate::text::{cpus, number, parse_bool, swap};
 use crate::{Result, refuse, ulimit};
 use clap::Args;
-use container_json::{HostConfig, Resources};
 use engine_json::Ulimit;
+use engine_json::container::{HostConfig, Resources};
 use format::size;
 
 use super::device::DeviceFlags;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::text::{address, domain, host, pair, parse_bool, split_commas};
 use crate::{InvalidFlag, Result, refuse};
 use clap::Args;
-use container_json::{Config, EndpointIpam, EndpointSettings, HostConfig, NetworkingConfig};
 use engine_json::Labels;
+use engine_json::container::{Config, EndpointIpam, EndpointSettings, HostConfig, NetworkingConfig};
 
 use super::port::Ports;
 use super::text::link;

@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 
 use crate::text::split_commas;
 use crate::{InvalidFlag, PortBudget, Result, refuse};
-use container_json::PortBinding;
 use engine_json::EmptyObject;
+use engine_json::container::PortBinding;
 
 /// The exposed ports of a container, and their bindings on the host.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use crate::text::{number, pair, parse_bool, variable};
 use crate::{Result, env_file, refuse};
 use clap::Args;
-use container_json::Config;
+use engine_json::container::Config;
 
 use super::ClientEnvironment;
 use super::health::HealthFlags;

@@ -3,7 +3,7 @@
 use crate::text::parse_bool;
 use crate::{InvalidFlag, Result};
 use clap::Args;
-use container_json::{Config, HostConfig};
+use engine_json::container::{Config, HostConfig};
 use engine_json::{EmptyObject, Mount};
 
 use super::ClientEnvironment;

@@ -2,7 +2,7 @@
 
 use crate::{Result, refuse};
 use clap::Args;
-use container_json::{Resources, RestartPolicy, UpdateBody};
+use engine_json::container::{Resources, RestartPolicy, UpdateBody};
 
 use super::create::restart_policy;
 use super::limits::UpdatableLimits;

@@ -1,7 +1,7 @@
 //! What would make a revert fail after it has removed services, or leave data behind; pure.
 
 use anyhow::Result;
-use import_json::Location;
+use engine_json::import::Location;
 use serde_json::Value;
 use swarm_import::{Group, Level, Node, Volume, is_system_path};
 

@@ -1,7 +1,7 @@
 //! What stops a revert unless the user accepts it; pure.
 
 use clap::ValueEnum;
-use import_json::Dockerd;
+use engine_json::import::Dockerd;
 use serde_json::Value;
 use swarm_import::Node;
 

@@ -77,7 +77,7 @@ pub fn apply(volumes: &[Volume], services: &[&str], nodes: &[Node], copies: &[Va
 
 #[cfg(test)]
 mod tests {
-    use import_json::Location;
+    use engine_json::import::Location;
     use serde_json::json;
     use swarm_import::find_stray_copy;
 
@@ -97,10 +97,11 @@ mod tests {
     fn copy_of_a_later_deployment_is_replaced_by_the_bound_one_or_refused() {
         let nodes = [("a", Location::Drover), ("b", Location::Docker)].map(|(id, location)| {
             let (name, options, reason) = ("data".into(), [].into(), String::new());
-            let volumes = vec![import_json::Volume { name, location, options, needs_copy: false, reason }];
+            let volumes =
+                vec![engine_json::import::Volume { name, location, options, needs_copy: false, reason }];
             let mut node = Node::default();
             (node.swarm_id, node.id) = (id.into(), Some(format!("new-{id}")));
-            node.dockerd = Some(import_json::Dockerd { volumes, ..Default::default() });
+            node.dockerd = Some(engine_json::import::Dockerd { volumes, ..Default::default() });
             node
         });
         let on = |node: &str, service: &str| {

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use client::Context;
-use import_json::DiskSpace;
+use engine_json::import::DiskSpace;
 use swarm_import::Volume;
 
 use super::observation::{Observation, ServiceState, is_unfinished};

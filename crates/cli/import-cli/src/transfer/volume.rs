@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use client::{Context, Route};
+use engine_json::import::{Dockerd, Location};
 use futures_util::future::join_all;
-use import_json::{Dockerd, Location};
 use swarm_import::{Volume, find_stray_copy};
 
 use super::observation::Observation;
@@ -74,7 +74,7 @@ impl Transfer<'_> {
     }
 
     /// Returns a volume as its node described it when the command began.
-    pub(super) fn on_node(&self, volume: &Volume) -> Option<&import_json::Volume> {
+    pub(super) fn on_node(&self, volume: &Volume) -> Option<&engine_json::import::Volume> {
         self.plan.node(&volume.node)?.dockerd.as_ref()?.volumes.iter().find(|found| found.name == volume.name)
     }
 

@@ -39,7 +39,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             None => page(&explanation, context.console.now()),
         })?;
         if !explanation.incomplete.is_empty() {
-            context.console.write_error_line(&problem_cli::incomplete_note(&explanation.incomplete));
+            context.console.write_error_line(&crate::problems::incomplete_note(&explanation.incomplete));
         }
         anyhow::Ok(())
     })
@@ -76,7 +76,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
         page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
     }
     if !problems.is_empty() {
-        page.push_str(&format!("\n{}", problem_cli::render(problems)));
+        page.push_str(&format!("\n{}", crate::problems::render(problems)));
     }
     for finding in findings {
         page.push('\n');

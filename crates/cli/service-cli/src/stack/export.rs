@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
-use stack_export::{Objects, export};
+use compose::export::{Objects, export};
 
 use super::state::StackState;
 

@@ -107,7 +107,7 @@ impl DeployOptions {
             let mut spec = complete_spec(desired, current, &versions)?;
             images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
             if let Some(current) = current {
-                stack_export::keep_equivalent(&mut spec, desired, &current.spec);
+                compose::export::keep_equivalent(&mut spec, desired, &current.spec);
             }
             services.push(diff_service(current, spec)?);
         }

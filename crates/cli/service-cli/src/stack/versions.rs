@@ -68,7 +68,7 @@ impl SecretVersions {
 fn relabeled(secret: &Secret, content: &SecretContent) -> Option<Secret> {
     let mut labels = content.to_spec(&secret.spec.name).labels;
     labels.extend(secret.spec.labels.clone().remove_entry(label::VERSION_OF.name));
-    stack_export::keep_import_labels(&mut labels, &secret.spec.labels);
+    compose::export::keep_import_labels(&mut labels, &secret.spec.labels);
     let has_changed = labels != secret.spec.labels;
     has_changed.then(|| Secret { spec: SecretSpec { labels, ..secret.spec.clone() }, ..secret.clone() })
 }

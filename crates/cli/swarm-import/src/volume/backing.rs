@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 
-use import_json::Location;
+use engine_json::import::Location;
 use model::{ContainerSpec, Mount, MountKind, ServiceSpec};
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use import_json::Location;
+use engine_json::import::Location;
 
 use super::anonymous::is_anonymous;
 use crate::finding::Findings;

@@ -5,7 +5,7 @@
 
 use std::num::NonZeroU64;
 
-use schedule::{Expression, Zone};
+use crate::schedule::{Expression, Zone};
 
 use super::job_schedule;
 use crate::{LabelError, Labels, Mode, OverlapPolicy, ServiceSpec};

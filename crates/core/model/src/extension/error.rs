@@ -40,7 +40,7 @@ pub enum LabelError {
     #[error("invalid label {name}: the settings are {}{}", Group::Acme.option_list(), Suggestion::for_name(name))]
     UnknownAcmeSetting { name: String },
     #[error("invalid label {name}: {reason}")]
-    Schedule { name: &'static str, reason: schedule::Error },
+    Schedule { name: &'static str, reason: crate::schedule::Error },
     #[error("invalid option {} of the set {name}: {}", error.label, error.reason)]
     OptionSet { name: String, error: Box<route::Error> },
     #[error(

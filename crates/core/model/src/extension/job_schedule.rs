@@ -3,8 +3,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::schedule::{Schedule, Zone};
 use label::Label;
-use schedule::{Schedule, Zone};
 
 use super::{Reader, cronjob};
 use crate::{Invalid, LabelError, Mode, ServiceSpec};
@@ -93,7 +93,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> ScheduleSettings {
 }
 
 /// Parses the expression or the time zone in a label.
-pub(super) fn parse<T: FromStr<Err = schedule::Error>>(
+pub(super) fn parse<T: FromStr<Err = crate::schedule::Error>>(
     name: &'static str,
     text: &str,
 ) -> Result<T, LabelError> {

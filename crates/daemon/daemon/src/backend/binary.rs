@@ -1,11 +1,11 @@
 //! The binary of the daemon, for the Engine API.
 
+use crate::self_update::Error;
 use async_trait::async_trait;
 use docker_api::backend::{Binaries, ByteStream};
 use docker_api::{ApiError, Status};
-use extension_json::{RunningBinary, StagedBinary};
+use engine_json::extension::{RunningBinary, StagedBinary};
 use image::Digest;
-use self_update::Error;
 use tokio_util::io::StreamReader;
 
 use super::Daemon;

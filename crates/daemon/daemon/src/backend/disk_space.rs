@@ -2,8 +2,8 @@
 
 use std::time::SystemTime;
 
-use container_json::RegistryUsage;
 use docker_api::ApiError;
+use engine_json::container::RegistryUsage;
 use image::{PruneFilter, PruneResult, PruneScope};
 use registry_server::{Retention, Usage};
 use task_runtime::image_gc::ProtectedImages;

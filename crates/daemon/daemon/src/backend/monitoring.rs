@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
-use extension_json::{LoadQuery, LoadReport, UsageReport};
+use engine_json::extension::{LoadQuery, LoadReport, UsageReport};
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;

@@ -1,9 +1,9 @@
 //! The cluster's networks on its nodes, for the Engine API.
 
 use async_trait::async_trait;
-use container_json::{NetworkReport, NetworkReportItem};
 use docker_api::ApiError;
 use docker_api::backend::NodeNetworks;
+use engine_json::container::{NetworkReport, NetworkReportItem};
 use model::{Network, Node};
 use node_client::NodeClient;
 

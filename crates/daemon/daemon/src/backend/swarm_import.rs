@@ -13,7 +13,7 @@ use super::Daemon;
 
 #[async_trait]
 impl SwarmImport for Daemon {
-    async fn inspect_dockerd(&self, scope: InspectScope) -> Result<import_json::Dockerd, ApiError> {
+    async fn inspect_dockerd(&self, scope: InspectScope) -> Result<engine_json::import::Dockerd, ApiError> {
         self.run_importer(move |importer| importer.inspect(scope)).await
     }
 
@@ -25,7 +25,7 @@ impl SwarmImport for Daemon {
     async fn start_transfer(&self, transfer: Transfer) -> Result<ProgressStream, ApiError> {
         let (sender, mut records) = mpsc::channel(1);
         let result = self.run_importer(move |importer| importer.transfer(transfer, sender));
-        let done = |id| Progress { id, status: import_json::DONE.to_owned(), ..Progress::default() };
+        let done = |id| Progress { id, status: engine_json::import::DONE.to_owned(), ..Progress::default() };
         let Some(first) = records.recv().await else {
             return Ok(Box::pin(stream::iter([done(result.await?)])));
         };

@@ -4,11 +4,11 @@ use async_trait::async_trait;
 use container::RuntimeOptions;
 use container_config::DaemonDefaults;
 use container_config::spec::LOG_DRIVERS;
-use container_json::DiskUsage;
 use docker_api::ApiError;
 use docker_api::backend::{DiskUsageRequest, System};
 use engine::DiskUsageQuery;
 use engine_json as json;
+use engine_json::container::DiskUsage;
 
 use super::Daemon;
 use task_runtime::host::VERSION;

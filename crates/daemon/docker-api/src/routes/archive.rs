@@ -2,8 +2,8 @@
 
 use axum::body::Body;
 use axum::response::Response;
-use container_json::PathStat;
 use engine::ExtractOptions;
+use engine_json::container::PathStat;
 use http::{HeaderName, HeaderValue};
 
 use super::route_table::Routes;

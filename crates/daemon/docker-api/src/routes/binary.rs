@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, Request};
 use axum::response::Response;
 use control::{ErrorKind, find};
-use extension_json::RunningBinary;
+use engine_json::extension::RunningBinary;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;

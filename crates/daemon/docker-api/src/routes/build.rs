@@ -8,8 +8,8 @@ use axum::Extension;
 use axum::body::Body;
 use builder::{Auth, BuildRequest, NoCache, Protocol, Reference};
 use buildkit_server::HttpBuild;
-use container_json::{BuildCachePruned, Committed, Resources};
 use engine::CommitOptions;
+use engine_json::container::{BuildCachePruned, Committed, Resources};
 use engine_json::{RegistryAuth, Ulimit};
 use http::{HeaderMap, StatusCode};
 use serde::de::DeserializeOwned;
@@ -167,7 +167,7 @@ async fn prune(app: App, query: Query) -> RouteResult {
 async fn commit(
     app: App,
     query: Query,
-    OptionalJson(config): OptionalJson<container_json::Config>,
+    OptionalJson(config): OptionalJson<engine_json::container::Config>,
 ) -> RouteResult {
     let name = match (query.text("repo"), query.text("tag")) {
         ("", _) => None,

@@ -1,7 +1,7 @@
 //! The route that lists the volumes of all nodes, from the cluster state.
 
-use container_json::{VolumeCopy, VolumeCopyList};
-use list_filter::NamePatterns;
+use crate::list_filter::NamePatterns;
+use engine_json::container::{VolumeCopy, VolumeCopyList};
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -16,7 +16,7 @@ async fn list(app: App, query: Query) -> RouteResult {
     let names = NamePatterns::regexes(&query.filters(&["name"])?, "name")?;
     let view = app.control()?.linearizable_view().await?;
     let copies = control::volume_copies(&view).into_iter().filter(|copy| names.is_match(copy.name));
-    let duplicates = explanation::duplicate_volumes(&view).into_iter();
+    let duplicates = diagnosis::explanation::duplicate_volumes(&view).into_iter();
     let warnings =
         duplicates.filter(|volume| names.is_match(&volume.name)).map(|volume| volume.warning()).collect();
     Ok(respond::ok(&VolumeCopyList { volumes: copies.map(copy_json).collect(), warnings }))

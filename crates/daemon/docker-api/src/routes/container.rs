@@ -1,8 +1,8 @@
 //! Routes of single containers.
 
 use bytes::Bytes;
-use container_json::{CreateBody, UpdateBody, WaitResponse};
 use engine::{DiskUsageQuery, RemoveOptions, StopOptions, TerminalSize, WaitCondition};
+use engine_json::container::{CreateBody, UpdateBody, WaitResponse};
 use futures_util::stream;
 use http::StatusCode;
 

@@ -1,8 +1,8 @@
 //! The list of containers.
 
+use crate::list_filter::{CONTAINER_FILTERS, ContainerFilter};
 use engine::{DiskUsageQuery, ErrorKind};
 use engine_json as json;
-use list_filter::{CONTAINER_FILTERS, ContainerFilter};
 
 use super::route_table::Routes;
 use crate::ApiError;

@@ -1,7 +1,7 @@
 //! The response with the disk usage, whose shape depends on the API version.
 
 use axum::response::Response;
-use container_json::{BuildCache, DiskUsage, Summary, UsageSummary, Volume};
+use engine_json::container::{BuildCache, DiskUsage, Summary, UsageSummary, Volume};
 use engine_json::{ApiVersion, ImageSummary};
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! Routes for exec processes.
 
-use container_json::{ExecBody, ExecStart};
+use engine_json::container::{ExecBody, ExecStart};
 use http::StatusCode;
 
 use super::route_table::Routes;

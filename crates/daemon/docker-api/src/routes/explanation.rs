@@ -17,8 +17,8 @@ pub(super) fn routes() -> Routes {
 async fn why(app: App, Name(id): Name) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let service = find::service(&view, &id)?;
-    let explanation::Explanation { running, desired, findings } =
-        explanation::explain(&view, service, json::Time::now().into());
+    let diagnosis::explanation::Explanation { running, desired, findings } =
+        diagnosis::explanation::explain(&view, service, json::Time::now().into());
     let list = app.backend.problems().list().of_service(service.id);
     Ok(respond::ok(&json::Explanation {
         id: service.id.to_string(),
@@ -64,10 +64,10 @@ async fn ask_leader(app: &App, service: &Service) -> Option<String> {
     Some(app.nodes.explanation(status.leader?.node_id.parse().ok()?, service.id).await.ok()?.autoscaling)
 }
 
-fn finding(finding: explanation::Finding) -> json::Finding {
-    let explanation::Finding { tasks, state, since, reason, help, nodes } = finding;
+fn finding(finding: diagnosis::explanation::Finding) -> json::Finding {
+    let diagnosis::explanation::Finding { tasks, state, since, reason, help, nodes } = finding;
     let nodes = nodes.into_iter().map(|node_finding| {
-        let explanation::NodeFinding { node, name, reason, help } = node_finding;
+        let diagnosis::explanation::NodeFinding { node, name, reason, help } = node_finding;
         json::NodeFinding { id: node.to_string(), name, reason, help }
     });
     json::Finding {

@@ -1,8 +1,8 @@
 //! The list of images, and its filters.
 
+use crate::list_filter::NamePatterns;
 use engine_json as json;
 use image_reference::familiar_name;
-use list_filter::NamePatterns;
 
 use super::route_table::Routes;
 use crate::ApiError;

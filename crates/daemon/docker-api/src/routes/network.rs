@@ -1,8 +1,8 @@
 //! Routes for networks: those of this host and, on a manager, those of the cluster.
 
-use container_json::{NetworkConnect, NetworkDisconnect, NetworksPruned};
 use engine::DiskUsageQuery;
 use engine_json as json;
+use engine_json::container::{NetworkConnect, NetworkDisconnect, NetworksPruned};
 use http::StatusCode;
 use model::NetworkSpec;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::list_filter::NamePatterns;
 use engine::DiskUsageQuery;
 use engine_json as json;
-use list_filter::NamePatterns;
 
 use super::network_lookup::is_predefined;
 use super::network_usage;

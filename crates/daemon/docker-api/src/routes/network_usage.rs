@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use container_json::Summary;
 use engine_json as json;
+use engine_json::container::Summary;
 use model::{Attachment, EndpointSpec, Network, NodeId, PortSpec, Service, Task};
 use store::View;
 

@@ -15,8 +15,8 @@ const PATH: &str = "/drover/openapi.json";
 /// The document, with the roles that the routes declare.
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let (_, table) = super::all().into_parts();
-    let mut document = openapi::document();
-    for (method, path, operation) in openapi::operations(&mut document) {
+    let mut document = crate::openapi::document();
+    for (method, path, operation) in crate::openapi::operations(&mut document) {
         let method: Method = method.parse().expect("tests compare the methods with those of the routes");
         let role = table.find(&method, path).map_or(UserRole::Admin, |route| route.permission.role());
         operation["x-drover-role"] = role.as_str().into();

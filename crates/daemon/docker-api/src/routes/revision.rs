@@ -6,7 +6,7 @@ use axum::extract::FromRequestParts;
 use control::{Control, RollbackTarget, find};
 use engine_json::{self as json, DEPLOYMENT_HEADER};
 use http::request::Parts;
-use revision::{Action, Author, Rollback, Step};
+use orchestrator::revision::{Action, Author, Rollback, Step};
 use store::View;
 
 use super::route_table::Routes;
@@ -52,19 +52,22 @@ impl FromRequestParts<App> for RecordingControl {
 async fn of_service(app: App, Name(id): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    list(&view, &revision::of_service(&view, find::service(&view, &id)?, control.proposer().now()))
+    list(
+        &view,
+        &orchestrator::revision::of_service(&view, find::service(&view, &id)?, control.proposer().now()),
+    )
 }
 
 async fn of_stack(app: App, Name(name): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    list(&view, &revision::of_stack(&view, &name, control.proposer().now()))
+    list(&view, &orchestrator::revision::of_stack(&view, &name, control.proposer().now()))
 }
 
 fn list(view: &View, revisions: &[Arc<model::Revision>]) -> RouteResult {
     control::check_recording(view).map_err(plain_error)?;
     let stack = revisions.first().and_then(|revision| revision.spec.stack());
-    let oldest = stack.map_or(1, |stack| *revision::stack_numbers(view, stack).start());
+    let oldest = stack.map_or(1, |stack| *orchestrator::revision::stack_numbers(view, stack).start());
     Ok(respond::ok(
         &revisions.iter().map(|revision| json::Revision::new(revision, oldest)).collect::<Vec<_>>(),
     ))

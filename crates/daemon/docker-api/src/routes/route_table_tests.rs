@@ -27,7 +27,7 @@ fn routes() -> BTreeSet<Operation> {
 
 /// Returns the operations of the document, and whether they are marked as extensions.
 fn documented() -> BTreeMap<Operation, bool> {
-    openapi::operations(&mut openapi::document())
+    crate::openapi::operations(&mut crate::openapi::document())
         .map(|(method, path, fields)| (operation(&method, path), fields["x-drover-extension"] == true))
         .collect()
 }
@@ -58,7 +58,7 @@ fn every_route_is_documented() {
     let mut missing = routes();
     missing.retain(|route| !documented.keys().any(|operation| handles(route, operation)));
 
-    assert!(missing.is_empty(), "add these to crates/daemon/openapi/document/: {missing:?}");
+    assert!(missing.is_empty(), "add these to crates/daemon/docker-api/document/: {missing:?}");
 }
 
 #[test]

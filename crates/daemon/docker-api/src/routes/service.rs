@@ -135,7 +135,7 @@ async fn create(
     warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
     let id = control.create_service(spec).await?;
     warnings.extend(placement_warning(&control, id).await);
-    warnings.extend(explanation::ambiguous_name_warnings(&control.view(), id));
+    warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
     let created =
         json::ServiceCreated { id: id.to_string(), warnings: (!warnings.is_empty()).then_some(warnings) };
     Ok(respond::json(StatusCode::CREATED, &created))
@@ -186,7 +186,7 @@ async fn update(
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };
     warnings.extend(placement_warning(&control, id).await);
-    warnings.extend(explanation::ambiguous_name_warnings(&control.view(), id));
+    warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
@@ -199,8 +199,8 @@ async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
     }
     let (view, now) = (control.linearizable_view().await.ok()?, json::Time::now().into());
     let service = view.service(id)?;
-    explanation::no_eligible_node_warning(&view, service, now)
-        .or_else(|| explanation::unreachable_maximum_warning(&view, service, now))
+    diagnosis::explanation::no_eligible_node_warning(&view, service, now)
+        .or_else(|| diagnosis::explanation::unreachable_maximum_warning(&view, service, now))
 }
 
 async fn remove(RecordingControl(control): RecordingControl, Name(id): Name) -> RouteResult {

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use container_json::LogConfig;
 use control::{Control, find};
 use engine_json as json;
+use engine_json::container::LogConfig;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use model::{FormatVersion, ServiceId, Task, TaskId, TaskState, Timestamp};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use container_json::{CpuStats, Stats};
+use engine_json::container::{CpuStats, Stats};
 use engine_json::{ApiVersion, Time};
 use futures_util::stream;
 

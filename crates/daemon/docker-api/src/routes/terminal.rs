@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use crate::terminal_screen::{ScreenSize, TerminalScreen};
 use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
-use container_json::{ExecBody, ExecStart};
 use engine::{Session, TerminalSize};
+use engine_json::container::{ExecBody, ExecStart};
 use serde::Deserialize;
-use terminal_screen::{ScreenSize, TerminalScreen};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use control::find;
-use extension_json::{LoadQuery, ObjectKind, SeriesSubject, UsageQuery, UsageReport};
+use engine_json::extension::{LoadQuery, ObjectKind, SeriesSubject, UsageQuery, UsageReport};
 use futures_util::StreamExt;
 use model::{NodeId, NodeState};
 use node_client::USAGE_TIMEOUT;

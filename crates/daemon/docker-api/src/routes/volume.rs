@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use container_json::{VolumeBody, VolumeList};
+use crate::list_filter::NamePatterns;
 use engine::{DiskUsageQuery, RemovalCondition};
 use engine_json::ApiVersion;
+use engine_json::container::{VolumeBody, VolumeList};
 use http::StatusCode;
-use list_filter::NamePatterns;
 use model::VolumeId;
 
 use super::route_table::Routes;
@@ -34,8 +34,8 @@ async fn list(app: App, query: Query) -> RouteResult {
     let used = if dangling.is_some() { volumes_in_use(&app).await } else { BTreeSet::new() };
     let mut volumes = app.engine.volumes().await?;
     volumes.retain(|volume| {
-        let is_used =
-            used.contains(&volume.name) || volume.status.contains_key(container_json::Volume::SERVICES);
+        let is_used = used.contains(&volume.name)
+            || volume.status.contains_key(engine_json::container::Volume::SERVICES);
         dangling.is_none_or(|expected| expected != is_used)
             && filters.is_exactly("driver", &volume.driver)
             && filters.has_labels("label", &volume.labels)

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use container_json::VolumeImported;
 use control::find;
 use engine::{ErrorKind, ImportMode, ImportOptions};
+use engine_json::container::VolumeImported;
 use http::HeaderValue;
 use model::{FormatVersion, Node};
 

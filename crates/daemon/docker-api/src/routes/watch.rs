@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cluster_monitoring::{Summaries, changes, snapshot};
 use consensus::Status;
 use engine_json::Time;
-use extension_json::WatchEvent;
+use engine_json::extension::WatchEvent;
 use futures_util::stream::{self, StreamExt};
 use http::StatusCode;
 use problem::ProblemList;

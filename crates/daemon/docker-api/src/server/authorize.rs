@@ -5,7 +5,7 @@ use authorization::{Operation, Principal, authorize};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use container_json::{ExecBody, ExecInspect};
+use engine_json::container::{ExecBody, ExecInspect};
 use engine_json::container_id;
 use http::Method;
 use http_body_util::BodyExt;

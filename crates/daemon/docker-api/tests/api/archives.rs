@@ -1,9 +1,9 @@
 //! Copying files to and from containers.
 
 use bytes::Bytes;
-use container_json::PathStat;
 use docker_api::LocalState;
 use engine::ExtractOptions;
+use engine_json::container::PathStat;
 use http::Request;
 use http_body_util::StreamBody;
 use hyper::body::Frame;

@@ -1,9 +1,9 @@
 //! The lifecycle of containers, their resource usage and their logs.
 
-use container_json::{Health, Inspect};
 use docker_api::LocalState;
 use engine::{LogsOptions, RemoveOptions};
 use engine_json::Time;
+use engine_json::container::{Health, Inspect};
 use http::Request;
 use serde_json::json;
 use tokio::time::timeout;
@@ -176,7 +176,7 @@ async fn list_filters_use_inspect_data_where_needed() {
             (!health.is_empty()).then(|| Health { status: health.into(), ..Health::default() });
         inspect.config.exposed_ports.insert(port.into(), engine_json::EmptyObject::default());
         host.engine.has_details(inspect);
-        host.engine.has_container(container_json::Summary { id: id.into(), ..Default::default() });
+        host.engine.has_container(engine_json::container::Summary { id: id.into(), ..Default::default() });
     }
     let listed = async |key: &str, value: &str| {
         let path = format!("/containers/json?all=1&filters=%7B%22{key}%22:%5B%22{value}%22%5D%7D");

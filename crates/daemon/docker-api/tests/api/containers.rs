@@ -1,7 +1,7 @@
 //! The list of containers.
 
-use container_json::{EndpointSettings, MountPoint, Port, Summary};
 use docker_api::LocalState;
+use engine_json::container::{EndpointSettings, MountPoint, Port, Summary};
 use serde_json::Value;
 
 use crate::support::Host;

@@ -1,9 +1,9 @@
 //! Containers, volumes and images with the unmodified `docker` client.
 
-use container_json::{EndpointSettings, MountPoint, Port, Summary, Volume};
 use docker_api::LocalState;
 use engine::ExtractOptions;
 use engine_json as json;
+use engine_json::container::{EndpointSettings, MountPoint, Port, Summary, Volume};
 
 use crate::support::{Docker, Host, container};
 
@@ -12,7 +12,10 @@ fn host() -> Host {
     let mut web = container("web");
     web.network_settings.ports.insert(
         "80/tcp".into(),
-        Some(vec![container_json::PortBinding { host_ip: "0.0.0.0".into(), host_port: "8080".into() }]),
+        Some(vec![engine_json::container::PortBinding {
+            host_ip: "0.0.0.0".into(),
+            host_port: "8080".into(),
+        }]),
     );
     host.engine.has_details(web);
     host

@@ -1,8 +1,8 @@
 //! Hijacked connections: attach and exec.
 
-use container_json::Inspect;
 use docker_api::LocalState;
 use engine::AttachOptions;
+use engine_json::container::Inspect;
 use engine_json::{Channel, Frame};
 use http::Request;
 use serde_json::json;

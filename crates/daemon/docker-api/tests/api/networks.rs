@@ -1,7 +1,7 @@
 //! Networks of the cluster and of the host.
 
-use container_json::{EndpointSettings, Summary};
 use docker_api::LocalState;
+use engine_json::container::{EndpointSettings, Summary};
 use model::{NetworkId, Subnet, TaskAddress, TaskState, VirtualIp};
 use serde_json::{Value, json};
 use store::Change;

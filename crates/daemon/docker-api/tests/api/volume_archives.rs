@@ -1,6 +1,6 @@
 //! The identity of volumes, and the copy that an export or an import acts on.
 
-use container_json::Volume;
+use engine_json::container::Volume;
 use http::Request;
 use model::{BoundCopy, CopyState, NodeId, NodeVolume, VolumeBinding, VolumeId};
 use serde_json::{Value, json};

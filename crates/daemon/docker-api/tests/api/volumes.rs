@@ -1,8 +1,8 @@
 //! Volumes and disk usage.
 
-use container_json::{MountPoint, Summary, Volume};
 use docker_api::LocalState;
 use engine::ImportMode;
+use engine_json::container::{MountPoint, Summary, Volume};
 use http::Request;
 use serde_json::json;
 

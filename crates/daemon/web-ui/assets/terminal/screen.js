@@ -9,7 +9,7 @@ import { element, render } from "../core/dom.js";
  *   ApplicationCursor: boolean, BracketedPaste?: boolean }} ScreenUpdate
  */
 
-/** As in the crate `terminal-screen`. */
+/** As in `terminal_screen.rs` of the crate `docker-api`. */
 const SCROLLBACK_LINES = 2000;
 /** The first 16 colors of the palette: readable ones on the dark background. */
 const COLORS = [

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use extension_json::{LoadQuery, LoadReport, ProxyLoad};
+use engine_json::extension::{LoadQuery, LoadReport, ProxyLoad};
 use tokio::time::MissedTickBehavior;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::IntervalStream;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use problem_notification::{DeliveryError, Notifier, Transport};
+use problem_monitor::notification::{DeliveryError, Notifier, Transport};
 use tonic::async_trait;
 
 use crate::cluster::Cluster;

@@ -6,24 +6,17 @@ use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "pure core",
-    description: "model, store, orchestrator, allocator, scheduler, explanation and authorization do no I/O: no runtime, no clock, no randomness, \
+    description: "model, store, orchestrator, allocator, scheduler, encryption, authorization and diagnosis do no I/O: no runtime, no clock, no randomness, \
            no environment, no `async`, no hash maps; time and ids are arguments, so that decisions are deterministic",
     check,
 };
 
 /// The crates that make decisions, and the data model.
-pub const CRATES: &[&str] = &[
-    "model",
-    "store",
-    "orchestrator",
-    "allocator",
-    "scheduler",
-    "explanation",
-    "revision",
-    "encryption",
-    "authorization",
-];
-/// The only other crates that they may use.
+pub const CRATES: &[&str] =
+    &["model", "store", "orchestrator", "allocator", "scheduler", "encryption", "authorization"];
+/// Pure crates whose input has the types of crates with I/O, so that only their own code is checked.
+const WITH_ANY_DEPENDENCY: &[&str] = &["diagnosis"];
+/// The only other crates that [`CRATES`] may use.
 const LIBRARIES: &[&str] = &[
     "thiserror",
     "placeholder",
@@ -33,7 +26,9 @@ const LIBRARIES: &[&str] = &[
     "label",
     "route",
     "route-resolution",
-    "schedule",
+    "format",
+    "croner",
+    "jiff",
     "mutant",
 ];
 /// Words that their code may not contain.
@@ -69,6 +64,8 @@ fn check(repository: &Repository) -> Vec<Violation> {
                 violations.push(Violation { file: krate.manifest(), line: dependency.line, message });
             }
         }
+    }
+    for krate in repository.crates_named(CRATES).chain(repository.crates_named(WITH_ANY_DEPENDENCY)) {
         for source in &krate.sources {
             for (line, code) in source.non_test_code() {
                 for word in WORDS.iter().filter(|word| has_word(code, word)) {

@@ -77,7 +77,7 @@ impl Tree {
         let how = OpenHow::new()
             .flags(OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC)
             .resolve(ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS);
-        path_resolution::openat2(&self.root, path, how)
+        archive::path_resolution::openat2(&self.root, path, how)
     }
 
     /// Creates the directories of a path that have no entries. What they inherit from lower layers depends on the image.

@@ -45,7 +45,7 @@ impl PlannedCluster {
     /// Returns the operations of a new `stack deploy`.
     pub fn deployment(&self) -> Control {
         let deployment = self.manager.view().index().to_string();
-        self.manager.control.clone().with_author(revision::Author {
+        self.manager.control.clone().with_author(orchestrator::revision::Author {
             deployment,
             is_deployment: true,
             ..Default::default()
@@ -131,7 +131,7 @@ impl PlannedCluster {
         };
         let env = &mut Env { now, next_id: &mut next_id, silent_since: &|_| self.silent_since };
         orchestrator::plan(&mut draft, &touched, env);
-        revision::plan(&mut draft, &touched, env);
+        orchestrator::revision::plan(&mut draft, &touched, env);
         let plan = draft.into_plan();
         self.wakeups.advance(now, plan.wakeups);
         self.commit(plan.changes).await

@@ -1,6 +1,6 @@
 use control::{Control, Error, RollbackTarget};
 use model::{FormatVersion, RegistryAuth, Timestamp, UpdateState, UpdateStatus};
-use revision::Author;
+use orchestrator::revision::Author;
 use store::{Change, Draft, Env, Touched};
 
 use crate::support::{Cluster, spec};
@@ -49,12 +49,17 @@ async fn roll_back(cluster: &Cluster, number: Option<u32>) -> Result<String, Err
 
 async fn run_stage(cluster: &Cluster) {
     let mut draft = Draft::new(cluster.view());
-    revision::plan(&mut draft, &Touched::Everything, &mut Env::new(Timestamp(1_000), &mut || 0));
+    orchestrator::revision::plan(
+        &mut draft,
+        &Touched::Everything,
+        &mut Env::new(Timestamp(1_000), &mut || 0),
+    );
     cluster.put(draft.into_plan().changes).await;
 }
 
 fn history(cluster: &Cluster, name: &str) -> Vec<String> {
-    let revisions = revision::of_service(&cluster.view(), &cluster.service(name), Timestamp(1_000));
+    let revisions =
+        orchestrator::revision::of_service(&cluster.view(), &cluster.service(name), Timestamp(1_000));
     revisions
         .iter()
         .map(|it| format!("{} {} {:?} {:?}", it.id.number, it.user, it.action, it.outcome))
@@ -87,7 +92,7 @@ async fn concurrent_writes_of_a_deployment_are_one_revision() {
         deploy(&cluster, &services.join("|")).await;
     }
 
-    assert_eq!(revision::stack_numbers(&cluster.view(), "s"), 1..=2);
+    assert_eq!(orchestrator::revision::stack_numbers(&cluster.view(), "s"), 1..=2);
     assert_eq!(cluster.view().revisions_of_stack("s", 2..=2).count(), 200);
 }
 

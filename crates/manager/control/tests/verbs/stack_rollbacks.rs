@@ -16,8 +16,11 @@ async fn roll_back(cluster: &PlannedCluster) {
 
 fn outcomes(cluster: &PlannedCluster, name: &str) -> Vec<RevisionOutcome> {
     let manager = &cluster.manager;
-    let revisions =
-        revision::of_service(&manager.view(), &manager.service(name), manager.control.proposer().now());
+    let revisions = orchestrator::revision::of_service(
+        &manager.view(),
+        &manager.service(name),
+        manager.control.proposer().now(),
+    );
     revisions.iter().map(|revision| revision.outcome).collect()
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use engine_json::Time;
 use model::{Node, NodeState, Role, Timestamp};
-use node_report::Reports;
-use node_report::host::{Backups, LowDisk};
+use problem::node_report::Reports;
+use problem::node_report::host::{Backups, LowDisk};
 use problem::{Detected, Object, Remedy, Severity};
 use store::View;
 

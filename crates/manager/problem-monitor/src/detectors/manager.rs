@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use consensus::Member;
 use model::{Node, NodeState, Role, Timestamp};
-use node_report::Reports;
-use node_report::network::Traffic;
+use problem::node_report::Reports;
+use problem::node_report::network::Traffic;
 use problem::{Detected, ManagerEntry, Object, ProblemList, QUORUM_LOST, Remedy, Severity, name_some};
 use store::View;
 

@@ -1,10 +1,10 @@
 //! Nodes that are down, or send no reports.
 
+use diagnosis::network_problems::is_under_maintenance;
 use format_version::FormatVersion;
 use model::{Node, NodeId, NodeState, Role, Timestamp};
-use network_problems::is_under_maintenance;
 use node_client::Error;
-use node_report::Reports;
+use problem::node_report::Reports;
 use problem::{Detected, NODE_UNREPORTED, Object, Remedy, Severity, name_some};
 use store::View;
 

@@ -1,8 +1,8 @@
 use consensus::MemberRole;
-use node_report::NodeReport;
-use node_report::host::{Backups, HostReport, LowDisk};
-use node_report::network::{FirewallDrop, Traffic};
 use problem::milliseconds;
+use problem::node_report::NodeReport;
+use problem::node_report::host::{Backups, HostReport, LowDisk};
+use problem::node_report::network::{FirewallDrop, Traffic};
 use testkit::notation::{self, NOW};
 
 use super::*;

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::Path;
 
-use tunnel::Phase::{Enforced, Sending};
-use tunnel::{Peer, Settings};
+use network::tunnel::Phase::{Enforced, Sending};
+use network::tunnel::{Peer, Settings};
 
 use crate::pair::{Pair, assert_open, container_address, has_counted, set_rule, tunnel_address};
 use crate::support::{Lab, differences, eventually, inside, is_reachable, node, serve, wait};

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::path::PathBuf;
 
+use network::tunnel::{Peer, Phase, Settings, Status};
 use network::{Attachment, Config, Network, Overlay, Transport};
-use tunnel::{Peer, Phase, Settings, Status};
 
 use crate::support::{DEADLINE, Lab, connect, echoes, greeting, node, on_overlay, overlay, serve, wait};
 

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, UdpSocket};
 
-use tunnel::Phase::{Enforced, Prepared, Sending};
+use network::tunnel::Phase::{Enforced, Prepared, Sending};
 
 use crate::pair::{HOSTS, Pair, assert_open, has_counted, set_rule};
 use crate::support::{Lab, differences, echoes, eventually, inside, wait};

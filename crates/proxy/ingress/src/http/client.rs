@@ -2,8 +2,8 @@
 
 use std::task::{Context, Poll, ready};
 
-use forwarded::Trust;
 use http1::{ClientInfo, ProxyRole, Request, RequestError, read_request};
+use router::forwarded::Trust;
 
 use crate::client_stream::ClientStream;
 use crate::read_buffer;

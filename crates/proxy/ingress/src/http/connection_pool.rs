@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coarse_timer::Tick;
+use crate::coarse_timer::Tick;
 use load_balancer::PoolMember;
 use tokio::net::TcpStream;
 
@@ -86,7 +86,7 @@ pub(crate) fn put(namespace: Namespace, member: &Arc<PoolMember>, stream: TcpStr
             streams: Vec::new(),
             expiry: EarlyExpiry::default(),
         });
-        waiting.streams.push((stream, coarse_timer::now()));
+        waiting.streams.push((stream, crate::coarse_timer::now()));
         waiting.expiry.restart(member, move || close_idle(key));
         idle.count += 1;
     });
@@ -146,11 +146,11 @@ mod tests {
         let member =
             load_balancer::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default());
         put(Namespace::Worker, &member, TcpStream::connect(address).await.unwrap());
-        let since = coarse_timer::now();
+        let since = crate::coarse_timer::now();
 
         while since.elapsed() <= AGE_MAX_WITHOUT_RETRY {
-            tokio::time::sleep(coarse_timer::TICK).await;
-            coarse_timer::tick();
+            tokio::time::sleep(crate::coarse_timer::TICK).await;
+            crate::coarse_timer::tick();
         }
 
         assert!(take(Namespace::Worker, &member, Retry::Forbidden).is_none());

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use coarse_timer::Timer;
+use crate::coarse_timer::Timer;
 use http1::{Head, Request, Response, ResponseContext, Version};
 use load_balancer::{Attempts, ResponseClass, Unit};
 use router::{AdmittedRequest, Reply};

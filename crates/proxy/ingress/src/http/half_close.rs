@@ -7,7 +7,7 @@ use std::net::Shutdown;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use coarse_timer::Timer;
+use crate::coarse_timer::Timer;
 use http1::Request;
 use socket2::SockRef;
 use tokio::net::TcpStream;

@@ -29,8 +29,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use crate::coarse_timer::Timer;
 use bytes::Bytes;
-use coarse_timer::Timer;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use h2::server::{Builder, Connection};

@@ -6,7 +6,7 @@
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use coarse_timer::Timer;
+use crate::coarse_timer::Timer;
 use load_balancer::PoolMember;
 
 use crate::port::Port;

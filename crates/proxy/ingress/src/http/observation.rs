@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
-use request_telemetry::{AccessLogEntry, CLIENT_CLOSED_REQUEST, Outcome, PendingSpan, Tracer};
+use crate::telemetry::{AccessLogEntry, CLIENT_CLOSED_REQUEST, Outcome, PendingSpan, Tracer};
 
 use crate::port::Port;
 

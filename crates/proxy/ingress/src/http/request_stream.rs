@@ -4,8 +4,8 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use crate::splice::{FillResult, Pipe};
 use http1::{Body, Consumed};
-use splice::{FillResult, Pipe};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
@@ -80,7 +80,9 @@ impl RequestStream {
 
     /// Returns `true` if the backend was sent all that was read, and the client has more to send.
     pub(crate) fn waits_for_client(&self) -> bool {
-        !self.body.is_done() && self.sent == self.buffer.len() && splice::pending_bytes(&self.pipe) == 0
+        !self.body.is_done()
+            && self.sent == self.buffer.len()
+            && crate::splice::pending_bytes(&self.pipe) == 0
     }
 
     /// Returns `true` if everything read so far can be sent to another backend.
@@ -123,7 +125,7 @@ impl RequestStream {
                 self.buffer = Vec::new();
                 self.sent = 0;
             }
-            ready!(splice::poll_drain(&mut self.pipe, server, context))
+            ready!(crate::splice::poll_drain(&mut self.pipe, server, context))
                 .map_err(|error| Fault::of_write(&error))?;
             if self.body.is_done() {
                 return Poll::Ready(Ok(()));
@@ -136,10 +138,11 @@ impl RequestStream {
             let ClientConnection { stream, parser } = client;
             if let Some(stream) = stream.plain()
                 && !self.has_no_pipe
-                && self.body.verbatim_bytes() >= splice::SPLICE_BYTES_MIN.max(self.whole_bytes_max as u64)
+                && self.body.verbatim_bytes()
+                    >= crate::splice::SPLICE_BYTES_MIN.max(self.whole_bytes_max as u64)
             {
                 let limit = self.body.verbatim_bytes();
-                match ready!(splice::poll_fill(&mut self.pipe, stream, limit, context)) {
+                match ready!(crate::splice::poll_fill(&mut self.pipe, stream, limit, context)) {
                     FillResult::Bytes(bytes) => {
                         // More than the retry buffer holds.
                         self.is_replayable = false;

@@ -4,9 +4,9 @@ use std::io::IoSlice;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use crate::splice::{FillResult, Pipe};
 use http1::{Body, Consumed, Head, Response, ResponseContext, ResponseError, Version, read_response};
 use router::{AdmittedRequest, Gzip};
-use splice::{FillResult, Pipe};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
@@ -99,7 +99,7 @@ impl ResponseStream {
     /// Returns the number of bytes that wait for the client to read, without those in the buffer of TLS. `None` if the
     /// client has taken all.
     pub(crate) fn backlog(&self) -> Option<usize> {
-        self.is_writing.then(|| self.out.len() - self.written + splice::pending_bytes(&self.pipe))
+        self.is_writing.then(|| self.out.len() - self.written + crate::splice::pending_bytes(&self.pipe))
     }
 
     /// Returns the bytes that the backend sent after the response.
@@ -133,7 +133,7 @@ impl ResponseStream {
                 self.written = 0;
             }
             ready!(Pin::new(&mut *client).poll_flush(context)).map_err(|_| Fault::Client)?;
-            ready!(splice::poll_drain(&mut self.pipe, client.socket(), context))
+            ready!(crate::splice::poll_drain(&mut self.pipe, client.socket(), context))
                 .map_err(|_| Fault::Client)?;
             self.is_writing = false;
             if self.response.is_some() && self.body.is_done() {
@@ -141,9 +141,9 @@ impl ResponseStream {
             }
             ready!(budget.poll(context));
             let can_splice = !self.has_no_pipe && self.gzip.is_none() && client.plain().is_some();
-            if can_splice && self.body.verbatim_bytes() >= splice::SPLICE_BYTES_MIN {
+            if can_splice && self.body.verbatim_bytes() >= crate::splice::SPLICE_BYTES_MIN {
                 let limit = self.body.verbatim_bytes();
-                match ready!(splice::poll_fill(&mut self.pipe, server, limit, context)) {
+                match ready!(crate::splice::poll_fill(&mut self.pipe, server, limit, context)) {
                     FillResult::Bytes(bytes) => {
                         *moved += bytes;
                         self.body.advance(bytes as u64);

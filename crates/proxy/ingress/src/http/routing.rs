@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::telemetry::AccessLogEntry;
 use http1::{ClientInfo, ProxyRole};
 use load_balancer::{Attempts, PickError, PoolMember, Unit};
-use request_telemetry::AccessLogEntry;
 use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use coarse_timer::Timer;
-use forwarded::Trust;
+use crate::coarse_timer::Timer;
 use http1::ClientInfo;
+use router::forwarded::Trust;
 use tokio::net::TcpStream;
 
 use super::client::{ClientConnection, ClientEvent};

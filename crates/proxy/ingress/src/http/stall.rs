@@ -3,7 +3,7 @@
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use coarse_timer::Timer;
+use crate::coarse_timer::Timer;
 use load_balancer::BackendGuard;
 
 use super::Timeouts;

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use forwarded::proxy_protocol::header;
 use load_balancer::{Attempts, BackendGuard, PickError, Unit};
+use router::forwarded::proxy_protocol::header;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 

@@ -5,8 +5,8 @@ use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
+use crate::splice::{FillResult, Pipe};
 use load_balancer::BackendGuard;
-use splice::{FillResult, Pipe};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
@@ -221,7 +221,7 @@ impl Direction {
             self.pending = Vec::new();
             self.written = 0;
         }
-        splice::poll_drain(&mut self.pipe, to, context)
+        crate::splice::poll_drain(&mut self.pipe, to, context)
     }
 
     /// Fills the pipe. When no data is left, the next bytes are copied again.
@@ -231,7 +231,7 @@ impl Direction {
         context: &mut Context<'_>,
         seen: &mut impl FnMut(Transferred<'_>),
     ) -> Poll<Result<(), Fault>> {
-        match splice::poll_fill(&mut self.pipe, from, u64::MAX, context) {
+        match crate::splice::poll_fill(&mut self.pipe, from, u64::MAX, context) {
             Poll::Pending => {
                 self.is_bulk = false;
                 return Poll::Pending;

@@ -1,6 +1,6 @@
 //! Warnings about security options and limits that have no effect on this host.
 
-use container_json::{HostConfig, Resources};
+use engine_json::container::{HostConfig, Resources};
 
 /// Returns warnings for SELinux labels, which containers do not get. Compose files request them routinely.
 pub(super) fn labels(config: &HostConfig) -> impl Iterator<Item = String> {

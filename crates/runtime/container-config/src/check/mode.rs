@@ -1,6 +1,6 @@
 //! Validation of the network, IPC, PID and UTS modes.
 
-use container_json::{Config, EndpointSettings, HostConfig, NetworkingConfig};
+use engine_json::container::{Config, EndpointSettings, HostConfig, NetworkingConfig};
 
 use crate::spec::ExtraHost;
 use crate::{Error, IpcMode, PidMode, endpoint_options, links};

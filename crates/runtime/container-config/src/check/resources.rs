@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path};
 
-use container_json::Resources;
+use engine_json::container::Resources;
 
 use crate::Error;
 

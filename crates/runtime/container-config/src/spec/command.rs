@@ -1,7 +1,7 @@
 //! The command, environment and user of a container, merged from the client's configuration and the image's.
 
 use container::Signal;
-use container_json::Config;
+use engine_json::container::Config;
 use engine_json::{EmptyObject, Healthcheck};
 use image::ImageConfig;
 

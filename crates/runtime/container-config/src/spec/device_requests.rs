@@ -2,7 +2,7 @@
 
 use cdi::{ContainerEdits, GpuSelection, Registry};
 use container::{Mount, MountKind, MountRestriction, Propagation, Spec, Submounts};
-use container_json::DeviceRequest;
+use engine_json::container::DeviceRequest;
 
 use crate::Error;
 

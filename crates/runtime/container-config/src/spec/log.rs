@@ -1,8 +1,8 @@
 //! The logging driver and its options.
 
 use container::{LogOptions, Spec};
-use container_json::LogConfig;
 use engine_json::Labels;
+use engine_json::container::LogConfig;
 use log_driver::{Driver, ForwarderConfig, InvalidOption, Mode, Options, Source};
 
 use super::SpecInput;

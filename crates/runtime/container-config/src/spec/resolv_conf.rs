@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use container_json::HostConfig;
+use engine_json::container::HostConfig;
 use model::Dns;
 
 use super::{DnsServers, HostFiles};

@@ -1,7 +1,7 @@
 //! The resource limits of a container's cgroup and processes.
 
 use container::{BlockDeviceLimit, BlockLimitKind, Ulimit};
-use container_json::Resources;
+use engine_json::container::Resources;
 
 /// Converts the limits of the Engine API to those of the cgroup.
 pub fn resources(limits: &Resources) -> container::Resources {

@@ -1,7 +1,7 @@
 //! The security options of a container (`--security-opt`).
 
 use container::Seccomp;
-use container_json::HostConfig;
+use engine_json::container::HostConfig;
 
 use crate::Error;
 

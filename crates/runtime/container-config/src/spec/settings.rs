@@ -1,8 +1,8 @@
 //! The typed settings of a container on its host.
 
 use container::{CgroupNamespace, Device, Resources, Seccomp, TerminalSize, Ulimit, UtsNamespace};
-use container_json::{DeviceMapping, HostConfig};
 use engine_json::Labels;
+use engine_json::container::{DeviceMapping, HostConfig};
 use model::Dns;
 
 use super::files::ExtraHost;

@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::Path;
 
+use archive::path_resolution::openat2;
 use container::{ChangeKind, InlineFile, Mount, MountKind, Spec};
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag};
 use nix::sys::stat::Mode;
-use path_resolution::openat2;
 
 use crate::host::{MountTable, TestHost};
 

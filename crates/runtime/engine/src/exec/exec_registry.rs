@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use container_json::ExecBody;
+use engine_json::container::ExecBody;
 use tokio::sync::watch;
 
 use crate::{ContainerId, Error};

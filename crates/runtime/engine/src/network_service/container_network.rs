@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use container_json::EndpointSettings;
+use engine_json::container::EndpointSettings;
 use local_network::NetworkDefinition;
 use network::{DEFAULT_NETWORK, Ipv4Net, Ipv6Net};
 

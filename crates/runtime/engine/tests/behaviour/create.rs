@@ -1,7 +1,7 @@
 //! Tests of creating containers, and of rejected requests.
 
-use container_json::CreateBody;
 use engine::{DiskUsageQuery, ErrorKind};
+use engine_json::container::CreateBody;
 use serde_json::{Value, json};
 
 use crate::host::TestHost;

@@ -1,8 +1,8 @@
 //! Tests of exec processes.
 
 use container::TerminalSize;
-use container_json::{ExecBody, ExecInspect, ExecStart};
 use engine::ErrorKind;
+use engine_json::container::{ExecBody, ExecInspect, ExecStart};
 use serde_json::{Value, json};
 
 use crate::host::{Client, TestHost};

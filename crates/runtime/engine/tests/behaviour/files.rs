@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use container_json::ChangeKind;
 use engine::{ArchiveChunks, ErrorKind, ExtractOptions};
+use engine_json::container::ChangeKind;
 use serde_json::json;
 
 use crate::host::TestHost;

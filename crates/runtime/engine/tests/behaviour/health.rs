@@ -23,7 +23,7 @@ fn exec(host: &TestHost, name: &str, script: &str) {
     let body = json!({ "Cmd": ["sh", "-c", script], "AttachStdout": true });
     let body = engine_json::decode(body.to_string().as_bytes()).unwrap();
     let id = host.engine().exec_create(name, body).unwrap().id;
-    let session = host.block_on(host.engine().exec_start(&id, container_json::ExecStart::default()));
+    let session = host.block_on(host.engine().exec_start(&id, engine_json::container::ExecStart::default()));
     host.attach_client(session.unwrap().unwrap()).read_to_end();
 }
 

@@ -1,8 +1,8 @@
 //! Tests of user-defined and cluster networks, and of DNS on them.
 
-use container_json::{EndpointSettings, NetworkConnect, NetworkDisconnect};
 use engine::ErrorKind;
 use engine_json::NetworkCreate;
+use engine_json::container::{EndpointSettings, NetworkConnect, NetworkDisconnect};
 use serde_json::{Value, json};
 
 use crate::host::TestHost;
@@ -38,7 +38,7 @@ fn sh(host: &TestHost, container: &str, line: &str) -> String {
     let body = json!({ "AttachStdout": true, "AttachStderr": true, "Cmd": ["sh", "-c", line] });
     let body = engine_json::decode(body.to_string().as_bytes()).unwrap();
     let exec = host.engine().exec_create(container, body).unwrap();
-    let start = container_json::ExecStart::default();
+    let start = engine_json::container::ExecStart::default();
     let session = host.block_on(host.engine().exec_start(&exec.id, start)).unwrap().unwrap();
     host.attach_client(session).read_to_end()
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use container::InMemoryFile;
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use container_config::spec::HostSettings;
-use container_json::{Config, HostConfig};
 use engine::{ContainerId, DiskUsageQuery, ErrorKind, StopOptions, TaskContainer};
+use engine_json::container::{Config, HostConfig};
 use network::Attachment;
 
 use crate::host::TestHost;

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use container::Containers;
-use container_json::{CreateBody, Inspect};
 use engine::{Config, Dependencies, DiskUsageQuery, Engine, RemoveOptions, StopOptions};
+use engine_json::container::{CreateBody, Inspect};
 use image::{ImageStore, ImportOptions};
 use local_network::LocalNetworks;
 use network::Network;

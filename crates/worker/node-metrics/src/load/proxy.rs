@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use extension_json::ProxyLoad;
+use engine_json::extension::ProxyLoad;
 use ingress::Load;
 
 /// The time for which a service is reported after its last traffic, since the leader looks only at the latest report.

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use blocking_task::spawn_blocking;
 use engine::Engine;
-use extension_json::{LoadQuery, TaskLoad};
+use engine_json::extension::{LoadQuery, TaskLoad};
 
 use crate::container_metrics::working_set;
 
@@ -22,13 +22,13 @@ impl TaskSampler {
         let sources_of = |labels: &engine_json::Labels| {
             query
                 .services
-                .get(labels.get(container_json::SERVICE_LABEL)?)
+                .get(labels.get(engine_json::container::SERVICE_LABEL)?)
                 .filter(|sources| sources.sockets || sources.cgroups)
         };
         let containers = engine.metrics_of(|labels| sources_of(labels).is_some()).await;
         let (previous, now, mut loads) = (std::mem::take(&mut self.0), Instant::now(), BTreeMap::new());
         for container in containers {
-            let task = container.labels.get(container_json::TASK_LABEL);
+            let task = container.labels.get(engine_json::container::TASK_LABEL);
             let (Some(task), Some(sources)) = (task, sources_of(&container.labels)) else { continue };
             let mut load = TaskLoad::default();
             if sources.cgroups {

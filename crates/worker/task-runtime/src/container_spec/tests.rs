@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use container_config::{SeccompProfile, mounts};
-use container_json::{HostConfig, LogConfig};
+use engine_json::container::{HostConfig, LogConfig};
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine::{ContainerId, Engine, ProbeResult};
-use node_report::task::{FailedCheck, LastOutput};
+use problem::node_report::task::{FailedCheck, LastOutput};
 
 const LOG_LINES_MAX: usize = 10;
 const CHECK_LINES_MAX: usize = 5;

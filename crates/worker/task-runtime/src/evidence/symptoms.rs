@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use container::Phase;
 use engine::{Engine, Health, ProbeResult};
-use node_report::task::Symptoms;
+use problem::node_report::task::Symptoms;
 
 use super::last_output::failed_check;
 use crate::task_of;

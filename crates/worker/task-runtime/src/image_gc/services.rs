@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 
-use atomic_file::SyncMode;
+use file_system::atomic::SyncMode;
 use image::Digest;
 use serde::{Deserialize, Serialize};
 
@@ -109,7 +109,7 @@ impl Table {
 }
 
 fn write(path: &Path, table: &Table) -> io::Result<()> {
-    Ok(atomic_file::replace(path, &serde_json::to_vec(table)?, 0o666, SyncMode::File)?)
+    Ok(file_system::atomic::replace(path, &serde_json::to_vec(table)?, 0o666, SyncMode::File)?)
 }
 
 #[cfg(test)]
@@ -178,7 +178,7 @@ mod tests {
         let path = dir.path().join("services.json");
         let images = ServiceImages::open(path.clone()).unwrap();
         images.record("web", Digest::of(b"1"), 1).unwrap();
-        fs::create_dir(atomic_file::temporary_path(&path)).unwrap();
+        fs::create_dir(file_system::atomic::temporary_path(&path)).unwrap();
 
         let in_use = images.images_in_use(&BTreeSet::new(), 40 * DAY_S);
 

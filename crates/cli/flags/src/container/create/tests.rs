@@ -103,7 +103,7 @@ fn update_sets_only_the_specified_fields() {
 
     assert_eq!((memory.resources.memory, memory.resources.pids_limit), (64 << 20, Some(-1)));
     assert_eq!((memory.resources.memory_swappiness, memory.resources.oom_kill_disable), (None, None));
-    assert_eq!(restart.resources, container_json::Resources::default());
+    assert_eq!(restart.resources, engine_json::container::Resources::default());
     assert_eq!(
         (restart.restart_policy.name.as_str(), restart.restart_policy.maximum_retry_count),
         ("on-failure", 2)

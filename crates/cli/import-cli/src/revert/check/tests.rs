@@ -13,7 +13,7 @@ struct Switched {
     services: Vec<Value>,
     copies: Vec<Value>,
     volumes: Vec<Volume>,
-    dockerd: import_json::Dockerd,
+    dockerd: engine_json::import::Dockerd,
 }
 
 fn spec(name: &str, source: &str) -> Value {
@@ -36,7 +36,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
         services: vec![json!({"ID": "db", "Spec": spec("db", "data")})],
         copies: vec![json!({"Name": "data", "NodeID": "a", "Status": "bound", "Replicas": ["db.1"]})],
         volumes: vec![Volume { name: "data".into(), node: "a".into(), replicas }],
-        dockerd: import_json::Dockerd {
+        dockerd: engine_json::import::Dockerd {
             tags: [("db:latest".into(), "id".into())].into(),
             digests: vec!["sha256:1".into()],
             ..Default::default()
@@ -91,7 +91,7 @@ fn risks(change: impl FnOnce(&mut Switched)) -> Vec<Risk> {
 impl Switched {
     /// Creates a volume in Docker that is named after its type.
     fn create_device(&mut self, kind: &str) {
-        self.dockerd.volumes.push(import_json::Volume {
+        self.dockerd.volumes.push(engine_json::import::Volume {
             name: kind.into(),
             location: Location::External,
             options: [("type".into(), kind.into()), ("device".into(), ":/db".into())].into(),
@@ -102,7 +102,7 @@ impl Switched {
 
     fn mount(&mut self, service: &str) {
         let (volume, container, service_id) = ("data".into(), "backup".into(), service.into());
-        self.dockerd.drover_mounts.push(import_json::DroverMount { volume, container, service_id });
+        self.dockerd.drover_mounts.push(engine_json::import::DroverMount { volume, container, service_id });
     }
 
     fn constrain(&mut self, constraints: &[&str]) {
@@ -147,7 +147,7 @@ fn other_users_of_a_volume_are_refused() {
     });
     assert_refused("Docker's container", |state| {
         let volumes = vec!["data".into()];
-        state.dockerd.containers.push(import_json::Container {
+        state.dockerd.containers.push(engine_json::import::Container {
             started: true,
             volumes,
             ..Default::default()

@@ -1,10 +1,10 @@
 //! Images as JSON of the Engine API.
 
 use ::image::{Image, ImageStore, ImageUse, Platform, Usage};
-use container_json::Summary;
 use docker_api::ApiError;
 use engine::{descriptor_json, manifest_descriptor, platform_json};
 use engine_json as json;
+use engine_json::container::Summary;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

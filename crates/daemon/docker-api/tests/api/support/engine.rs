@@ -15,11 +15,11 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cluster_monitoring::EventLog;
-use container_json::{ExecInspect, Inspect, Summary, Volume};
 use control::Control;
 use docker_api::backend::{ByteStream, ContainerEngine, LogLine};
 use docker_api::{ApiError, Backend, LocalState, Membership};
 use engine_json as json;
+use engine_json::container::{ExecInspect, Inspect, Summary, Volume};
 use futures_util::StreamExt;
 use model::{NodeId, TaskId};
 use tokio::sync::{OwnedMutexGuard, mpsc, watch};

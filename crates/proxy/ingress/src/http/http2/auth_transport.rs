@@ -17,7 +17,9 @@ impl AuthTransport for WorkerState {
         fields: HeaderMap,
     ) -> Result<Response<Vec<u8>>, AuthError> {
         let (name, port, authority, target) = match server {
-            AuthServer::External { url } => return auth_client::send(url.clone(), method, fields).await,
+            AuthServer::External { url } => {
+                return crate::auth_client::send(url.clone(), method, fields).await;
+            }
             AuthServer::Service { name, port, authority, target } => (name, *port, authority, target),
         };
         let upstream = self
@@ -33,6 +35,6 @@ impl AuthTransport for WorkerState {
         let timer = StreamTimer::start(self.timeouts);
         let served = request.serve(&upstream, self, &timer, self.timeouts.client_stall).await;
         let (response, _backend) = served.map_err(|_| AuthError::NoReplica { name: name.clone() })?;
-        auth_client::read_body(response).await
+        crate::auth_client::read_body(response).await
     }
 }

@@ -15,21 +15,21 @@ use crate::port::Namespace;
 
 pub(super) enum BackendBody {
     /// With the pool that the connection returns to, unless it is there already.
-    Http1(http1_client::Download, Option<(Namespace, Arc<PoolMember>)>),
+    Http1(crate::http1_client::Download, Option<(Namespace, Arc<PoolMember>)>),
     Http2(Download),
 }
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BodyError {
     #[error(transparent)]
-    Http1(http1_client::Error),
+    Http1(crate::http1_client::Error),
     #[error(transparent)]
     Http2(h2::Error),
 }
 
 impl BackendBody {
     pub(super) fn http1(
-        mut download: http1_client::Download,
+        mut download: crate::http1_client::Download,
         namespace: Namespace,
         member: &Arc<PoolMember>,
     ) -> BackendBody {
@@ -46,7 +46,7 @@ impl BodyError {
     /// Returns `true` if the backend's connection has failed within the body. A failed upload causes other errors.
     pub(super) fn is_broken_connection(&self) -> bool {
         match self {
-            BodyError::Http1(error) => *error != http1_client::Error::RequestBody,
+            BodyError::Http1(error) => *error != crate::http1_client::Error::RequestBody,
             BodyError::Http2(error) => error.is_io() || error.is_go_away(),
         }
     }

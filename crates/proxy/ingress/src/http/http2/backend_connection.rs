@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use crate::coarse_timer::Tick;
 use bytes::Bytes;
-use coarse_timer::Tick;
 use h2::client::SendRequest;
 use h2::{Reason, RecvStream, SendStream};
 use http::Response;
@@ -77,7 +77,7 @@ impl Http2Connection {
         settings.await.ok()?;
         let permit = StreamPermit { sender: sender.clone(), stream: Arc::default() };
         Some((
-            Http2Connection { sender, streams: permit.stream.clone(), used_at: coarse_timer::now() },
+            Http2Connection { sender, streams: permit.stream.clone(), used_at: crate::coarse_timer::now() },
             permit,
         ))
     }
@@ -97,7 +97,7 @@ impl Http2Connection {
         if self.open_streams() >= self.sender.current_max_send_streams().min(STREAMS_MAX) || !self.is_open() {
             return None;
         }
-        self.used_at = coarse_timer::now();
+        self.used_at = crate::coarse_timer::now();
         Some(StreamPermit { sender: self.sender.clone(), stream: self.streams.clone() })
     }
 

@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use crate::telemetry::AccessLogEntry;
 use bytes::Bytes;
 use h2::{Reason, RecvStream};
 use http::header::CONTENT_LENGTH;
@@ -12,7 +13,6 @@ use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use http1::{ClientInfo, ProxyRole, RequestError};
 use load_balancer::{Attempts, Unit};
-use request_telemetry::AccessLogEntry;
 use router::{AdmittedRequest, Fields, Http2Head, Reply};
 
 use super::fields::{ForwardedCache, host};

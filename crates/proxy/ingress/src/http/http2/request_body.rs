@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use crate::coarse_timer::Timer;
 use bytes::Bytes;
-use coarse_timer::Timer;
 use h2::RecvStream;
 use hyper::body::{Body, Frame};
 

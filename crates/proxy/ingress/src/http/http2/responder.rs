@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use crate::coarse_timer::Timer;
 use bytes::Bytes;
-use coarse_timer::Timer;
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
 use http::Response;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::http1_client::Exchange;
 use http::Response;
 use http::request::Parts;
 use http::uri::Authority;
-use http1_client::Exchange;
 use load_balancer::{HttpVersion, PoolMember};
 use tokio::net::TcpStream;
 
@@ -77,9 +77,9 @@ impl Sender {
         }
         match Exchange::new(stream, parts, host, body.take()).await {
             Ok(response) => Ok(response.map(|download| BackendBody::http1(download, namespace, member))),
-            Err(http1_client::Error::RequestBody) => Err(SendError::Cancelled),
-            Err(http1_client::Error::Closed) => Err(SendError::Closed),
-            Err(http1_client::Error::InvalidResponse(reason)) => Err(SendError::Invalid(reason)),
+            Err(crate::http1_client::Error::RequestBody) => Err(SendError::Cancelled),
+            Err(crate::http1_client::Error::Closed) => Err(SendError::Closed),
+            Err(crate::http1_client::Error::InvalidResponse(reason)) => Err(SendError::Invalid(reason)),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use coarse_timer::Timer;
+use crate::coarse_timer::Timer;
 use futures_util::FutureExt;
 
 use crate::http::Timeouts;

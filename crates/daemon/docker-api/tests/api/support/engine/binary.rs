@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use docker_api::backend::{Binaries, ByteStream};
 use docker_api::{ApiError, Status};
-use extension_json::{RunningBinary, StagedBinary};
+use engine_json::extension::{RunningBinary, StagedBinary};
 use image_reference::Digest;
 
 use super::FakeEngine;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use builder::BuildRequest;
 use buildkit_server::{HttpBuild, Server};
-use container_json::BuildCachePruned;
 use docker_api::ApiError;
 use docker_api::backend::{Builds, ByteStream, ProgressStream};
 use engine::CommitOptions;
 use engine_json as json;
+use engine_json::container::BuildCachePruned;
 use futures_util::{StreamExt, stream};
 
 use super::{FakeEngine, drain};

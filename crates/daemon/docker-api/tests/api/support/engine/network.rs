@@ -1,10 +1,10 @@
 //! Fake networks.
 
 use async_trait::async_trait;
-use container_json::{NetworkConnect, NetworkDisconnect, NetworkReport, NetworkReportItem};
 use docker_api::ApiError;
 use docker_api::backend::{Networks, NodeNetworks};
 use engine::{Error, ErrorKind};
+use engine_json::container::{NetworkConnect, NetworkDisconnect, NetworkReport, NetworkReportItem};
 use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect};
 
 use super::FakeEngine;

@@ -13,7 +13,7 @@ fn no_dockerd<T>() -> Result<T, ApiError> {
 
 #[async_trait]
 impl SwarmImport for FakeEngine {
-    async fn inspect_dockerd(&self, _scope: InspectScope) -> Result<import_json::Dockerd, ApiError> {
+    async fn inspect_dockerd(&self, _scope: InspectScope) -> Result<engine_json::import::Dockerd, ApiError> {
         no_dockerd()
     }
 

@@ -1,10 +1,10 @@
 //! A fake daemon.
 
 use async_trait::async_trait;
-use container_json::{DiskUsage, Summary, Volume, VolumeUsage};
 use docker_api::backend::{DiskUsageRequest, EventSource, EventStream, System};
 use docker_api::{ApiError, Status};
 use engine_json as json;
+use engine_json::container::{DiskUsage, Summary, Volume, VolumeUsage};
 use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;

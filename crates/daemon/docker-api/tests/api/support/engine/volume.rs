@@ -1,11 +1,11 @@
 //! Fake volumes.
 
 use async_trait::async_trait;
-use container_json::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
 use docker_api::ApiError;
 use docker_api::backend::{ByteStream, RemoteVolume, RemoteVolumes, Volumes};
 use engine::{Error, ImportMode, ImportOptions, RemovalCondition};
 use engine_json::Filters;
+use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
 use futures_util::{StreamExt, stream};
 
 use super::{FakeEngine, drain};

@@ -1,0 +1,92 @@
+//! Volumes, and the requests and responses about them.
+
+use crate::{Labels, Time};
+use serde::{Deserialize, Serialize};
+
+use crate::container::omitempty::{empty, null_if_empty};
+
+/// A volume.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Volume {
+    #[serde(skip_serializing_if = "empty")]
+    pub created_at: Time,
+    pub driver: String,
+    #[serde(serialize_with = "null_if_empty")]
+    pub labels: Labels,
+    /// The directory on the host.
+    pub mountpoint: String,
+    pub name: String,
+    #[serde(serialize_with = "null_if_empty")]
+    pub options: Labels,
+    /// Always `local`.
+    pub scope: String,
+    /// Details reported by the driver.
+    #[serde(skip_serializing_if = "empty")]
+    pub status: Labels,
+    /// The usage, only if requested.
+    #[serde(skip_serializing_if = "empty")]
+    pub usage_data: Option<VolumeUsage>,
+}
+
+impl Volume {
+    /// The key of `status` with the existing services that are bound to the volume.
+    pub const SERVICES: &str = "Services";
+}
+
+/// The usage of a volume; -1 means unknown.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeUsage {
+    /// The number of containers that use the volume.
+    pub ref_count: i64,
+    /// The size in bytes.
+    pub size: i64,
+}
+
+/// The response to listing volumes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeList {
+    pub volumes: Vec<Volume>,
+    #[serde(serialize_with = "null_if_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// The request to create a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeBody {
+    /// The driver; empty means `local`.
+    #[serde(skip_serializing_if = "empty")]
+    pub driver: String,
+    /// The options of the driver.
+    #[serde(skip_serializing_if = "empty")]
+    pub driver_opts: Labels,
+    #[serde(skip_serializing_if = "empty")]
+    pub labels: Labels,
+    /// The name; empty creates an anonymous volume.
+    #[serde(skip_serializing_if = "empty")]
+    pub name: String,
+}
+
+/// The identity of a volume on one node, and the version of its content.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeState {
+    /// Empty if the node could not store one.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// An opaque text that changes whenever a container or an import may have written to the volume.
+    pub generation: String,
+}
+
+/// The response to an import. Releases that ignore the parameters `labels` and `id` send none.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeImported {
+    /// The id of the volume; empty if it is not known.
+    #[serde(rename = "ID")]
+    pub id: String,
+    pub warnings: Vec<String>,
+}

@@ -1,0 +1,97 @@
+//! Executes a new binary, to learn whether it can be the daemon of this host.
+
+use std::ffi::{OsStr, OsString};
+use std::io::ErrorKind;
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use engine_json::extension::StagedBinary;
+use format_version::FormatVersion;
+use tokio::process::Command;
+
+use crate::self_update::Error;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Checks that a program is Drover, and that it accepts the arguments and the configuration of the daemon.
+pub(crate) async fn probe(
+    program: &Path,
+    daemon_args: &[OsString],
+    log_version: FormatVersion,
+) -> Result<StagedBinary, Error> {
+    let output = run(program, ["--version"]).await?;
+    if !output.status.success() {
+        return Err(Error::Unsuitable(format!("`--version` of the file failed: {}", failure(&output))));
+    }
+    let text = String::from_utf8_lossy(&output.stdout);
+    let version = text.strip_prefix("drover ").and_then(|rest| rest.split_whitespace().next());
+    let version = version.ok_or_else(|| Error::Unsuitable("the file is not a binary of Drover".into()))?;
+    check_format(&text, log_version)?;
+    let args = daemon_args.iter().map(OsString::as_os_str).chain([OsStr::new("--validate")]);
+    let output = run(program, args).await?;
+    if !output.status.success() {
+        return Err(Error::Unsuitable(format!(
+            "`daemon --validate` of the file failed: {}",
+            failure(&output)
+        )));
+    }
+    let supports_upgrade = run(program, ["upgrade", "--help"]).await?.status.success();
+    Ok(StagedBinary { version: version.to_owned(), supports_upgrade })
+}
+
+/// Refuses a program that could not open the log of this manager, given its output for `--version`.
+fn check_format(text: &str, log_version: FormatVersion) -> Result<(), Error> {
+    let named = text.split_once(", format ").and_then(|(_, rest)| rest.split(')').next()?.parse().ok());
+    // Only binaries below version 4 name none.
+    if named.map_or(FormatVersion::V3, FormatVersion::new) >= log_version {
+        return Ok(());
+    }
+    Err(Error::Unsuitable(format!(
+        "the cluster has used features of format version {log_version}, which the file does not support: to go back, \
+         restore a backup from before the upgrade"
+    )))
+}
+
+async fn run(program: &Path, args: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<Output, Error> {
+    let mut command = Command::new(program);
+    command.args(args).stdin(Stdio::null()).kill_on_drop(true);
+    let output = async {
+        loop {
+            match command.output().await {
+                // A process that was forked while the file was written has it open until it executes its own program.
+                Err(error) if error.kind() == ErrorKind::ExecutableFileBusy => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
+                }
+                result => return result,
+            }
+        }
+    };
+    let output = tokio::time::timeout(TIMEOUT, output).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    output.map_err(|error| Error::Unsuitable(format!("the file does not run: {error}")))
+}
+
+/// Returns the message of a program that has failed, without its usage, or else its exit status.
+fn failure(output: &Output) -> String {
+    let text = String::from_utf8_lossy(&output.stderr);
+    let message = text.trim().split("\n\n").next().unwrap_or_default().trim_start_matches("drover: ");
+    if message.is_empty() { output.status.to_string() } else { message.replace('\n', " ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn binary_that_cannot_open_the_log_is_refused() {
+        for (text, log_version, is_accepted) in [
+            ("drover 0.1.0\n", 3, true),
+            ("drover 0.1.0\n", 4, false),
+            ("drover 0.1.0 (commit 1a2b, format 4)\n", 4, true),
+            ("drover 0.1.0 (commit 1a2b, format 4)\n", 5, false),
+        ] {
+            assert_eq!(check_format(text, FormatVersion::new(log_version)).is_ok(), is_accepted, "{text}");
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Building images.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use buildkit_server::{HttpBuild, Server};
+use engine::CommitOptions;
+use engine_json as json;
+use engine_json::container::BuildCachePruned;
+
+use crate::backend::error::ApiError;
+use crate::backend::{ByteStream, ProgressStream};
+
+/// Operations that create images on this host.
+#[async_trait]
+pub trait Builds: Send + Sync + 'static {
+    /// Builds an image from the body of `POST /build`. With `is_quiet`, the output is only the ID of the image, or
+    /// the complete output of a failed build. Dropping the stream cancels the build.
+    async fn build_image(
+        &self,
+        build: HttpBuild,
+        context: ByteStream,
+        is_quiet: bool,
+    ) -> Result<ProgressStream, ApiError>;
+
+    /// Returns the server of BuildKit's protocol.
+    fn buildkit(&self) -> Result<Arc<Server>, ApiError>;
+
+    /// Creates an image from a container, and returns its ID.
+    async fn commit(&self, container: &str, options: CommitOptions) -> Result<String, ApiError>;
+
+    /// Removes entries of the build cache, except for the latest ones up to `kept_bytes`. Supports the filter `until`.
+    async fn prune_build_cache(
+        &self,
+        filters: json::Filters,
+        kept_bytes: u64,
+    ) -> Result<BuildCachePruned, ApiError>;
+}

@@ -1,0 +1,99 @@
+//! Images on this host and in registries.
+
+use async_trait::async_trait;
+use builder::Platform;
+use engine_json as json;
+
+use crate::backend::error::ApiError;
+use crate::backend::{ByteStream, ProgressStream};
+
+/// Operations on images on this host and in registries.
+#[async_trait]
+pub trait Images: Send + Sync + 'static {
+    /// Returns the images on this host, newest first, with their shared sizes and manifests.
+    async fn images(&self) -> Result<Vec<json::ImageSummary>, ApiError>;
+
+    /// Returns the details of an image on this host, with its manifests.
+    async fn image(&self, name: &str) -> Result<json::ImageInspect, ApiError>;
+
+    /// Returns the platform of an image on this host. Each has a single one.
+    fn image_platform(&self, name: &str) -> Result<Platform, ApiError>;
+
+    /// Returns the build history of an image on this host.
+    async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError>;
+
+    /// Pulls an image, with all its tags if the name has none. Failures before the first progress record are an error,
+    /// later ones are the last record.
+    async fn pull_image(
+        &self,
+        reference: &str,
+        auth: json::RegistryAuth,
+        platform: Option<Platform>,
+    ) -> Result<ProgressStream, ApiError>;
+
+    /// Pushes an image to its registry, with all its tags if the name has none. Failures are returned as by a pull.
+    async fn push_image(
+        &self,
+        reference: &str,
+        auth: json::RegistryAuth,
+        platform: Option<Platform>,
+    ) -> Result<ProgressStream, ApiError>;
+
+    /// Loads images from an archive: all, or those for some platforms.
+    async fn load_images(
+        &self,
+        archive: ByteStream,
+        platforms: Vec<Platform>,
+        quiet: bool,
+    ) -> Result<ProgressStream, ApiError>;
+
+    /// Saves images to an archive. If platforms are given, these must be those of the images.
+    async fn save_images(&self, names: Vec<String>, platforms: Vec<Platform>)
+    -> Result<ByteStream, ApiError>;
+
+    /// Creates an image with one layer from a tree of files.
+    async fn import_image(&self, import: ImportRequest, tree: ByteStream)
+    -> Result<ProgressStream, ApiError>;
+
+    /// Adds a name to an image on this host.
+    async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError>;
+
+    /// Removes a name of an image, or the image.
+    async fn remove_image(
+        &self,
+        name: &str,
+        removal: ImageRemoveRequest,
+    ) -> Result<Vec<json::DeletedImage>, ApiError>;
+
+    /// Removes images that no container uses. Supports the filters `dangling`, `until`, `label` and `label!`.
+    async fn prune_images(&self, filters: json::Filters) -> Result<json::ImagesPruned, ApiError>;
+
+    /// Returns the digest and the platforms of an image in a registry, without pulling it.
+    async fn distribution(
+        &self,
+        reference: &str,
+        auth: json::RegistryAuth,
+    ) -> Result<json::Distribution, ApiError>;
+}
+
+/// Parameters for removing an image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ImageRemoveRequest {
+    /// Removes the image although it has several names.
+    pub force: bool,
+    /// Keeps its untagged parent images.
+    pub no_prune: bool,
+}
+
+/// Parameters for importing an image.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ImportRequest {
+    /// The name of the image with its tag; empty for none.
+    pub reference: String,
+    /// The comment in its history.
+    pub message: String,
+    /// Dockerfile instructions that change its configuration.
+    pub changes: Vec<String>,
+    /// The platform; `None` for that of this host.
+    pub platform: Option<Platform>,
+}

@@ -1,9 +1,0 @@
-//! The filters of lists in the Engine API. Nothing here does I/O.
-
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
-mod container;
-mod name_pattern;
-
-pub use container::{CONTAINER_FILTERS, ContainerFilter};
-pub use name_pattern::NamePatterns;

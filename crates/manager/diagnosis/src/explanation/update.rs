@@ -1,0 +1,56 @@
+//! The effect of an update on its service.
+
+use model::{BlockReason, Blocker, PendingUpdate, Service, UpdateState};
+
+use crate::explanation::Finding;
+
+/// Returns the finding for an update that is pending, in progress or paused.
+pub(crate) fn finding(service: &Service) -> Option<Finding> {
+    if let Some(pending) = &service.pending {
+        return Some(pending_finding(&service.spec.name, pending));
+    }
+    let status = service.update_status.as_ref()?;
+    let name = &service.spec.name;
+    let (state, help) = match status.state {
+        UpdateState::Updating => ("updating", String::new()),
+        UpdateState::RollbackStarted => ("rolling back", String::new()),
+        UpdateState::Paused => (
+            "update paused",
+            format!(
+                "deploy a corrected version, continue with `drover service update {name}`, or roll back with `drover service rollback {name}`"
+            ),
+        ),
+        UpdateState::RollbackPaused => {
+            ("rollback paused", format!("fix the cause and continue with `drover service update {name}`"))
+        }
+        UpdateState::Completed | UpdateState::RollbackCompleted => return None,
+    };
+    let since = status.started_at.unwrap_or(service.meta.updated_at);
+    Some(Finding { tasks: Vec::new(), state, since, reason: status.message.clone(), help, nodes: Vec::new() })
+}
+
+fn pending_finding(name: &str, pending: &PendingUpdate) -> Finding {
+    let state = if pending.has_failed() { "update paused" } else { "update pending" };
+    // The most distant dependency is the one that the others wait for.
+    let remedy = pending.failures().next().or(pending.blockers.last()).map(remedy).unwrap_or_default();
+    let help = format!(
+        "{remedy}. The previous version runs meanwhile; `drover service rollback {name}` cancels the update"
+    );
+    let reason = pending.status().message;
+    Finding { tasks: Vec::new(), state, since: pending.since, reason, help, nodes: Vec::new() }
+}
+
+fn remedy(Blocker { service, reason }: &Blocker) -> String {
+    match reason {
+        BlockReason::NotStarted
+        | BlockReason::NotHealthy
+        | BlockReason::NotCompleted
+        | BlockReason::NotUpdated => {
+            format!("the update then starts by itself: see `drover service why {service}`")
+        }
+        BlockReason::Failed | BlockReason::Paused | BlockReason::RolledBack => {
+            format!("look at `drover service logs {service}`, fix the cause, and deploy again")
+        }
+        BlockReason::Missing => format!("deploy {service}, or remove it from the dependencies"),
+    }
+}

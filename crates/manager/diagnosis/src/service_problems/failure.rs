@@ -1,0 +1,178 @@
+//! The cause, evidence and remedy for a task that has failed.
+
+use crate::explanation::FailureCause;
+use model::{MountKind, Task, TaskSpec, TaskState};
+use problem::node_report::Reports;
+use problem::node_report::task::{FailedCheck, LastOutput};
+use problem::{Detected, Remedy, command_line};
+
+use crate::service_problems::kind;
+use crate::service_problems::replicas::{REPLACES_TASKS, Replicas};
+
+const MEBIBYTE: u64 = 1 << 20;
+
+/// A task that has ended without a request, or that runs with a fault.
+pub(crate) struct Failure<'a> {
+    replicas: &'a Replicas<'a>,
+    task: &'a Task,
+    spec: &'a TaskSpec,
+    cause: FailureCause,
+}
+
+impl<'a> Failure<'a> {
+    pub fn new(replicas: &'a Replicas<'a>, task: &'a Task) -> Self {
+        Self::with_cause(replicas, task, FailureCause::of(task))
+    }
+
+    pub fn with_cause(replicas: &'a Replicas<'a>, task: &'a Task, cause: FailureCause) -> Self {
+        let template = replicas.view.template(task.template_id());
+        let spec = template.map_or(&replicas.service.spec.task, |template| &template.task);
+        Self { replicas, task, spec, cause }
+    }
+
+    /// Returns a phrase that says what has happened.
+    pub fn describe(&self) -> String {
+        let status = &self.task.status;
+        let killed = if status.state.is_terminal() { "it" } else { "one of its processes" };
+        match (self.cause, self.memory_limit()) {
+            (FailureCause::Exit, _) => match status.container.map_or(0, |container| container.exit_code) {
+                0 if status.state != TaskState::Complete => format!("its program failed: {}", status.err),
+                code => format!("its program exited with status {code}"),
+            },
+            (FailureCause::OutOfMemory, Some(limit)) => {
+                format!("{killed} was killed at its memory limit of {} MiB (OOM)", limit.div_ceil(MEBIBYTE))
+            }
+            (FailureCause::OutOfMemory, None) => {
+                format!("{killed} was killed because its node ran out of memory (OOM)")
+            }
+            (FailureCause::Unhealthy, _) => "its health check failed".to_owned(),
+            (FailureCause::Image, _) => "its image cannot be pulled".to_owned(),
+            (FailureCause::Program, _) => "its program cannot be executed".to_owned(),
+            (FailureCause::User, _) => "its user or group does not exist in the image".to_owned(),
+            (FailureCause::BindSource, _) => "the source of a bind mount does not exist".to_owned(),
+            (FailureCause::HostPort, _) => "a port that it publishes with mode=host is taken".to_owned(),
+            (FailureCause::Fenced, _) => "it was stopped by fencing".to_owned(),
+            (FailureCause::Start, _) => "its container cannot be started".to_owned(),
+        }
+    }
+
+    pub fn remedy(&self, reports: &Reports) -> Remedy {
+        let (replicas, node) = (self.replicas, self.replicas.node_name(self.task));
+        if let Some(wait) = replicas.wait_for_update(self.task) {
+            return wait;
+        }
+        let advice = self.cause.advice(replicas.name(), &node);
+        if self.cause == FailureCause::OutOfMemory {
+            return self.memory_remedy();
+        }
+        if replicas.has_finished(self.task) {
+            let text =
+                "keep the program in the foreground; if it is meant to end, restart it only after failures";
+            let risk = "the program runs once more, and then stays stopped";
+            return replicas.change(text, risk, &["--restart-condition", "on-failure"]);
+        }
+        if self.task.status.state == TaskState::Complete {
+            return Remedy::new(
+                "keep the program running in the foreground, since it has clients",
+                REPLACES_TASKS,
+            );
+        }
+        if self.cause == FailureCause::Exit && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
+            return Remedy::new(
+                "check its command, its environment and the meaning of this status, since its log is empty",
+                REPLACES_TASKS,
+            );
+        }
+        match self.missing_source() {
+            Some(path) => Remedy::new(
+                advice,
+                "the task gets an empty directory: if a file or a disk belongs there, provide that instead",
+            )
+            .command(["mkdir", "-p", "--", path])
+            .on_node(node),
+            None if self.cause == FailureCause::HostPort => {
+                Remedy::new(advice, "clients of the other program lose it")
+            }
+            None => Remedy::new(advice, REPLACES_TASKS),
+        }
+    }
+
+    /// Adds the error, and what the task and its health check have written.
+    pub fn add_evidence(&self, problem: Detected, reports: &Reports) -> Detected {
+        let status = &self.task.status;
+        let error = if status.err.is_empty() { &status.message } else { &status.err };
+        let mut problem =
+            problem.evidence([format!("last on {}: {error}", self.replicas.node_name(self.task))]);
+        let Some(LastOutput { log, failed_check }) = self.last_output(reports) else { return problem };
+        problem = problem.output(log);
+        match failed_check {
+            Some(check) if self.cause == FailureCause::Unhealthy => self.add_check(problem, check),
+            _ => problem,
+        }
+    }
+
+    /// Adds the command and the result of a health check.
+    pub fn add_check(&self, problem: Detected, check: &FailedCheck) -> Detected {
+        let end = match check.exit_code {
+            Some(code) => format!("the health check exited with status {code}"),
+            None => "the health check timed out, or could not be executed".to_owned(),
+        };
+        // The command counts as output, since it may contain a password.
+        let command = match self.spec.container.healthcheck.as_ref().map_or(&[][..], |check| &check.test) {
+            [] | [_] => "health check of the image:".to_owned(),
+            [_, line] => format!("health check `{line}`:"),
+            [_, words @ ..] => format!("health check `{}`:", command_line(words)),
+        };
+        problem.evidence([end]).output([command]).output(&check.output)
+    }
+
+    /// Returns the newest output of a task that has failed in the same way. The report arrives later than the status.
+    fn last_output<'r>(&self, reports: &'r Reports) -> Option<&'r LastOutput> {
+        let key = |task: &Task| (task.spec_version, task.run, task.status.state);
+        let tasks = self.replicas.view.tasks_of_service(self.task.service);
+        let alike =
+            tasks.filter(|task| key(task) == key(self.task) && task.status.err == self.task.status.err);
+        let outputs = alike.filter_map(|task| {
+            Some((task.status.at, reports.get(&task.node?)?.tasks.failures.get(&task.id.to_string())?))
+        });
+        outputs.max_by_key(|(at, _)| *at).map(|(_, output)| output)
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        Some(self.spec.resources.as_ref()?.limits.as_ref()?.memory_bytes).filter(|bytes| *bytes > 0)
+    }
+
+    fn memory_remedy(&self) -> Remedy {
+        let Some(limit) = self.memory_limit() else {
+            let text = "reserve what it needs with --reserve-memory, and set --limit-memory on the services of that node";
+            return Remedy::new(text, REPLACES_TASKS);
+        };
+        self.replicas.change(
+            "raise --limit-memory, or make the program use less memory",
+            &format!("{REPLACES_TASKS}, and may then take twice as much of their nodes' memory"),
+            &["--limit-memory", &format!("{}M", limit.div_ceil(MEBIBYTE) * 2)],
+        )
+    }
+
+    /// Returns the missing path from the spec, so that a node cannot choose the arguments of a command.
+    fn missing_source(&self) -> Option<&'a str> {
+        let (_, named) = self.task.status.err.split_once("bind source path does not exist: ")?;
+        let binds =
+            self.spec.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Bind(_)));
+        binds.map(|mount| mount.source.as_str()).find(|source| named.split(';').next() == Some(source))
+    }
+}
+
+/// Returns the kind of the problem of a service whose tasks are restarted for this cause.
+pub(crate) fn kind_of(cause: FailureCause) -> &'static str {
+    use FailureCause::{
+        BindSource, Exit, Fenced, HostPort, Image, OutOfMemory, Program, Start, Unhealthy, User,
+    };
+    match cause {
+        Exit | Fenced => kind::CRASH_LOOP,
+        OutOfMemory => kind::OUT_OF_MEMORY,
+        Unhealthy => kind::UNHEALTHY,
+        Image => kind::IMAGE_UNAVAILABLE,
+        Program | User | BindSource | HostPort | Start => kind::START_FAILED,
+    }
+}

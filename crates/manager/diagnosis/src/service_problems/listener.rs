@@ -1,0 +1,275 @@
+//! Running replicas that refuse the connections of a published port, a route or other services.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use model::{LabelFormat, PortSet, PortSpec, Protocol, PublishMode, ServiceSpec, Task, TaskState, Timestamp};
+use problem::node_report::Reports;
+use problem::node_report::task::Sockets;
+use problem::{Detected, Remedy, Severity, name_some};
+
+use crate::service_problems::kind;
+use crate::service_problems::replicas::{REPLACES_TASKS, Replicas, nodes_of};
+
+/// The time that a program has for opening its ports, before the delay.
+const START_TIME: Duration = Duration::from_secs(8);
+/// That time if other tasks of the service have opened the port, so that the setting is probably right.
+const PROVEN_START_TIME: Duration = Duration::from_secs(120);
+/// The time in which the report of a node follows the status of its task.
+const DELAY: Duration = Duration::from_secs(2);
+/// The time for which the image of a database may listen on a loopback address while it initializes its data.
+const INTERNAL_DELAY: Duration = Duration::from_secs(30);
+
+/// A running task whose sockets are known.
+struct Observed<'a> {
+    task: &'a Task,
+    /// The ports that its status lists, which includes those that it has closed since.
+    opened: &'a PortSet,
+    /// The present sockets; absent if they are as the status says.
+    reported: Option<&'a Sockets>,
+}
+
+impl Observed<'_> {
+    fn accepts(&self, port: u16) -> bool {
+        self.reported.map_or_else(|| contains(self.opened, port), |sockets| sockets.open.contains(&port))
+    }
+
+    fn open(&self) -> PortSet {
+        self.reported.map_or_else(|| self.opened.clone(), |sockets| sockets.open.iter().copied().collect())
+    }
+
+    fn unreachable(&self) -> impl Iterator<Item = &std::net::SocketAddr> {
+        self.reported.into_iter().flat_map(|sockets| &sockets.unreachable)
+    }
+
+    fn is_bound_elsewhere(&self, port: u16) -> bool {
+        self.unreachable().any(|address| address.port() == port)
+    }
+}
+
+/// Returns the problem of the lowest port that replicas refuse.
+pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp) -> Option<Detected> {
+    let spec = &replicas.service.spec;
+    let (routed, targets) = (routed_ports(spec), target_ports(spec));
+    if targets.is_empty() {
+        return internal_problem(replicas, reports);
+    }
+    let running = replicas.live().filter(|task| task.status.state == TaskState::Running);
+    let observed: Vec<Observed<'_>> = running.filter_map(|task| observe(task, reports)).collect();
+    targets.iter().take(PortSet::LEN_MAX).find_map(|&port| {
+        let mut refusing: Vec<&Observed<'_>> = observed.iter().filter(|it| !it.accepts(port)).collect();
+        let is_served = refusing.len() < observed.len();
+        let is_proven = replicas
+            .tasks
+            .iter()
+            .filter_map(|task| task.status.listeners.as_ref())
+            .any(|it| contains(&it.open, port));
+        refusing.retain(|it| {
+            let is_evident = contains(it.opened, port) || it.is_bound_elsewhere(port);
+            let (used, others): (Vec<u16>, Vec<u16>) =
+                it.open().iter().partition(|open| targets.contains(open));
+            // Services publish ports that they do not use, or only on demand.
+            let is_unused = !used.is_empty() && others.is_empty() && !contains(&routed, port);
+            let is_slow = is_proven && !is_evident && (is_served || others.is_empty());
+            let start_time = if is_slow { PROVEN_START_TIME } else { START_TIME };
+            (is_evident || !is_unused)
+                && (contains(it.opened, port) && it.task.is_ready()
+                    || is_expected_to_listen(replicas, it.task, is_served))
+                && now.duration_since(it.task.meta.updated_at) >= start_time
+        });
+        let first = refusing.first()?;
+        let tasks: Vec<&Task> = refusing.iter().map(|it| it.task).collect();
+        let (sockets, remedy) = explain(replicas, first, port, &targets, is_served);
+        let has_clients = is_served || first.open().iter().any(|open| targets.contains(&open));
+        let severity = if has_clients { Severity::Warning } else { Severity::Critical };
+        let problem = replicas.problem(
+            kind::NOT_LISTENING,
+            severity,
+            format!("replicas refuse port {port}: {sockets}"),
+            remedy,
+        );
+        Some(
+            problem
+                .evidence([replicas.affected(&tasks)])
+                .evidence(sources(spec, port))
+                .delay(DELAY)
+                .reported_by(nodes_of(&tasks)),
+        )
+    })
+}
+
+/// Returns the problem of replicas that listen on the port of their image, but not in their networks.
+fn internal_problem(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
+    let attached = replicas.live().filter(|_| !replicas.service.spec.task.networks.is_empty());
+    let refusing: Vec<(u16, Observed<'_>)> = attached
+        .filter_map(|task| observe(task, reports))
+        .filter_map(|it| Some((it.reported?.unreachable_exposed_port?, it)))
+        .collect();
+    let (port, first) = refusing.first()?;
+    let tasks: Vec<&Task> = refusing.iter().map(|(_, it)| it.task).collect();
+    let (sockets, remedy) = explain_address(first, *port);
+    let cause = format!("replicas refuse port {port}: {sockets}");
+    Some(
+        replicas
+            .problem(kind::NOT_LISTENING, replicas.severity(&tasks), cause, remedy)
+            .evidence([replicas.affected(&tasks), format!("its image exposes port {port}")])
+            .delay(INTERNAL_DELAY)
+            .reported_by(nodes_of(&tasks)),
+    )
+}
+
+/// Returns `true` if clients are led to the replicas, none of which has opened a port yet.
+pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
+    replicas.live().all(|task| task.status.listeners.as_ref().is_some_and(|it| it.open.is_empty()))
+        && !target_ports(&replicas.service.spec).is_empty()
+}
+
+/// Returns `true` if the status of each live task whose sockets are observed lists all target ports.
+pub(crate) fn has_opened_target_ports(replicas: &Replicas<'_>) -> bool {
+    target_ports(&replicas.service.spec).into_iter().all(|port| {
+        replicas.live().filter_map(|task| task.status.listeners.as_ref()).all(|it| contains(&it.open, port))
+    })
+}
+
+fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<Observed<'a>> {
+    let opened = &task.status.listeners.as_ref()?.open;
+    let sockets = reports.get(&task.node?).map(|report| &report.tasks.sockets).filter(|all| !all.is_empty());
+    let reported = sockets.and_then(|all| all.get(&task.id.to_string()));
+    Some(Observed { task, opened, reported })
+}
+
+/// Returns `false` for a task that an update is about to replace, and for a standby replica, which gets no traffic.
+fn is_expected_to_listen(replicas: &Replicas<'_>, task: &Task, is_served: bool) -> bool {
+    let is_updated = task.spec_version == replicas.service.spec_version;
+    match replicas.service.is_rolling_out() {
+        true => is_updated || replicas.is_update_paused() && !is_served,
+        false => task.is_ready() || !is_served,
+    }
+}
+
+/// Returns what a task listens on instead, and the remedy.
+fn explain(
+    replicas: &Replicas<'_>,
+    task: &Observed<'_>,
+    port: u16,
+    targets: &BTreeSet<u16>,
+    is_served: bool,
+) -> (String, Remedy) {
+    let open = task.open();
+    if task.is_bound_elsewhere(port)
+        || open.is_empty() && !contains(task.opened, port) && task.unreachable().next().is_some()
+    {
+        return explain_address(task, port);
+    }
+    if contains(task.opened, port) {
+        let remedy = Remedy::new(
+            "restart the service; with a health check (--health-cmd), that happens by itself",
+            REPLACES_TASKS,
+        );
+        return (
+            "they have stopped listening on it".to_owned(),
+            remedy.command(replicas.command("update", &["--force"])),
+        );
+    }
+    let advice = format!("make the program listen on port {port}, or correct the port in the service");
+    if open.is_empty() {
+        let text = format!("{advice}; a program that starts slowly needs a health check (--health-cmd)");
+        return ("they listen on no TCP port".to_owned(), Remedy::new(text, REPLACES_TASKS));
+    }
+    let unused: Vec<u16> = open.iter().filter(|port| !targets.contains(port)).collect();
+    // Beside a port that works, a further one is more likely internal, as for metrics, than the one that was meant.
+    let may_be_internal = !unused.is_empty() && unused.len() < open.iter().count();
+    let candidates = if unused.is_empty() { open.iter().collect() } else { unused };
+    let remedy = match candidates[..] {
+        [actual] if !is_served && !may_be_internal => retarget(replicas, port, actual),
+        _ => None,
+    };
+    (format!("they listen on {open}"), remedy.unwrap_or_else(|| Remedy::new(advice, REPLACES_TASKS)))
+}
+
+fn explain_address(task: &Observed<'_>, port: u16) -> (String, Remedy) {
+    let addresses = name_some(task.unreachable().map(ToString::to_string));
+    (
+        format!("they listen on {addresses}, which clients cannot reach"),
+        Remedy::new(format!("make the program listen on 0.0.0.0:{port}"), REPLACES_TASKS),
+    )
+}
+
+/// Returns the update that leads clients to another port, unless it would drop options such as a host address.
+fn retarget(replicas: &Replicas<'_>, from: u16, to: u16) -> Option<Remedy> {
+    let spec = &replicas.service.spec;
+    let has_options =
+        spec.labels.iter().any(|(name, _)| label::split_port(name).is_some_and(|(port, _)| port == from));
+    let is_routed = contains(&routed_ports(spec), from);
+    if has_options
+        || spec.labels.extensions().traffic.balanced_ports.contains(&from)
+        || is_routed && spec.endpoint.route_format != Some(LabelFormat::Drover)
+    {
+        return None;
+    }
+    let mut flags = Vec::new();
+    for port in published(spec).filter(|port| port.target == from) {
+        let published =
+            if port.published == 0 { String::new() } else { format!("published={},", port.published) };
+        let mode = if port.mode == PublishMode::Host { ",mode=host" } else { "" };
+        flags.extend([
+            ("--publish-rm", from.to_string()),
+            ("--publish-add", format!("{published}target={to}{mode}")),
+        ]);
+    }
+    let replaces_tasks = if flags.is_empty() { String::new() } else { format!("; {REPLACES_TASKS}") };
+    for (urls, _) in spec
+        .labels
+        .iter()
+        .filter(|(name, _)| is_routed && matches!(label::split_route(name), Some((_, None))))
+    {
+        let name = format!("{urls}.{}", label::ROUTE_PORT.option());
+        if changes_only(spec, &name, from, to) {
+            flags.push(("--label-add", format!("{name}={to}")));
+        }
+    }
+    let flags: Vec<&str> = flags.iter().flat_map(|(flag, value)| [flag, value.as_str()]).collect();
+    let risk = format!("clients reach whatever the program serves on port {to}{replaces_tasks}");
+    (!flags.is_empty()).then(|| replicas.change(&format!("change the target port to {to}"), &risk, &flags))
+}
+
+/// Returns `true` if setting this label to the new port changes routes to the old port, and no others.
+fn changes_only(spec: &ServiceSpec, label: &str, from: u16, to: u16) -> bool {
+    let mut labels = spec.labels.to_map();
+    labels.insert(label.to_owned(), to.to_string());
+    let (before, after) = (spec.routes(), ServiceSpec { labels: labels.into(), ..spec.clone() }.routes());
+    let changed = before.iter().zip(after.iter()).filter(|(old, new)| old.port != new.port);
+    changed.map(|(old, _)| old.port).collect::<BTreeSet<_>>() == BTreeSet::from([from])
+}
+
+/// Returns the settings that lead clients to a port.
+fn sources(spec: &ServiceSpec, port: u16) -> impl Iterator<Item = String> {
+    let sources = [
+        (published(spec).any(|it| it.target == port), "a published port"),
+        (contains(&routed_ports(spec), port), "a route"),
+        (spec.labels.extensions().traffic.balanced_ports.contains(&port), "--balance-requests"),
+    ];
+    sources
+        .into_iter()
+        .filter(|(applies, _)| *applies)
+        .map(move |(_, source)| format!("{source} leads to port {port}"))
+}
+
+/// Returns the TCP ports to which clients are led.
+pub(crate) fn target_ports(spec: &ServiceSpec) -> BTreeSet<u16> {
+    let balanced = spec.labels.extensions().traffic.balanced_ports.iter().copied();
+    published(spec).map(|port| port.target).chain(routed_ports(spec).iter()).chain(balanced).collect()
+}
+
+fn published(spec: &ServiceSpec) -> impl Iterator<Item = &PortSpec> {
+    spec.endpoint.ports.iter().filter(|port| port.protocol == Protocol::Tcp)
+}
+
+/// Returns the ports of routes. The proxy answers redirects itself.
+fn routed_ports(spec: &ServiceSpec) -> PortSet {
+    spec.routes().iter().filter(|route| !route.is_redirect()).map(|route| route.port).collect()
+}
+
+fn contains(ports: &PortSet, port: u16) -> bool {
+    ports.iter().any(|other| other == port)
+}

@@ -1,0 +1,151 @@
+//! Replicas that fail again and again, or that have ended for good.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::explanation::FailureCause;
+use model::{Restarts, Task, TaskState, Timestamp};
+use problem::node_report::Reports;
+use problem::{Detected, Remedy};
+
+use crate::service_problems::failure::{Failure, kind_of};
+use crate::service_problems::kind;
+use crate::service_problems::replicas::{REPLACES_TASKS, Replicas, is_refused};
+
+/// The time that a replica has to return after a single exit. The default restart delay is 5 s.
+const SINGLE_EXIT_DELAY: Duration = Duration::from_secs(10);
+/// The least uptime that ends a crash loop. A task also has to run twice as long as its predecessor.
+const RECOVERY_UPTIME_MIN: Duration = Duration::from_secs(30);
+/// The uptime or restart delay from which a program that exits with 0 counts as periodic work.
+const PERIOD_MIN: Duration = Duration::from_secs(10);
+
+/// A slot with a problem.
+struct FailingSlot<'a> {
+    current: &'a Task,
+    /// The task that has failed last; absent if its node was lost, or if the history does not have it.
+    failed: Option<&'a Task>,
+}
+
+/// Returns one problem for each kind of cause.
+pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+    let mut by_kind: BTreeMap<&str, Vec<FailingSlot<'_>>> = BTreeMap::new();
+    for (kind, slot) in replicas.slots().filter_map(|slot| inspect(replicas, slot, now)) {
+        let kind = if replicas.service.spec.mode.is_job() { kind::JOB_FAILED } else { kind };
+        by_kind.entry(kind).or_default().push(slot);
+    }
+    by_kind.iter().map(|(kind, slots)| problem(replicas, reports, kind, slots)).collect()
+}
+
+/// Returns the replicas that have none of these problems.
+pub(crate) fn without_failing_slots<'a>(replicas: &Replicas<'a>, now: Timestamp) -> Replicas<'a> {
+    let slots = replicas.slots().filter(|slot| inspect(replicas, slot, now).is_none());
+    Replicas { tasks: slots.flatten().copied().collect(), ..*replicas }
+}
+
+fn inspect<'a>(
+    replicas: &Replicas<'_>,
+    tasks: &[&'a Task],
+    now: Timestamp,
+) -> Option<(&'static str, FailingSlot<'a>)> {
+    let current = tasks[0];
+    let has_ended = |task: &&Task| task.status.state.is_unrequested_end();
+    let is_complete = |task: &&Task| task.status.state == TaskState::Complete;
+    if replicas.service.spec.mode.is_job() && tasks.iter().any(is_complete) {
+        return None;
+    }
+    if current.desired_state.is_stop() {
+        let slot = FailingSlot { current, failed: Some(current).filter(has_ended) };
+        // The nodes of a global service get a new task regardless of the restart policy, unless the last one has failed.
+        let is_final = slot.failed.is_some() || replicas.service.spec.mode.has_slots();
+        return (is_final && !replicas.has_finished(current)).then_some((kind::NOT_RESTARTED, slot));
+    }
+    if is_refused(current) || current.restarts.consecutive == 0 && !has_ended(&current) {
+        return None;
+    }
+    let failed =
+        tasks.iter().copied().filter(has_ended).find(|task| task.spec_version == current.spec_version);
+    let kind = failed.map_or(kind::CRASH_LOOP, |task| kind_of(FailureCause::of(task)));
+    let slot = FailingSlot { current, failed };
+    let is_harmless =
+        failed.is_some_and(|task| is_periodic(replicas, task)) || has_recovered(&slot, kind, now);
+    (!is_harmless).then_some((kind, slot))
+}
+
+/// Returns `true` if a task has ended as part of periodic work, for which services use the restart delay.
+pub(crate) fn is_periodic(replicas: &Replicas<'_>, task: &Task) -> bool {
+    let delay = replicas.service.spec.task.restart.as_ref().and_then(|policy| policy.delay);
+    replicas.has_finished(task) && task.final_uptime().max(delay.unwrap_or_default()) >= PERIOD_MIN
+}
+
+fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: &str, now: Timestamp) -> bool {
+    let may_recur = match kind {
+        kind::IMAGE_UNAVAILABLE | kind::START_FAILED => false,
+        kind::OUT_OF_MEMORY => true,
+        _ => current.restarts.consecutive > 1,
+    };
+    let last_uptime = failed.map_or(Duration::ZERO, Task::final_uptime);
+    let required = last_uptime.saturating_mul(2).clamp(RECOVERY_UPTIME_MIN, Restarts::STABLE_UPTIME);
+    // The time of the status is that of the node, whose clock may differ.
+    current.status.state == TaskState::Running
+        && (!may_recur || now.duration_since(current.meta.updated_at) >= required)
+}
+
+fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[FailingSlot<'_>]) -> Detected {
+    let tasks: Vec<&Task> = slots.iter().map(|slot| slot.current).collect();
+    let last = slots.iter().filter_map(|slot| slot.failed).max_by_key(|task| task.status.at);
+    let failure = last.map(|task| Failure::new(replicas, task));
+    let is_final = tasks.iter().all(|task| task.desired_state.is_stop());
+    let (cause, remedy) = match (&failure, is_final) {
+        (Some(failure), false) => (failure.describe(), failure.remedy(reports)),
+        (Some(failure), true) => (
+            format!("{}, and it is not restarted", failure.describe()),
+            fix_and_start_again(replicas, failure.remedy(reports)),
+        ),
+        (None, true) => (
+            "a task was stopped or lost with its node, and it is not restarted".to_owned(),
+            start_again(replicas, "start it again"),
+        ),
+        (None, false) => (
+            "its tasks end again and again".to_owned(),
+            Remedy::new(FailureCause::Exit.advice(replicas.name(), "its node"), REPLACES_TASKS),
+        ),
+    };
+    let restarts: u64 = tasks.iter().map(|task| u64::from(task.restarts.total)).sum();
+    let is_single_exit = matches!(kind, kind::CRASH_LOOP | kind::JOB_FAILED)
+        && !is_final
+        && tasks.iter().all(|task| task.restarts.consecutive <= 1);
+    let problem = replicas
+        .problem(kind, replicas.severity(&tasks), cause, remedy)
+        .evidence([replicas.affected(&tasks), format!("restarts: {restarts}")])
+        .delay(if is_single_exit { SINGLE_EXIT_DELAY } else { Duration::ZERO });
+    match failure {
+        Some(failure) => failure.add_evidence(problem, reports),
+        None => problem,
+    }
+}
+
+/// Extends the remedy for a cause to a task that is not restarted.
+fn fix_and_start_again(replicas: &Replicas<'_>, fix: Remedy) -> Remedy {
+    let text = format!("{}. An update starts it again; after another fix, force one", fix.text);
+    let start = start_again(replicas, &text);
+    if fix.command.is_empty() {
+        return start;
+    }
+    // A command for managers is an update itself.
+    let text = if fix.node.is_empty() {
+        fix.text
+    } else {
+        format!("{}; then run `{}` on a manager", fix.text, start.command)
+    };
+    Remedy { text, risk: format!("{}; {}", fix.risk, start.risk), ..fix }
+}
+
+fn start_again(replicas: &Replicas<'_>, text: &str) -> Remedy {
+    let risk = match replicas.service.spec.mode.is_job() {
+        true => "the whole job runs again, including the tasks that have completed",
+        false => {
+            "replaces all tasks of the service, including those that run; they keep only the files in named volumes and bind mounts"
+        }
+    };
+    Remedy::new(text, risk).command(replicas.command("update", &["--force"]))
+}

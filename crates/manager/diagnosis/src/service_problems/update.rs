@@ -1,0 +1,96 @@
+//! Updates and first starts that do not continue by themselves.
+
+use std::time::Duration;
+
+use model::{BlockReason, Blocker, Service, Task, Timestamp, UpdateState};
+use problem::node_report::Reports;
+use problem::{Detected, Remedy, Severity};
+
+use crate::service_problems::failure::Failure;
+use crate::service_problems::kind;
+use crate::service_problems::replicas::{REPLACES_TASKS, Replicas};
+
+/// The time in which the deployment of a stack creates or updates a dependency.
+const DEPENDENCY_DELAY: Duration = Duration::from_secs(8);
+
+/// Returns the problem of a paused update or rollback, which includes the failure that has paused it.
+pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
+    let service = replicas.service;
+    let status = service.update_status.as_ref().filter(|status| status.state.is_paused())?;
+    let updated = || replicas.tasks.iter().copied().filter(|task| task.spec_version == service.spec_version);
+    let last =
+        updated().filter(|task| task.status.state.is_unrequested_end()).max_by_key(|task| task.status.at);
+    let failure = last.map(|task| Failure::new(replicas, task));
+    let awaited = updated().find(|task| task.is_live() && task.is_awaiting_ports()).map(Task::awaited_ports);
+    let (reason, advice) = match (&failure, awaited) {
+        (Some(failure), _) => (failure.describe(), failure.remedy(reports).text),
+        (None, Some(ports)) => {
+            (format!("a new task does not listen on {ports}"), format!("make the program listen on {ports}"))
+        }
+        (None, None) => (status.message.clone(), "fix the cause".to_owned()),
+    };
+    let is_update = status.state == UpdateState::Paused;
+    let remedy = match is_update && may_rollback_help(service) {
+        true => Remedy::new(
+            format!("roll back, or {advice}"),
+            "the previous version runs on the data that the new one has written",
+        )
+        .command(replicas.command("rollback", &[])),
+        false => Remedy::new(
+            format!(
+                "{advice}; `drover service update {0}` continues, and `drover service history {0}` lists earlier versions",
+                replicas.name()
+            ),
+            REPLACES_TASKS,
+        ),
+    };
+    let cause = format!("its {} is paused: {reason}", if is_update { "update" } else { "rollback" });
+    let restarted: Vec<_> =
+        replicas.slots().map(|slot| slot[0]).filter(|task| task.restarts.consecutive > 0).collect();
+    let restarts: u64 = restarted.iter().map(|task| u64::from(task.restarts.total)).sum();
+    let is_stopped = service.spec.replicas() == Some(0);
+    let severity = if is_stopped { Severity::Warning } else { replicas.severity(&restarted) };
+    let problem = replicas
+        .problem(kind::UPDATE_PAUSED, severity, cause, remedy)
+        .evidence([format!("restarts: {restarts}")]);
+    Some(match failure {
+        Some(failure) => failure.add_evidence(problem, reports),
+        None => problem,
+    })
+}
+
+/// Returns `true` if a rollback restores a different spec that may have worked.
+fn may_rollback_help(service: &Service) -> bool {
+    let Some((previous, _)) = service.previous.as_deref() else { return false };
+    let mut forced = previous.clone();
+    forced.task.force_update = service.spec.task.force_update;
+    // With a fallback, the previous version has not completed its update either.
+    forced != service.spec && service.fallback.is_none() && service.pending.is_none()
+}
+
+/// Returns the problem of a service that waits for a dependency which has failed or does not exist.
+pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
+    let service = replicas.service;
+    let (subject, mut blockers) = match &service.pending {
+        Some(pending) => ("its update", pending.blockers.clone()),
+        None if service.is_awaiting_dependencies => {
+            ("it", orchestrator::start_blockers(replicas.view, service, now))
+        }
+        None => return None,
+    };
+    blockers.retain(|blocker| blocker.reason.is_failure());
+    let Blocker { service: dependency, reason } = blockers.first()?;
+    let text = match *reason == BlockReason::Missing {
+        true => format!("deploy {dependency}, or remove it from the dependencies"),
+        false => {
+            format!("fix {dependency}, which `drover service why {dependency}` explains, and deploy again")
+        }
+    };
+    let remedy = Remedy::new(text, format!("{subject} then starts by itself"));
+    let cause = format!("{subject} {}", Blocker::describe(&blockers));
+    Some(
+        replicas
+            .problem(kind::DEPENDENCY_BLOCKED, replicas.severity(&[]), cause, remedy)
+            .delay(DEPENDENCY_DELAY),
+    )
+}

@@ -1,0 +1,14 @@
+//! Notifications of problems to the webhook of the cluster.
+//!
+//! [`Notifier`] is a controller of each manager. It decides with an outbox, which records what the receiver has been told,
+//! and sends through a [`Transport`].
+//!
+//! The rest of this crate detects the problems, keeps the outbox, and copies it to the other managers.
+
+mod message;
+mod notifier;
+mod retry;
+mod transport;
+
+pub use notifier::Notifier;
+pub use transport::{DeliveryError, HttpTransport, Transport};

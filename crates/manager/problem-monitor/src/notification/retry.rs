@@ -1,0 +1,73 @@
+//! Backoff after failed deliveries, and the problem that reports them. Pure.
+
+use std::time::Duration;
+
+use problem::{Detected, Object, Remedy, Severity};
+use tokio::time::Instant;
+
+use crate::notification::DeliveryError;
+
+pub(crate) const WEBHOOK_FAILING: &str = "webhook-failing";
+/// The failures in a row that are a problem.
+const FAILURES_MIN: u32 = 3;
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+
+/// The failures at a URL since its last success. A cluster has one sender, which needs no jitter.
+pub(crate) struct Retry {
+    pub url: String,
+    pub due_at: Instant,
+    failures: u32,
+    error: DeliveryError,
+}
+
+impl Retry {
+    pub fn after(previous: Option<Self>, url: &str, error: DeliveryError, now: Instant) -> Self {
+        let earlier = previous.map_or(0, |previous| previous.failures);
+        let requested = match &error {
+            DeliveryError::Refused { retry_after, .. } => {
+                retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
+            }
+            DeliveryError::Request(_) => Duration::ZERO,
+        };
+        let backoff = Duration::from_secs(2_u64.saturating_pow(earlier)).min(BACKOFF_MAX);
+        Self { url: url.to_owned(), due_at: now + backoff.max(requested), failures: earlier + 1, error }
+    }
+
+    pub fn problem(&self) -> Option<Detected> {
+        let cause = format!("notifications do not reach the webhook: {}", self.error);
+        let remedy = Remedy::new(
+            "repair the receiver, or set its URL with `drover swarm update --webhook-url`",
+            "the receiver gets the notifications that have waited",
+        );
+        (self.failures >= FAILURES_MIN)
+            .then(|| Detected::new(WEBHOOK_FAILING, Severity::Warning, Object::cluster(), cause, remedy))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_grow_and_follow_the_receiver_within_limits() {
+        let (now, mut previous) = (Instant::now(), None);
+        for (requested, pause, is_problem) in [
+            (0, 1, false),
+            (9, 9, false),
+            (0, 4, true),
+            (u64::MAX, 600, true),
+            (0, 16, true),
+            (0, 32, true),
+            (0, 60, true),
+        ] {
+            let status = reqwest::StatusCode::TOO_MANY_REQUESTS;
+            let error = DeliveryError::Refused { status, retry_after: Some(Duration::from_secs(requested)) };
+
+            let retry = Retry::after(previous, "http://a.test", error, now);
+
+            assert_eq!(((retry.due_at - now).as_secs(), retry.problem().is_some()), (pause, is_problem));
+            previous = Some(retry);
+        }
+    }
+}
