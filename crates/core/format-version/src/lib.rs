@@ -23,8 +23,10 @@ impl FormatVersion {
     pub const V3: Self = Self(3);
     /// Adds the bindings of volumes, and fencing.
     pub const V4: Self = Self(4);
+    /// Adds the active format of the cluster.
+    pub const V5: Self = Self(5);
     /// The newest version that this binary supports.
-    pub const CURRENT: Self = Self::V4;
+    pub const CURRENT: Self = Self::V5;
 
     /// Returns the version with this number. Zero, the value of an absent field, is the first version.
     pub fn new(number: u32) -> Self {
@@ -32,7 +34,7 @@ impl FormatVersion {
     }
 
     /// Returns the number of the version.
-    pub fn number(self) -> u32 {
+    pub const fn number(self) -> u32 {
         self.0
     }
 

@@ -20,7 +20,8 @@ fn listed_members() -> BTreeMap<&'static str, BTreeSet<String>> {
         };
         for member in members.split_whitespace() {
             let (member, decision) = member.split_once('=').unwrap_or((member, "2"));
-            let is_version = decision.parse().is_ok_and(|number| FormatVersion::new(number).check().is_ok());
+            let version = decision.strip_suffix(",optional").unwrap_or(decision);
+            let is_version = version.parse().is_ok_and(|number| FormatVersion::new(number).check().is_ok());
             assert!(is_version || decision == "optional", "{member}={decision}: no such format version");
             files.get_mut(file).unwrap().insert(format!("{}.{member}", name.trim()));
         }
