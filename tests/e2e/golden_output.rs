@@ -1,43 +1,63 @@
 //! The output of both clients, compared with the transcripts in `tests/golden`.
 
+use std::path::Path;
+
 use crate::support::{Client, Lab, PYTHON, tests_dir};
 
-fn check(transcript: &str, workers: u8) {
-    let dir = tests_dir().join("golden");
-    // An update records the output of the first.
-    for program in ["drover", "docker"] {
-        // Names of labs are short.
-        let lab = Lab::start(&format!("golden-{transcript:.8}"), 1, workers);
-        Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
-        let (runner, file) = (dir.join("run.py"), dir.join(format!("{transcript}.txt")));
+/// The transcripts of a release.
+pub struct Transcripts<'a> {
+    /// The start of the names of their labs.
+    pub lab_prefix: &'a str,
+    /// The directory `tests` of the release.
+    pub tests_dir: &'a Path,
+}
 
-        let output = lab.run("m1", &[PYTHON, runner.to_str().unwrap(), program, file.to_str().unwrap()]);
+impl Transcripts<'_> {
+    /// Runs a transcript in a new lab. `environment` has arguments of `env`.
+    pub fn check(&self, transcript: &str, program: &str, environment: &[&str]) {
+        let workers = u8::from(transcript == "swarm");
+        // Names of labs are short.
+        let lab = Lab::start(&format!("{}-{transcript:.8}", self.lab_prefix), 1, workers);
+        Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+        let dir = self.tests_dir.join("golden");
+        let (runner, file) = (dir.join("run.py"), dir.join(format!("{transcript}.txt")));
+        let command = [PYTHON, runner.to_str().unwrap(), program, file.to_str().unwrap()];
+
+        let output = lab.run("m1", &[&["env"], environment, &command].concat());
 
         output.success();
     }
 }
 
+fn check(transcript: &str) {
+    let transcripts = Transcripts { lab_prefix: "golden", tests_dir: &tests_dir() };
+    // An update records the output of the first.
+    for program in ["drover", "docker"] {
+        transcripts.check(transcript, program, &[]);
+    }
+}
+
 #[test]
 fn commands_on_containers() {
-    check("containers", 0);
+    check("containers");
 }
 
 #[test]
 fn commands_on_images() {
-    check("images", 0);
+    check("images");
 }
 
 #[test]
 fn commands_on_networks_and_volumes() {
-    check("networks-volumes", 0);
+    check("networks-volumes");
 }
 
 #[test]
 fn commands_on_services_and_stacks() {
-    check("services", 0);
+    check("services");
 }
 
 #[test]
 fn commands_on_nodes_secrets_and_the_cluster() {
-    check("swarm", 1);
+    check("swarm");
 }

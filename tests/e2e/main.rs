@@ -64,6 +64,7 @@ mod partition;
 mod pending_tasks;
 mod port_conflicts;
 mod postgres_faults;
+mod previous_release;
 mod problems;
 mod published_ports;
 mod published_udp;

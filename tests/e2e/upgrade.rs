@@ -269,7 +269,7 @@ fn is_same(a: &Path, b: &Path) -> bool {
 }
 
 /// Returns the hosts whose daemon executes a copy of a file.
-fn hosts_running<'a>(lab: &'a Lab, file: &Path) -> Vec<&'a str> {
+pub fn hosts_running<'a>(lab: &'a Lab, file: &Path) -> Vec<&'a str> {
     let is_running = |pid: i32| is_same(Path::new(&format!("/proc/{pid}/exe")), file);
     lab.hosts().into_iter().filter(|host| lab.daemon_pid(host).is_some_and(is_running)).collect()
 }
