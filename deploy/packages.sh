@@ -10,7 +10,7 @@ readonly SET=${1:?name a set of deploy/packages.txt}
 DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/programs/$SET")
 readonly DIR ROOT=$DIR/root ARCHIVES=$DIR/archives
 readonly SERVICE_FILES='^\./((usr/)?lib/systemd/system|etc/(systemd/system|init\.d|cron\.[a-z]+))/.*[^/]$'
-export PATH=$PATH:/usr/sbin:/sbin DEBIAN_FRONTEND=noninteractive
+export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C DEBIAN_FRONTEND=noninteractive
 
 fail() { echo "error: $*" >&2 && exit 1; }
 
@@ -35,7 +35,7 @@ available() {
     local alternatives package
     for alternatives; do
         for package in ${alternatives//|/ }; do
-            [[ $alternatives == *"|"* && $(LC_ALL=C apt-cache policy "$package") != *Candidate:\ [0-9]* ]] || break
+            [[ $alternatives == *"|"* && $(apt-cache policy "$package") != *Candidate:\ [0-9]* ]] || break
         done
         echo "$package"
     done
@@ -97,6 +97,9 @@ link_program() {
     libraries=${libraries%:}
     case $name in
     rsyslogd) before=(env RSYSLOG_MODDIR="$(echo "$ROOT"/usr/lib/*/rsyslog)/") ;;
+    # It takes its functions from ../share if there also is ../etc.
+    fish) ln -s ../etc "$ROOT/usr/etc" ;;
+    qemu-system-*) for helper in {"$ROOT",}/usr/share/{qemu,seabios}; do after+=(-L "$helper"); done ;;
     skopeo) after=(--policy "$ROOT/etc/containers/policy.json") ;;
     sshd)
         # It needs a user of its own, which only its mount namespace has.
@@ -119,14 +122,20 @@ link_program() {
 
 request() { echo "$DIR ${to_unpack[*]} ${to_link[*]}" && cksum deploy/packages.sh; }
 
-# The programs also use libraries of the machine, so that they are unpacked again when a package has changed or is gone.
-is_unpacked() {
-    [ -f "$DIR/request" ] && [ "$(request)" = "$(<"$DIR/request")" ] && [ -z "$(installed_packages | comm -13 - "$DIR/installed")" ]
+is_unpacked() { [ -f "$DIR/request" ] && [ "$(request)" = "$(<"$DIR/request")" ]; }
+
+# Unpacked programs also use libraries of the machine, and may not run after a package has changed or is gone. All sets
+# are on the PATH, so that none of them may stay then.
+remove_outdated_sets() {
+    local list
+    for list in "${DIR%/*}"/*/installed; do
+        [ -z "$(installed_packages | comm -13 - "$list")" ] || rm -rf "${list%/*}"
+    done
 }
 
 unpack_packages() {
     local archive program
-    echo "unpacking ${to_unpack[*]##*|} into $DIR"
+    echo "unpacking ${to_unpack[*]} into $DIR"
     # apt may plan to remove conflicting packages, such as Docker's own, but only downloads.
     download --reinstall "${to_unpack[@]}"
     rm -rf "$DIR/request" "$ROOT" "${DIR:?}/bin"
@@ -155,11 +164,13 @@ while read -r package method sets programs; do
     esac
 done <deploy/packages.txt
 $is_known || fail "deploy/packages.txt has no set $SET"
+[ -n "${to_unpack[*]}" ] || rm -rf "$DIR"
 [ -n "${to_install[*]}${to_unpack[*]}" ] || exit 0
 type -P apt-get >/dev/null || fail "there is no apt-get to provide these packages: ${to_install[*]} ${to_unpack[*]}"
 
-mkdir -p "$DIR"
-exec {lock}<"$DIR"
+mkdir -p "${DIR%/*}"
+exec {lock}<"${DIR%/*}"
 flock "$lock"
 [ -z "${to_install[*]}" ] || install_packages "${to_install[@]}"
+remove_outdated_sets
 [ -z "${to_unpack[*]}" ] || is_unpacked || unpack_packages
