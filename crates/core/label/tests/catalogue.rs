@@ -38,8 +38,9 @@ fn reference_page_is_up_to_date() {
     let page = std::fs::read_to_string(&path).unwrap();
     let (introduction, tables) = page.split_once(MARKER).unwrap();
 
-    let sections = CATALOGUE.chunk_by(|one, other| heading(one) == heading(other));
-    let expected: String = sections.map(section).collect();
+    let mut seen = BTreeSet::new();
+    let headings = CATALOGUE.iter().map(heading).filter(|heading| seen.insert(*heading));
+    let expected: String = headings.map(section).collect();
 
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(path, format!("{introduction}{MARKER}{expected}")).unwrap();
@@ -60,10 +61,10 @@ fn heading(label: &Label) -> &'static str {
     }
 }
 
-fn section(labels: &[Label]) -> String {
+fn section(title: &str) -> String {
     let header = "| Label, with an example | Type | Meaning | Flag | Compose key | A change | Format |";
-    let rows: String = labels.iter().map(row).collect();
-    format!("\n## {}\n\n{header}\n|{}\n{rows}", heading(&labels[0]), "---|".repeat(7))
+    let rows: String = CATALOGUE.iter().filter(|label| heading(label) == title).map(row).collect();
+    format!("\n## {title}\n\n{header}\n|{}\n{rows}", "---|".repeat(7))
 }
 
 fn row(label: &Label) -> String {
