@@ -69,7 +69,13 @@ const POOL_KEYS: &[Key] = &[
 pub(super) static VOLUME: Table = table(VOLUME_KEYS);
 const VOLUME_KEYS: &[Key] = &[
     supported("name", ValueSyntax::Scalar, "shop-site", "the exact name, without the prefix of the stack"),
-    supported("external", ValueSyntax::Mapping(&EXTERNAL_OBJECT), "true", EXTERNAL),
+    supported(
+        "external",
+        ValueSyntax::Mapping(&EXTERNAL_OBJECT),
+        "true",
+        "uses the volume of this name, which does not belong to the stack. If no node has it, \
+         [an empty one is created](limitations.md#data)",
+    ),
     supported("driver", ValueSyntax::Scalar, "local", "the driver"),
     supported("driver_opts", ValueSyntax::KeyValues, "{type: nfs}", "options of the driver"),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels"),
