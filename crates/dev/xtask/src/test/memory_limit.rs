@@ -1,4 +1,4 @@
-//! The memory limit of the tests that `docs/reference/limits.md` names.
+//! The memory limit of the tests that `docs/dev/limits.md` names.
 //!
 //! Other tests have none, because some of them start browsers and databases.
 
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-const PAGE: &str = "docs/reference/limits.md";
+const PAGE: &str = "docs/dev/limits.md";
 /// Leaves room for the tests that reserve 2 GiB, for a window of zstd or a backup, beside the others of their program.
 const MEMORY_BYTES_MAX: u64 = 4 << 30;
 

@@ -1,4 +1,4 @@
-//! Checks the rows of `docs/dev/guarantees.md` against the tests that they name.
+//! Checks the tables of guarantees and of limits against the tests that they name.
 
 use std::path::Path;
 
@@ -8,59 +8,99 @@ use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "guarantees",
-    description: "each row of docs/dev/guarantees.md has conditions and a test, and what it names exists, so that no \
-                  guarantee outlives its test; write `PATH::FUNCTION` or `mutant::NAME`",
+    description: "each guarantee has conditions and a test, each limit has a test, and what they name exists, so that \
+                  no promise outlives its test; write `PATH::FUNCTION` or `mutant::NAME`",
     check,
 };
 
+/// The complete table.
 pub const PAGE: &str = "docs/dev/guarantees.md";
+/// The main guarantees, for users.
+const MAIN_PAGE: &str = "docs/guarantees.md";
+const LIMITS_PAGE: &str = "docs/reference/limits.md";
+/// The tests of the rows of [`LIMITS_PAGE`], in the same order.
+const LIMIT_TESTS_PAGE: &str = "docs/dev/limits.md";
 /// The directories whose functions outside of tests are invariants.
 const INVARIANT_DIRECTORIES: &[&str] = &["simulation", "testkit"];
 const MUTANT_PREFIX: &str = "mutant::";
 
+/// A row of a table, other than its header.
+struct Row {
+    page: &'static str,
+    line: usize,
+    cells: Vec<String>,
+}
+
+impl Row {
+    fn violation(&self, message: String) -> Violation {
+        Violation { file: self.page.into(), line: self.line, message }
+    }
+}
+
 fn check(repository: &Repository) -> Vec<Violation> {
-    let page = Path::new(PAGE);
-    let Some(text) = text_of(repository, page) else {
-        return vec![Violation::of_file(page, "the page is missing".to_owned())];
-    };
-    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    // The other pages are linked, so the rule `links` reports it if they are missing.
+    if text_of(repository, Path::new(PAGE)).is_none() {
+        return vec![Violation::of_file(Path::new(PAGE), "the page is missing".to_owned())];
+    }
     let mut violations = Vec::new();
+    for row in [PAGE, MAIN_PAGE].into_iter().flat_map(|page| rows(repository, page)) {
+        violations.extend(check_guarantee(repository, &row).into_iter().map(|text| row.violation(text)));
+    }
+    let limit_tests = rows(repository, LIMIT_TESTS_PAGE);
+    for row in &limit_tests {
+        let tests = row.cells.get(1).map_or("", String::as_str);
+        violations.extend(check_tests(repository, tests).into_iter().map(|text| row.violation(text)));
+    }
+    violations.extend(first_unpaired(&rows(repository, LIMITS_PAGE), &limit_tests));
+    violations
+}
+
+fn rows(repository: &Repository, page: &'static str) -> Vec<Row> {
+    let text = text_of(repository, Path::new(page)).unwrap_or_default();
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    let mut rows = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         let is_header = lines.get(index + 1).is_some_and(|next| is_separator(next));
-        if line.starts_with('|') && !is_header && !is_separator(line) {
-            let violation = |message| Violation { file: page.to_owned(), line: index + 1, message };
-            violations.extend(check_row(repository, line).into_iter().map(violation));
+        if let Some(cells) = line.strip_prefix('|').filter(|_| !is_header && !is_separator(line)) {
+            let cells =
+                cells.replace("\\|", "").split_terminator('|').map(|cell| cell.trim().into()).collect();
+            rows.push(Row { page, line: index + 1, cells });
         }
     }
-    violations
+    rows
 }
 
 fn is_separator(line: &str) -> bool {
     line.starts_with("|-") && line.chars().all(|c| "|-".contains(c))
 }
 
-fn check_row(repository: &Repository, line: &str) -> Vec<String> {
-    let line = line.replace("\\|", "");
-    let cells: Vec<&str> = line.split('|').collect();
-    let ["", guarantee, conditions, tests, ""] = cells[..] else {
+fn check_guarantee(repository: &Repository, row: &Row) -> Vec<String> {
+    let [guarantee, conditions, tests] = &row.cells[..] else {
         return vec!["the row needs three cells: guarantee, conditions and tests".to_owned()];
     };
-    let citations: Vec<&str> = tests.split('`').skip(1).step_by(2).collect();
-    let is_blank = |cell: &str| !cell.contains(char::is_alphanumeric);
-    let missing_parts = [
-        (is_blank(guarantee), "the row has no guarantee"),
-        (is_blank(conditions), "the row has no conditions; write \"none\" if it always holds"),
-        (
-            citations.iter().all(|citation| citation.starts_with(MUTANT_PREFIX)),
-            "the row has no test or invariant",
-        ),
+    let parts = [
+        (guarantee, "the row has no guarantee"),
+        (conditions, "the row has no conditions; write \"none\" if it always holds"),
     ];
-    let missing_parts = missing_parts.into_iter().filter(|(is_missing, _)| *is_missing);
+    let blank_parts = parts.into_iter().filter(|(cell, _)| !cell.contains(char::is_alphanumeric));
+    blank_parts.map(|(_, message)| message.to_owned()).chain(check_tests(repository, tests)).collect()
+}
+
+fn check_tests(repository: &Repository, cell: &str) -> Vec<String> {
+    let citations: Vec<&str> = cell.split('`').skip(1).step_by(2).collect();
+    let has_no_test = citations.iter().all(|citation| citation.starts_with(MUTANT_PREFIX));
+    let missing = has_no_test.then(|| "the row has no test or invariant".to_owned());
     let unknown = citations.into_iter().filter(|citation| !exists(repository, citation));
-    missing_parts
-        .map(|(_, message)| message.to_owned())
-        .chain(unknown.map(|citation| format!("`{citation}` is no test, invariant or mutant")))
-        .collect()
+    let unknown = unknown.map(|citation| format!("`{citation}` is no test, invariant or mutant"));
+    missing.into_iter().chain(unknown).collect()
+}
+
+/// Reports where the limits and their tests stop having the same first cells. All later rows may be shifted.
+fn first_unpaired(limits: &[Row], tests: &[Row]) -> Option<Violation> {
+    let pairs = limits.iter().zip(tests);
+    let paired = pairs.take_while(|(limit, test)| limit.cells.first() == test.cells.first()).count();
+    let row = limits.get(paired).or(tests.get(paired))?;
+    Some(row.violation(format!("{LIMITS_PAGE} and {LIMIT_TESTS_PAGE} need the same rows in the same order")))
 }
 
 fn exists(repository: &Repository, citation: &str) -> bool {
@@ -118,7 +158,11 @@ mod tests {
     ];
 
     fn messages(page: &str) -> Vec<String> {
-        let files = FILES.iter().copied().chain([(PAGE, page)]);
+        messages_of(&[(PAGE, page)])
+    }
+
+    fn messages_of(pages: &[(&str, &str)]) -> Vec<String> {
+        let files = FILES.iter().chain(pages).copied();
         let repository = Repository::of(files.map(|(path, text)| (path.into(), text.to_owned())).collect());
         check(&repository).into_iter().map(|violation| violation.message).collect()
     }
@@ -165,6 +209,33 @@ mod tests {
 
             assert_eq!(found.len(), usize::from(expected.is_some()), "{page}: {found:?}");
             assert!(expected.is_none_or(|expected| found[0].contains(expected)), "{page}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn main_guarantees_are_checked_too() {
+        let found = messages_of(&[(PAGE, ""), (MAIN_PAGE, "| a | b | `tests/sdk/test_a.py::removed` |")]);
+
+        assert_eq!(found, ["`tests/sdk/test_a.py::removed` is no test, invariant or mutant"]);
+    }
+
+    #[test]
+    fn each_limit_has_a_test_that_exists() {
+        let limits = "| What | Limit |\n|---|---|\n| a | 1 |\n| b | 2 |";
+        for (tests, expected) in [
+            ("| a | TEST |\n| b | TEST |", None),
+            ("| a | TEST |", Some("the same rows")),
+            ("| b | TEST |\n| a | TEST |", Some("the same rows")),
+            ("| a | TEST |\n| b | TEST |\n| c | TEST |", Some("the same rows")),
+            ("| a | TEST |\n| b | |", Some("has no test")),
+            ("| a | TEST |\n| b | `tests/sdk/test_a.py::removed` |", Some("is no test")),
+        ] {
+            let page = tests.replace("TEST", "`tests/sdk/test_a.py::test_run`");
+
+            let found = messages_of(&[(PAGE, ""), (LIMITS_PAGE, limits), (LIMIT_TESTS_PAGE, &page)]);
+
+            assert_eq!(found.len(), usize::from(expected.is_some()), "{tests}: {found:?}");
+            assert!(expected.is_none_or(|expected| found[0].contains(expected)), "{tests}: {found:?}");
         }
     }
 
