@@ -1,5 +1,5 @@
 #!/bin/bash
-# Creates the disk, the kernel and the initrd of a Debian machine: disk.sh SUITE DIRECTORY
+# Creates the disk, the kernel, the initrd and Docker's programs of a Debian machine: disk.sh SUITE DIRECTORY
 # After each boot, the machine runs guest.sh of its second disk.
 set -euo pipefail
 
@@ -14,8 +14,24 @@ mkdir -p "$dir"
 mkdir -p "$dir/overlay/etc/initramfs-tools/conf.d" "$dir/overlay/usr/share/initramfs-tools/modules.d"
 printf 'MODULES=list\nCOMPRESS=gzip\n' >"$dir/overlay/etc/initramfs-tools/conf.d/vm"
 printf '%s\n' virtio_pci virtio_blk ext4 >"$dir/overlay/usr/share/initramfs-tools/modules.d/vm"
+docker_packages='docker.io containerd runc tini iptables'
+[ "$suite" = bookworm ] || docker_packages+=' docker-cli'
+mkdir "$dir/archives"
 mmdebstrap --quiet --variant=minbase --format=directory --include="$packages" \
-    --dpkgopt=force-unsafe-io --setup-hook="sync-in $dir/overlay /" "$suite" "$root"
+    --dpkgopt=force-unsafe-io --setup-hook="sync-in $dir/overlay /" \
+    --customize-hook="cd '$dir/archives' && APT_CONFIG=\$MMDEBSTRAP_APT_CONFIG apt-get -qq -o APT::Sandbox::User=root download $docker_packages" \
+    "$suite" "$root"
+
+# Docker is not installed, since most checks need a host without it. The programs are those of the machine's release,
+# whose libraries they use.
+for archive in "$dir"/archives/*.deb; do dpkg-deb --extract "$archive" "$dir/docker"; done
+mkdir -p "$dir/programs/dockerd"
+copy_program() { cp "$(find "$dir/docker" -type f -executable -name "$1" ! -path '*/etc/*' ! -path '*/share/*' -print -quit)" "$dir/programs/$2"; }
+copy_program docker docker
+copy_program tini-static dockerd/docker-init
+for program in iptables ip6tables; do copy_program xtables-nft-multi dockerd/$program; done
+for program in dockerd docker-proxy containerd containerd-shim-runc-v2 runc; do copy_program $program dockerd/; done
+cp -a "$dir"/docker/usr/lib/*/xtables "$dir/programs/dockerd/"
 
 echo vm >"$root/etc/hostname"
 printf '%s\n' '/dev/vda / ext4 defaults 0 0' '/dev/vdb /mnt ext4 ro 0 0' >"$root/etc/fstab"
@@ -41,5 +57,5 @@ chroot "$root" systemctl --quiet mask serial-getty@ttyS0.service getty-static.se
 mv "$root"/boot/vmlinuz-* "$dir/kernel"
 mv "$root"/boot/initrd.img-* "$dir/initrd"
 mke2fs -q -t ext4 -d "$root" "$dir/disk.new" 6G >/dev/null
-rm -rf --one-file-system "$root" "$dir/overlay"
+rm -rf --one-file-system "$root" "$dir"/{overlay,archives,docker}
 mv "$dir/disk.new" "$dir/disk"

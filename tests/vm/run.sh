@@ -6,6 +6,9 @@ set -euo pipefail
 readonly TIME_LIMIT=90m
 here=$(cd "$(dirname "$0")" && pwd)
 machine=$1/$2
+for program in busybox mke2fs mmdebstrap qemu-system-x86_64; do
+    command -v $program >/dev/null || { echo "error: the PATH lacks $program: run \`make packages-vm\`" >&2 && exit 1; }
+done
 if ! [ -e "$machine/disk" ] || ! cmp -s "$here/disk.sh" "$machine/disk.sh"; then
     echo "building the disk of Debian $2"
     "$here/disk.sh" "$2" "$machine"
@@ -19,14 +22,9 @@ cp "$here/guest.sh" "$here/assertions.sh" "$here/lab.sh" "$work/files/"
 cp "$3" "$work/files/drover.deb"
 cp "$4" "$work/files/drover.tar"
 cp "$5" "$work/files/busybox.tar"
-cp "$(command -v docker)" "$work/files/docker"
+cp -a "$machine"/programs/* "$work/files/"
 cp "$(command -v busybox)" "$work/files/busybox"
-# dockerd is not installed in the machine, since most checks need a host without it.
-mkdir "$work/files/dockerd"
-for program in dockerd docker-init docker-proxy containerd containerd-shim-runc-v2 runc iptables ip6tables; do
-    cp "$(command -v $program)" "$work/files/dockerd/"
-done
-cp -a /usr/lib/x86_64-linux-gnu/xtables "$here/../e2e/swarm_import/dockerd.sh" "$work/files/dockerd/"
+cp "$here/../e2e/swarm_import/dockerd.sh" "$work/files/dockerd/"
 shift 5
 [ $# -gt 0 ] || set -- "$here"/checks/*.sh
 # All other checks need the package.
