@@ -144,11 +144,12 @@ fn rsyslog_receives_all_formats_over_all_transports() {
 #[test]
 fn journald_as_the_default_driver_receives_the_logs_of_tasks() {
     let host = Host::start("journald");
-    // The mounts are those of the lab's host alone, and hide the journal of the machine.
+    // The mounts are those of the lab's host alone, and hide the journal of the machine, which may have no id.
     host.sh(r"for dir in /run/systemd /run/log; do mkdir -p $dir; mount -t tmpfs tmpfs $dir; done
         mkdir /run/systemd/journald.conf.d
         printf '[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\n' >/run/systemd/journald.conf.d/test.conf
-        echo 0123456789abcdef0123456789abcdef >machine-id; mount --bind machine-id /etc/machine-id");
+        mkdir /run/etc; cp /etc/hosts /run/etc; echo 0123456789abcdef0123456789abcdef >/run/etc/machine-id
+        mount -t overlay overlay -o lowerdir=/run/etc:/etc /etc");
     let _journald = host.collector("systemd-journald", "test -S /run/systemd/journal/socket");
     let config = json!({"log-driver": "journald", "log-opts": {"labels-regex": "service.name$", "tag": "swarm/{{.ID}}"}});
     fs::write(format!("{}/daemon.json", host.dir), config.to_string()).unwrap();
