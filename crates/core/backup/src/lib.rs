@@ -6,8 +6,6 @@
 //!
 //! It neither reads the state from a manager, nor starts a cluster from it.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod destination;
 mod directory;
 mod encryption;

@@ -8,8 +8,6 @@
 //! No library is used for the syntax: those that exist drop the text that clients show and `ONBUILD` stores, and the
 //! names of here-documents.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod budget;
 mod checks;
 mod credentials;

@@ -8,8 +8,6 @@
 //!
 //! It has no symbolic links, owners or times. Containers, images and volumes use `std::fs`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 pub mod atomic;
 mod real;
 #[cfg(any(test, feature = "simulation"))]

@@ -5,8 +5,6 @@
 //!
 //! The crate does not read the environment, and sends no requests itself.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod client_certificate;
 mod host;
 mod no_proxy;

@@ -18,8 +18,6 @@
 //! This crate never opens a plaintext connection, never keeps a list of the cluster's nodes, and never
 //! decides which role a node has.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod any_manager;
 mod base36;
 mod ca_server;

@@ -7,8 +7,6 @@
 //!
 //! It only parses, compares and formats: it never contacts a registry, and does not know which images exist.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod digest;
 mod reference;
 mod repository_name;

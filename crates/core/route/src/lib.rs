@@ -7,8 +7,6 @@
 //!
 //! It does no I/O, and matches no requests: that is done by the crate `router`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod closed;
 mod condition;
 mod error;

@@ -5,8 +5,6 @@
 //!
 //! It verifies no chain, which is the task of clients. The certificates of nodes are in the crate `identity`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 pub mod generate;
 mod summary;
 

@@ -7,8 +7,6 @@
 //! There is no LLB solver: clients ask for the frontend `dockerfile.v0`, which is the crate `builder`. Authorization is left
 //! to the Engine API; sessions, builds and copies of contexts are only visible to their [`Owner`].
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod cache;
 mod caller;
 mod classic;

@@ -8,8 +8,6 @@
 //!
 //! It reads no configuration, creates no components and handles no signals: the binary does that.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod api_config;
 pub mod audit_log;
 mod backend;

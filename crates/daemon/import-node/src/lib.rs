@@ -5,8 +5,6 @@
 //!
 //! The crate knows nothing of the cluster: `import-cli` decides what to transfer, and `control` binds volumes.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod disk_usage;
 mod dockerd;
 mod error;

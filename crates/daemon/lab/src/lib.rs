@@ -15,8 +15,6 @@
 //! It runs no external programs, and changes nothing that it did not create. On the machine's own network it adds one
 //! link per lab (`drlabN`), through which the hosts can be reached.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod cgroup;
 mod delay;
 mod egress;

@@ -6,8 +6,6 @@
 //! The leader decides which node is read (crate `content-tracker`); the transfers do not pass through it. Whoever reads
 //! content verifies its digest.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod exchange;
 mod provider;
 mod request;

@@ -8,8 +8,6 @@
 //! Each layer is unpacked only once, verified against its digests during the transfer, and shared by all images that
 //! contain it. The crate does not mount or run anything, and is independent of containers and the cluster.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod build_cache;
 mod byte_stream;
 mod cluster_tags;

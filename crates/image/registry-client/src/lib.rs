@@ -11,8 +11,6 @@
 //!
 //! The crate stores nothing on disk, and does not unpack layers.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod auth;
 mod certificates;
 mod challenge;

@@ -12,8 +12,6 @@
 //! whoever can connect may read, push and delete. The crate does not bind sockets, and runs nothing periodically;
 //! the caller does that with [`Registry::collect_garbage`].
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod audit;
 mod blob_links;
 mod blob_store;

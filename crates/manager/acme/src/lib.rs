@@ -5,8 +5,6 @@
 //!
 //! It serves no challenge itself, which is the task of the ingress proxy or of a DNS provider.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod account;
 mod challenge;
 mod connector;

@@ -7,8 +7,6 @@
 //! Measurements are only in the memory of the leader, so a new leader waits for the whole down delay again. The crate
 //! neither creates nor stops tasks: the orchestrator follows the number in the spec.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod average;
 mod controller;
 mod observation;

@@ -4,8 +4,6 @@
 //!
 //! The format of backups and the names of their files belong to the crate `backup`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod encryption;
 mod error;
 mod schedule;

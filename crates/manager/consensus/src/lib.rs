@@ -15,8 +15,6 @@
 //!
 //! This crate never interprets an entry, never talks to workers, and never decides what is proposed.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod batcher;
 mod cluster_state;
 mod codec;

@@ -7,8 +7,6 @@
 //! The index is only in memory: nodes report their content again to a new leader. Nodes transfer the content among
 //! themselves, and verify it by its digest.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod copies;
 mod disconnected;
 mod holders;

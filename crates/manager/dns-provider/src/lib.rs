@@ -6,8 +6,6 @@
 //!
 //! It knows nothing of orders, and repeats no failed request.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod cloudflare;
 mod config;
 mod error;

@@ -8,8 +8,6 @@
 //! It writes nothing to the log. Problems are thus also found on a full disk, change no version on which a user has based
 //! an update, and require no format version.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod controller;
 mod detectors;
 mod evaluation;

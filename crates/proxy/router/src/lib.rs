@@ -8,8 +8,6 @@
 //!
 //! It opens no sockets and moves no bodies: that is done by the crate `ingress`, for HTTP/1 and HTTP/2 alike.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod admitted_request;
 mod apr1;
 mod basic_auth;

@@ -10,8 +10,6 @@
 //!
 //! The syntax of Dockerfiles is that of the crate `dockerfile`. Repositories are fetched by the host's `git`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod base_image;
 mod build;
 mod build_args;

@@ -5,8 +5,6 @@
 //!
 //! The crate applies no other edits itself.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod hook;
 mod registry;
 mod specification;

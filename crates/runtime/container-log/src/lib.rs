@@ -6,8 +6,6 @@
 //!
 //! The crate runs in the shim's event loop, so it has no threads. The protocols of collectors are in `log-driver`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod compression;
 pub mod diagnostic;
 mod entry;

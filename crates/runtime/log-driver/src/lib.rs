@@ -6,8 +6,6 @@
 //!
 //! Log files are the subject of `container-log`.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod address;
 mod buffer;
 mod connection;
