@@ -4,8 +4,9 @@
 //! the kernel's where that has WireGuard, and otherwise a TUN link that `userspace-wireguard` serves. Both outlive the
 //! daemon. All calls block, and must be made on a thread in the host's network namespace.
 //!
-//! It never moves traffic into the tunnel, which `network` does, and never decides the [`Phase`].
+//! It never moves traffic into the tunnel, which [`crate::Transport`] does, and never decides the [`Phase`].
 
+mod controller;
 mod device;
 mod error;
 mod link;
@@ -13,11 +14,10 @@ mod peers;
 mod policies;
 mod settings;
 mod storage;
-mod tunnel;
 
+pub use controller::{Status, Tunnel};
 pub use device::Implementation;
 pub use error::Error;
 pub use netlink::wireguard::Key;
 pub use packet_filter::tunnel::LINK;
 pub use settings::{Config, Peer, Phase, SUBNET, Settings};
-pub use tunnel::{Status, Tunnel};

@@ -120,7 +120,7 @@ mod tests {
             finished_at: at(95),
             health: health.map(|status| engine_json::container::Health {
                 status: status.to_owned(),
-                ..container_json::Health::default()
+                ..engine_json::container::Health::default()
             }),
             ..State::default()
         };

@@ -42,7 +42,8 @@ pub fn earlier_output_comes_first(host: &TestHost) {
     let combined = attach(host, "box", &AttachOptions { logs: true, ..output() });
     let body = engine_json::decode(br#"{"Cmd": ["touch", "/tmp/go"]}"#).unwrap();
     let go = host.engine().exec_create("box", body).unwrap().id;
-    let options = engine_json::container::ExecStart { detach: true, ..container_json::ExecStart::default() };
+    let options =
+        engine_json::container::ExecStart { detach: true, ..engine_json::container::ExecStart::default() };
     host.block_on(host.engine().exec_start(&go, options)).unwrap();
 
     assert_eq!(combined.read_to_end(), "before\nafter\n");

@@ -1,12 +1,12 @@
 //! Fake containers.
 
 use async_trait::async_trait;
-use container_json as json;
 use docker_api::backend::{Archives, ByteStream, Connection, Containers, Execs, LogOutput};
 use engine::{
     AttachOptions, ClientInput, DiskUsageQuery, EofAction, Error, ExtractOptions, LogsOptions, RemoveOptions,
     Session, StopOptions, TerminalSize, WaitCondition,
 };
+use engine_json::container as json;
 use engine_json::{Channel, Filters, Frame};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
