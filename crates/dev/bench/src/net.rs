@@ -192,7 +192,7 @@ fn build(dir: &Path) -> Result<()> {
         ("network", "host"),
         ("userspace-wireguard", "wireguard_link"),
     ] {
-        let from = dist::build(false, &["--package", package, "--example", name])?;
+        let from = dist::build(dist::Profile::Release, &["--package", package, "--example", name])?;
         std::fs::copy(&from, dir.join(name)).with_context(|| format!("copy {}", from.display()))?;
     }
     Ok(())

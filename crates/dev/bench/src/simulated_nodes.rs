@@ -45,7 +45,8 @@ impl ProgramArguments {
         };
         let simulator = match &self.simulator {
             Some(path) => absolute_path(path)?,
-            None => dist::build(self.quick, simulator_target)?,
+            None if self.quick => dist::build(dist::Profile::Test, simulator_target)?,
+            None => dist::build(dist::Profile::Release, simulator_target)?,
         };
         Ok(Programs { drover, simulator })
     }

@@ -1,4 +1,4 @@
-//! The seeds and the mutants that every change has to pass.
+//! The seeds that every change has to pass, and the long runs and mutants of `make test-release`.
 
 use std::process::Command;
 
@@ -12,49 +12,90 @@ fn simulate(arguments: &[&str]) -> String {
     text
 }
 
-#[test]
-fn thousand_seeds_keep_all_invariants() {
-    let output = simulate(&["--seeds", "1000"]);
+fn assert_seeds_pass(count: u32, flags: &[&str]) {
+    let output = simulate(&[&["--seeds", &count.to_string()], flags].concat());
 
     println!("{output}");
-    assert!(output.starts_with("1000 seeds in"), "{output}");
+    assert!(output.starts_with(&format!("{count} seeds in")), "{output}");
+}
+
+/// Runs three scheduled jobs while leaders are killed, and returns the number of leaders.
+fn run_schedules(due_times: u32) -> u32 {
+    let operations = format!("--operations={due_times}");
+    let output = simulate(&["--seed=1", "--model=cluster", "--workload=schedules", &operations]);
+
+    println!("{output}");
+    assert_eq!(output.matches(&format!("{due_times} due times")).count(), 3, "{output}");
+    output
+        .split(", ")
+        .find_map(|part| part.strip_suffix(" leaders")?.parse().ok())
+        .expect("a count of leaders")
+}
+
+fn assert_seed_is_deterministic(seed: &str) {
+    let (summary, log) = (simulate(&["--seed", seed]), simulate(&["--seed", seed, "--log", "info"]));
+
+    assert_eq!(log, simulate(&["--seed", seed, "--log", "info"]));
+    assert_eq!(summary.lines().last(), log.lines().last());
+    assert!(summary.contains(" trace "), "{summary}");
+}
+
+/// Twelve of them run the cluster model, with each of its default workloads.
+#[test]
+fn sixty_seeds_keep_all_invariants() {
+    assert_seeds_pass(60, &[]);
 }
 
 #[test]
-fn thousand_due_times_run_once_or_are_listed_while_leaders_are_killed() {
-    let output = simulate(&["--seed=1", "--model=cluster", "--workload=schedules", "--operations=334"]);
-
-    println!("{output}");
-    assert_eq!(output.matches("334 due times").count(), 3, "{output}");
-    let leaders = output.split(", ").find_map(|part| part.strip_suffix(" leaders")?.parse::<u32>().ok());
-    assert!(leaders >= Some(25), "{output}");
+fn due_times_run_once_or_are_listed_while_leaders_are_killed() {
+    assert!(run_schedules(40) >= 3);
 }
 
 #[test]
 fn distant_nodes_have_no_failed_operation_false_election_or_false_failure() {
-    let output = simulate(&["--seeds=6", "--model=cluster", "--workload=wan"]);
-
-    assert!(output.starts_with("6 seeds in"), "{output}");
-}
-
-#[test]
-fn every_mutant_is_detected() {
-    let output = simulate(&["--mutants"]);
-
-    println!("{output}");
-    assert!(output.matches(" seed ").count() >= 44, "{output}");
-    for controller in membership::CONTROLLERS {
-        assert!(output.contains(&format!("\n{} ", controller.name)), "nothing checks {}", controller.name);
-    }
+    assert_seeds_pass(1, &["--model=cluster", "--workload=wan"]);
 }
 
 #[test]
 fn seed_gives_the_same_run_with_and_without_logs() {
-    for seed in ["1", "2", "3", "4", "5"] {
-        let (summary, log) = (simulate(&["--seed", seed]), simulate(&["--seed", seed, "--log", "info"]));
+    assert_seed_is_deterministic("1");
+}
 
-        assert_eq!(log, simulate(&["--seed", seed, "--log", "info"]));
-        assert_eq!(summary.lines().last(), log.lines().last());
-        assert!(summary.contains(" trace "), "{summary}");
+mod long_runs {
+    use super::*;
+
+    #[test]
+    fn thousand_seeds_keep_all_invariants() {
+        assert_seeds_pass(1000, &[]);
+    }
+
+    #[test]
+    fn thousand_due_times_run_once_or_are_listed_while_leaders_are_killed() {
+        assert!(run_schedules(334) >= 25);
+    }
+
+    #[test]
+    fn distant_nodes_have_no_failure_in_six_seeds() {
+        assert_seeds_pass(6, &["--model=cluster", "--workload=wan"]);
+    }
+
+    #[test]
+    fn every_mutant_is_detected() {
+        let output = simulate(&["--mutants"]);
+
+        println!("{output}");
+        assert!(output.matches(" seed ").count() >= 44, "{output}");
+        for controller in membership::CONTROLLERS {
+            assert!(
+                output.contains(&format!("\n{} ", controller.name)),
+                "nothing checks {}",
+                controller.name
+            );
+        }
+    }
+
+    #[test]
+    fn further_seeds_give_the_same_run_with_and_without_logs() {
+        ["2", "3", "4", "5"].into_iter().for_each(assert_seed_is_deterministic);
     }
 }

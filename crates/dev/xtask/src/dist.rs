@@ -9,22 +9,32 @@ use serde_json::Value;
 
 use crate::{program, workspace};
 
-/// Flags of the release build. The linker folds identical functions (ICF). On x86-64 rustc links with LLD, which
-/// supports it; linkers of other targets may not.
-const RELEASE_FLAGS: &[&str] = &[
-    "--release",
-    "--config",
-    r#"target.'cfg(target_arch = "x86_64")'.rustflags = ["-Clink-arg=-Wl,--icf=all"]"#,
-];
+/// The settings of a build.
+#[derive(Debug, Clone, Copy)]
+pub enum Profile {
+    Release,
+    /// Unoptimized. The test programs and the binary of tests and of the demo share their libraries.
+    Test,
+    /// Optimized where the simulation spends its time.
+    Simulation,
+}
 
-/// Flags of the build for tests. It shares its dependencies with the test programs. The binary is stripped, because
-/// every host of a lab has copies of it.
-pub const QUICK_FLAGS: &[&str] = &[
-    "--config",
-    "profile.dev.package.drover.strip = true",
-    "--config",
-    "crates/dev/simulation/profile.toml",
-];
+impl Profile {
+    /// Returns the flags of cargo.
+    pub fn flags(self) -> &'static [&'static str] {
+        match self {
+            // The linker folds identical functions (ICF). On x86-64 rustc links with LLD, which supports it; linkers of
+            // other targets may not.
+            Self::Release => &[
+                "--release",
+                "--config",
+                r#"target.'cfg(target_arch = "x86_64")'.rustflags = ["-Clink-arg=-Wl,--icf=all"]"#,
+            ],
+            Self::Test => &["--config", "crates/dev/xtask/test-build.toml"],
+            Self::Simulation => &["--config", "crates/dev/simulation/profile.toml"],
+        }
+    }
+}
 
 /// The unoptimized binary. With any test among the targets, dependencies have the features of `make test`, and are
 /// not compiled again; this one is small.
@@ -40,8 +50,11 @@ pub struct Arguments {
 
 /// Builds the binary, prints its path and size, and returns the path.
 pub fn run(arguments: Arguments) -> Result<PathBuf> {
-    let targets = if arguments.quick { QUICK_TARGETS } else { &["--package", "drover", "--bin", "drover"] };
-    let path = build(arguments.quick, targets)?;
+    let path = if arguments.quick {
+        build(Profile::Test, QUICK_TARGETS)?
+    } else {
+        build(Profile::Release, &["--package", "drover", "--bin", "drover"])?
+    };
     let size =
         std::fs::metadata(&path).with_context(|| format!("read the size of {}", path.display()))?.len();
     eprintln!("static binary, {:.1} MiB:", size as f64 / f64::from(1 << 20));
@@ -49,11 +62,11 @@ pub fn run(arguments: Arguments) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Builds a program with the same flags as the binary, and returns its path.
-pub fn build(quick: bool, target_args: &[&str]) -> Result<PathBuf> {
+/// Builds a program, and returns its path.
+pub fn build(profile: Profile, target_args: &[&str]) -> Result<PathBuf> {
     let mut build = workspace::cargo();
     build.args(["build", "--locked", "--message-format=json-render-diagnostics"]);
-    build.args(if quick { QUICK_FLAGS } else { RELEASE_FLAGS }).args(target_args);
+    build.args(profile.flags()).args(target_args);
     workspace::disable_incremental(&mut build);
     // RUSTFLAGS would replace the flags of `.cargo/config.toml`.
     build.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::dist;
+use crate::dist::{self, Profile};
 
 #[derive(Debug, clap::Args)]
 #[command(disable_help_flag = true)]
@@ -18,7 +18,8 @@ pub struct Arguments {
 }
 
 pub fn run(arguments: &Arguments) -> Result<()> {
-    let path = dist::build(!arguments.release, &["--package", "simulation", "--bin", "simulation"])?;
+    let profile = if arguments.release { Profile::Release } else { Profile::Simulation };
+    let path = dist::build(profile, &["--package", "simulation", "--bin", "simulation"])?;
     let status = Command::new(&path).args(&arguments.arguments).status();
     ensure!(
         status.with_context(|| format!("start {}", path.display()))?.success(),

@@ -1,11 +1,12 @@
 //! `cargo xtask test`: runs all checks and tests, and prints a table of their durations.
 //!
-//! Clippy, test programs and end-to-end tests run in parallel. A failure does not stop the others.
+//! clippy runs as part of the build. Test programs and end-to-end tests run in parallel. A failure does not stop the others.
 
 mod dependents;
 mod memory_limit;
 mod pool;
 mod programs;
+mod suite;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -21,13 +22,14 @@ use crate::{image, workspace};
 use memory_limit::LimitTests;
 use pool::Job;
 use programs::BuildResult;
+use suite::Suite;
 use summary::{Counts, Outcome, Stage};
 
 /// The crate of the end-to-end tests, each of which is a job of its own.
 const END_TO_END: &str = "tests";
-/// The start of the names of the jobs that need current releases of docker, buildx and compose.
-const CLIENT_TESTS: &str = "tests/clients::";
 const SIMULATION: &str = "simulation";
+/// The tests of the simulation that `make test-release` runs in an optimized build.
+const LONG_SIMULATIONS: &str = "long_runs::";
 /// More than one, because most tests wait for processes, elections and timeouts.
 const JOBS_PER_CPU: usize = 2;
 /// The file with the duration of each job, by which the longest are started first.
@@ -45,9 +47,22 @@ pub struct Arguments {
     /// Run the tests with current docker, buildx and compose instead of the others; `make test-clients` installs these
     #[arg(long, conflicts_with = "affected_by")]
     clients: bool,
+    /// Run the long tests and those with the previous release instead of the others; `make test-release` builds that
+    #[arg(long, conflicts_with_all = ["affected_by", "clients"])]
+    release: bool,
     /// Number of parallel jobs; by default two per CPU
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
+}
+
+impl Arguments {
+    fn suite(&self) -> Suite {
+        match (self.clients, self.release) {
+            (true, _) => Suite::Clients,
+            (false, true) => Suite::Release,
+            (false, false) => Suite::Default,
+        }
+    }
 }
 
 /// Runs the selected checks and tests. Returns an error if any of them fails.
@@ -65,7 +80,10 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     }
     let mut jobs = test_jobs(&built, arguments)?;
     sort_by_duration(&mut jobs, &logs);
-    if affected.is_none() && arguments.only.is_empty() && !arguments.clients {
+    let warnings = String::from_iter(std::mem::take(&mut built.warnings));
+    eprint!("{warnings}");
+    if affected.is_none() && arguments.only.is_empty() && arguments.suite() == Suite::Default {
+        stages.push(stage("clippy", Duration::ZERO, Some(warnings).filter(|text| !text.is_empty())));
         jobs.splice(..0, lints());
     }
     let cpus = thread::available_parallelism().map_or(1, usize::from);
@@ -108,14 +126,8 @@ fn stage(name: &str, duration: Duration, failure: Option<String>) -> Stage {
 }
 
 fn lints() -> Vec<Job> {
-    let cargo = |args: &[&str]| {
-        let mut cargo = workspace::cargo();
-        workspace::disable_incremental(cargo.args(args));
-        cargo
-    };
-    let clippy = ["clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"];
-    let clippy = Job { time_limit: "40m", ..Job::new("clippy", cargo(&clippy)) };
-    let fmt = Job::new("fmt", cargo(&["fmt", "--all", "--check"]));
+    let mut fmt = workspace::cargo();
+    fmt.args(["fmt", "--all", "--check"]);
     // The web interface is written in JavaScript, with types in its comments.
     let script = |program: &str, args: &[&str]| {
         let mut command = Command::new(program);
@@ -124,7 +136,7 @@ fn lints() -> Vec<Job> {
     };
     let types = Job::new("web-ui/types", script("tsc", &["--project", "."]));
     let tests = script("node", &["--test"]);
-    vec![clippy, fmt, types, Job::new("web-ui/scripts", tests)]
+    vec![Job::new("fmt", fmt), types, Job::new("web-ui/scripts", tests)]
 }
 
 /// Returns a job for each test program, and one for each end-to-end test.
@@ -136,8 +148,8 @@ fn test_jobs(built: &BuildResult, arguments: &Arguments) -> Result<Vec<Job>> {
         if program.package == SIMULATION {
             // Each of its tests uses all processors, and shares them with the other jobs.
             let mut command = program.command();
-            command.arg("--test-threads=1");
-            jobs.push(Job { time_limit: "40m", ..Job::new(&program.name, command) });
+            command.args(["--test-threads=1", "--skip", LONG_SIMULATIONS]);
+            jobs.push(Job::new(&program.name, command));
             continue;
         }
         if program.package != END_TO_END {
@@ -155,13 +167,10 @@ fn test_jobs(built: &BuildResult, arguments: &Arguments) -> Result<Vec<Job>> {
             jobs.push(Job { memory_limit_bytes, ..Job::new(format!("{END_TO_END}/{test}"), command) });
         }
     }
-    jobs.retain(|job| job.name.starts_with(CLIENT_TESTS) == arguments.clients);
     let filters = &arguments.only;
-    if !filters.is_empty() {
-        jobs.retain(|job| filters.iter().any(|filter| job.name.contains(filter)));
-        if jobs.is_empty() && built.failure.is_none() {
-            bail!("no test program and no end-to-end test has {} in its name", filters.join(" or "));
-        }
+    jobs.retain(|job| arguments.suite().selects(&job.name, filters));
+    if !filters.is_empty() && jobs.is_empty() && built.failure.is_none() {
+        bail!("no test program and no end-to-end test has {} in its name", filters.join(" or "));
     }
     Ok(jobs)
 }

@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn measure(environment: &NetEnvironment) -> Result<()> {
-    let drover = dist::build(false, &["--package", "drover", "--bin", "drover"])?;
+    let drover = dist::build(dist::Profile::Release, &["--package", "drover", "--bin", "drover"])?;
     let lab = LabHosts::up(drover, "bench-net", &["--managers", "3", "--workers", "2"])?;
     measure_time_to_https(&lab, environment.rounds)?;
     measure_client_address(&lab, environment)

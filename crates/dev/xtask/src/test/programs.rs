@@ -1,12 +1,14 @@
 //! The test programs of the workspace, as built by cargo.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::{dist, program, workspace};
+use crate::dist::Profile;
+use crate::{program, workspace};
 
 /// A test program.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,48 +52,70 @@ pub struct BuildResult {
     pub drover: Option<PathBuf>,
     /// The error if the build failed in part.
     pub failure: Option<String>,
+    /// The warnings of rustc and clippy. cargo repeats those of crates that it has compiled before.
+    pub warnings: BTreeSet<String>,
 }
 
-/// Builds the test programs of all crates and the `drover` binary.
+/// Builds the test programs of all crates and the `drover` binary, and lints them. Examples and benchmarks are built
+/// for their lints.
 ///
 /// Cargo would compile dependencies again if only some crates were selected, because their features would differ.
 pub fn build() -> Result<BuildResult> {
+    program::output(Command::new("clippy-driver").arg("--version"))
+        .context("clippy is missing: run `rustup component add clippy`")?;
     let mut cargo = workspace::cargo();
-    cargo.args(["build", "--locked", "--keep-going", "--tests", "--message-format=json-render-diagnostics"]);
-    cargo.args(dist::QUICK_FLAGS).args(["--workspace", "--bin", "drover"]);
+    cargo.args([
+        "build",
+        "--locked",
+        "--keep-going",
+        "--workspace",
+        "--all-targets",
+        "--message-format=json",
+    ]);
+    cargo.args(Profile::Test.flags());
     workspace::disable_incremental(&mut cargo);
     let output = cargo.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
     let output = output.with_context(|| format!("start {}", program::format_command(&cargo)))?;
     let mut built = BuildResult::default();
-    if !output.status.success() {
-        built.failure = Some(format!("{} ended with {}", program::format_command(&cargo), output.status));
-    }
+    let mut errors = BTreeSet::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {
         match parse_message(line)? {
-            Some(Artifact::Test(program)) => built.programs.push(program),
-            Some(Artifact::Binary(path)) => built.drover = Some(path),
+            Some(Message::Test(program)) => built.programs.push(program),
+            Some(Message::Binary(path)) => built.drover = Some(path),
+            Some(Message::Warning(text)) => _ = built.warnings.insert(text),
+            Some(Message::Error(text)) => _ = errors.insert(text),
             None => {}
         }
+    }
+    if !output.status.success() {
+        let (command, errors) = (program::format_command(&cargo), String::from_iter(errors));
+        built.failure = Some(format!("{command} ended with {}\n{errors}", output.status));
     }
     built.programs.sort();
     Ok(built)
 }
 
-/// An executable that cargo built.
+/// A message of cargo: an executable that it has built, or a diagnostic of the compiler.
 #[derive(Debug, PartialEq, Eq)]
-enum Artifact {
+enum Message {
     Test(Program),
     Binary(PathBuf),
+    Warning(String),
+    Error(String),
 }
 
-/// Parses a line of cargo's JSON messages. Most describe no executable.
-fn parse_message(line: &str) -> Result<Option<Artifact>> {
+/// Parses a line of cargo's JSON messages. Most are of no interest.
+fn parse_message(line: &str) -> Result<Option<Message>> {
     let message: Value =
         serde_json::from_str(line).with_context(|| format!("read what cargo printed: {line}"))?;
+    if let Some(text) = message["message"]["rendered"].as_str().map(str::to_owned) {
+        let is_warning = message["message"]["level"] == "warning";
+        return Ok(Some(if is_warning { Message::Warning(text) } else { Message::Error(text) }));
+    }
     let Some(path) = message["executable"].as_str().map(PathBuf::from) else { return Ok(None) };
     let (kind, target) = (&message["target"]["kind"][0], &message["target"]["name"]);
-    if message["profile"]["test"] != true {
-        return Ok((kind == "bin" && target == "drover").then_some(Artifact::Binary(path)));
+    if message["profile"]["test"] != true || kind == "bench" {
+        return Ok((kind == "bin" && target == "drover").then_some(Message::Binary(path)));
     }
     let manifest = message["manifest_path"].as_str().map(Path::new);
     let dir = manifest
@@ -102,7 +126,7 @@ fn parse_message(line: &str) -> Result<Option<Artifact>> {
         Some(target) if kind == "test" => format!("{package}/{target}"),
         _ => package.clone(),
     };
-    Ok(Some(Artifact::Test(Program { package, name, path, dir: dir.to_owned() })))
+    Ok(Some(Message::Test(Program { package, name, path, dir: dir.to_owned() })))
 }
 
 #[cfg(test)]
@@ -123,8 +147,10 @@ mod tests {
     #[test]
     fn programs_are_distinguished_from_other_cargo_messages() {
         let name = |line: &str| match parse_message(line).unwrap() {
-            Some(Artifact::Test(program)) => program.name,
-            Some(Artifact::Binary(path)) => path.display().to_string(),
+            Some(Message::Test(program)) => program.name,
+            Some(Message::Binary(path)) => path.display().to_string(),
+            Some(Message::Warning(text)) => format!("warning {text}"),
+            Some(Message::Error(text)) => format!("error {text}"),
             None => "none".to_owned(),
         };
 
@@ -134,6 +160,12 @@ mod tests {
         assert_eq!(name(&message("bin", "xtask", false, Some("/t/xtask"))), "none");
         assert_eq!(name(&message("lib", "dns", false, None)), "none");
         assert_eq!(name(r#"{"reason": "build-finished", "success": true}"#), "none");
+        assert_eq!(name(&message("bench", "lookup", true, Some("/t/lookup-1"))), "none");
+        for level in ["warning", "error"] {
+            let diagnostic =
+                json!({"reason": "compiler-message", "message": {"level": level, "rendered": "a"}});
+            assert_eq!(name(&diagnostic.to_string()), format!("{level} a"));
+        }
         assert!(parse_message("not JSON").is_err());
     }
 }

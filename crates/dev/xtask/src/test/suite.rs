@@ -1,0 +1,65 @@
+//! The suites into which the tests are divided.
+
+/// The start of the names of the jobs that need current releases of docker, buildx and compose.
+const CLIENTS: &str = "tests/clients::";
+/// The start of the names of the jobs that need the previous release.
+const PREVIOUS_RELEASE: &str = "tests/previous_release::";
+/// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
+const LONG: &[&str] = &["tests/postgres_faults::"];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Suite {
+    /// `make test`
+    Default,
+    /// `make test-clients`
+    Clients,
+    /// `make test-release`
+    Release,
+}
+
+impl Suite {
+    /// Returns `true` if a run of this suite includes a job. With filters, its name must contain one of them.
+    pub fn selects(self, job: &str, filters: &[String]) -> bool {
+        if !filters.is_empty() && !filters.iter().any(|filter| job.contains(filter)) {
+            return false;
+        }
+        if job.starts_with(CLIENTS) {
+            self == Self::Clients
+        } else if job.starts_with(PREVIOUS_RELEASE) {
+            self == Self::Release
+        } else if LONG.iter().any(|long| job.starts_with(long)) {
+            // It needs nothing that the default suite lacks, so that its name suffices.
+            self == Self::Release || (self == Self::Default && !filters.is_empty())
+        } else {
+            self == Self::Default
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_job_is_in_one_suite_and_a_long_one_also_runs_by_its_name() {
+        use Suite::{Clients, Default, Release};
+        let long = "tests/postgres_faults::rows";
+
+        for (job, filter, expected) in [
+            ("dns/server", None, &[Default][..]),
+            ("dns/server", Some("dns"), &[Default]),
+            ("dns/server", Some("secrets"), &[]),
+            ("tests/clients::build", None, &[Clients]),
+            ("tests/clients::build", Some("build"), &[Clients]),
+            ("tests/previous_release::upgrade", Some("upgrade"), &[Release]),
+            (long, None, &[Release]),
+            (long, Some("postgres"), &[Default, Release]),
+        ] {
+            let filters = Vec::from_iter(filter.map(str::to_owned));
+
+            let suites = [Default, Clients, Release].into_iter().filter(|suite| suite.selects(job, &filters));
+
+            assert_eq!(Vec::from_iter(suites), expected, "{job} {filter:?}");
+        }
+    }
+}
