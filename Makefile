@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package demo test test-clients test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
+.PHONY: help build package demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -30,6 +30,12 @@ test: root packages-test ## Run every check and test; needs root
 
 test-clients: root packages-test ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
 	@./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask test --clients
+
+test-release: root packages-test test-arm64 ## Run the long tests, and those with the previous release and on arm64; needs root
+	@./tests/previous-release.sh $(CARGO) xtask test --release
+	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
+	@./tests/minimal-root.sh bookworm
+	@./tests/minimal-root.sh trixie
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm
