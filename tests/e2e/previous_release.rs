@@ -2,6 +2,8 @@
 //! which provides the binary and the tests of that release.
 
 mod clients;
+mod cluster;
+mod shop;
 
 use std::path::PathBuf;
 

@@ -1,7 +1,6 @@
 //! Upgrades: the binary is replaced node by node, while containers and published ports stay available.
 //!
-//! `DROVER_EARLIER_BIN` names the binary of an earlier release for the replacement by hand. Otherwise the other release
-//! is this build with another digest.
+//! The other binary is this build with another digest. `previous_release` has the upgrades between two releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
@@ -136,30 +135,6 @@ fn upgrade_changes_nothing_unless_it_can_succeed() {
     assert_unchanged(&lab, &["m1", "w1"]);
 }
 
-#[test]
-fn releases_work_together_while_they_are_replaced_by_hand() {
-    let other = OtherBuild::new();
-    let earlier = std::env::var_os("DROVER_EARLIER_BIN").map_or_else(|| other.path(), PathBuf::from);
-    let lab = start_lab("upgrade-by-hand", 3, 1, &earlier);
-    lab.drover("m1", "network create --driver overlay back").success();
-    let workload = Workload::start(&lab);
-
-    for file in [drover(), earlier] {
-        for host in ["w1", "m3", "m2", "m1"] {
-            replace_by_hand(&lab, host, &file);
-
-            // Each combination of releases can start and stop a task on every node.
-            let args = "--mode global --network back drover/whoami";
-            let probe = Service::create(&lab, if host == "w1" { "m1" } else { host }, "probe", args);
-            probe.wait_until_running(4);
-            probe.remove();
-        }
-        assert_eq!(hosts_running(&lab, &file), ["m1", "m2", "m3", "w1"]);
-    }
-
-    workload.assert_undisturbed(&lab);
-}
-
 /// The binary under test with a further byte, in a directory.
 pub struct OtherBuild(TempDir);
 
@@ -177,14 +152,14 @@ impl OtherBuild {
 }
 
 /// A service with a task on each host, and requests to it from outside of the lab.
-struct Workload {
+pub struct Workload {
     containers: BTreeMap<String, BTreeSet<u32>>,
     /// With a connection per request, and with one connection per host, whose end is a failure.
     loads: [Load; 2],
 }
 
 impl Workload {
-    fn start(lab: &Lab) -> Self {
+    pub fn start(lab: &Lab) -> Self {
         let hosts = lab.addresses(&lab.hosts());
         let web = Service::create(lab, "m1", "web", "--mode global --publish 8080:8080 drover/whoami");
         web.wait_until_running(hosts.len());
@@ -195,7 +170,7 @@ impl Workload {
         Self { containers: lab.all_containers(), loads }
     }
 
-    fn assert_undisturbed(self, lab: &Lab) {
+    pub fn assert_undisturbed(self, lab: &Lab) {
         for load in self.loads {
             println!("{}", load.stop().assert_no_failures());
         }
@@ -224,7 +199,7 @@ pub fn wait_until_ready(lab: &Lab, manager: &str) {
     });
 }
 
-fn wait_until_exited(lab: &Lab, host: &str) {
+pub fn wait_until_exited(lab: &Lab, host: &str) {
     eventually(60, "the daemon has exited", || {
         lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string()))
     });
@@ -242,21 +217,11 @@ fn post(lab: &Lab, path: &str, flags: &str) -> CommandOutput {
     lab.sh("m1", &format!("{curl} {flags} http://d/drover/{path}"))
 }
 
-/// Does what the manual says, with a signal and `lab start` in place of systemd.
-fn replace_by_hand(lab: &Lab, host: &str, file: &Path) {
-    let (path, pid) = (binary(lab, host), lab.daemon_pid(host).unwrap());
-    let (file, path) = (file.display(), path.display());
-    lab.sh(host, &format!("install {file} {path}.new && mv {path}.new {path} && kill {pid}")).success();
-    wait_until_exited(lab, host);
-    lab.run_lab("start", &[host]).success();
-    wait_until_ready(lab, if host.starts_with('m') { host } else { "m1" });
-}
-
 fn configure(lab: &Lab, host: &str, json: &str) {
     fs::write(lab.host_dir(host).join("daemon.json"), json).unwrap();
 }
 
-fn binary(lab: &Lab, host: &str) -> PathBuf {
+pub fn binary(lab: &Lab, host: &str) -> PathBuf {
     lab.host_dir(host).join("bin/drover")
 }
 

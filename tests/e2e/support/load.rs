@@ -66,12 +66,13 @@ fn connect(host: Ipv4Addr, port: u16) -> std::io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Sends a request over a keep-alive connection, which is opened if there is none, and returns the connection.
+/// Sends a request over a keep-alive connection, which is opened if there is none, and returns the connection with
+/// the head of the response.
 fn fetch_keep_alive(
     idle_connection: Option<BufReader<TcpStream>>,
     host: Ipv4Addr,
     port: u16,
-) -> Result<BufReader<TcpStream>, String> {
+) -> Result<(BufReader<TcpStream>, String), String> {
     let fetch_once = || {
         let mut stream = match idle_connection {
             Some(stream) => stream,
@@ -89,7 +90,7 @@ fn fetch_keep_alive(
             }
         }
         stream.read_exact(&mut vec![0; length])?;
-        if head.starts_with("HTTP/1.1 200 ") { Ok(stream) } else { Err(std::io::Error::other(head)) }
+        if head.starts_with("HTTP/1.1 200 ") { Ok((stream, head)) } else { Err(std::io::Error::other(head)) }
     };
     fetch_once().map_err(|error: std::io::Error| format!("ask {host}:{port} again: {error}"))
 }
@@ -120,7 +121,15 @@ impl Load {
     /// Starts a load over keep-alive connections.
     pub fn start_keep_alive(hosts: &[Ipv4Addr], port: u16) -> Self {
         Self::spawn(hosts, port, |host, port, idle_connection| {
-            fetch_keep_alive(idle_connection, host, port).map(Some)
+            fetch_keep_alive(idle_connection, host, port).map(|(connection, _)| Some(connection))
+        })
+    }
+
+    /// Starts a load over keep-alive connections that the server may end with `Connection: close`.
+    pub fn start_reconnecting(hosts: &[Ipv4Addr], port: u16) -> Self {
+        Self::spawn(hosts, port, |host, port, idle_connection| {
+            let (connection, head) = fetch_keep_alive(idle_connection, host, port)?;
+            Ok((!head.to_lowercase().contains("\r\nconnection: close\r\n")).then_some(connection))
         })
     }
 
