@@ -147,8 +147,8 @@ fn data_of_format_3_opens_with_all_objects() {
 fn data_of_format_4_opens_with_all_objects() {
     let lab = opens_with_all_objects(4);
 
-    // Fails for a new format version, which needs a data root and a test of its own.
-    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t4\n"]);
+    // Fails when format version 6 begins: version 5 is then released, and needs a data root and a test of its own.
+    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t5\n"]);
 }
 
 #[test]

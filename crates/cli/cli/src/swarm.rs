@@ -1,5 +1,6 @@
 //! `swarm`: the cluster itself.
 
+pub(crate) mod active_format;
 mod backup;
 mod ca;
 mod encryption;

@@ -21,6 +21,7 @@ use futures_util::{StreamExt as _, stream};
 use image_reference::Digest;
 use serde_json::json;
 
+use crate::swarm::active_format;
 use lock::Lock;
 use plan::{NodeState, Plan, Role};
 use rollout::Rollout;
@@ -56,6 +57,9 @@ pub struct Arguments {
     /// Replace a binary that belongs to a Debian package
     #[arg(long)]
     overwrite_package: bool,
+    /// Keep the active format from rising, so that the nodes can go back
+    #[arg(long)]
+    hold_format: bool,
 }
 
 fn parse_timeout(text: &str) -> Result<Duration> {
@@ -77,16 +81,22 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             "WARNING: the release of this manager does not keep upgrades from running at the same time: start no other one.",
         );
     }
-    lock.hold(&engine, upgrade(context, &arguments, plan, &lock, content)).await
+    if let Some(result) = lock.hold(&engine, upgrade(context, &arguments, plan, &lock, content)).await? {
+        // The format rises only after the release of the lock.
+        active_format::print(context).await?;
+        context.console.write_line(&result)?;
+    }
+    Ok(())
 }
 
+/// Returns the last line of the output, unless this is a dry run.
 async fn upgrade(
     context: &mut Context,
     arguments: &Arguments,
     plan: Plan,
     lock: &Lock,
     content: Bytes,
-) -> Result<()> {
+) -> Result<Option<String>> {
     let file = arguments.file.display();
     let nodes = requests::node_states(&context.engine, |node| plan.selected.contains(&node.id)).await?;
     let mut order = plan.order(&nodes);
@@ -98,18 +108,34 @@ async fn upgrade(
     context.console.write(&listing(&plan, &order).render(arguments.format.as_deref())?)?;
     plan.check(&nodes).map_err(refusal)?;
     order.retain(|state| plan.is_outdated(state));
+    if let Err(obstacle) = plan::check_skipped_version(&nodes)
+        && is_own_binary(&content).await
+    {
+        return Err(refusal(obstacle));
+    }
     if order.is_empty() {
-        return Ok(report(context, "All selected nodes run this binary already.")?);
+        hold_format(context, arguments).await?;
+        let result = "All selected nodes run this binary already.";
+        return Ok(if arguments.dry_run {
+            report(context, result).map(|()| None)?
+        } else {
+            Some(result.into())
+        });
     }
     report(context, &format!("Checking the file on {}", names(&order)))?;
-    let staged = stage(&context.engine, lock, &plan, &order, content).await;
+    let staged = async {
+        let binary = stage(&context.engine, lock, &plan, &order, content).await?;
+        hold_format(context, arguments).await.map(|()| binary)
+    };
+    let staged = staged.await;
     if staged.is_err() || arguments.dry_run {
         requests::discard(&context.engine, lock, &order, &plan.digest).await;
     }
     let rollout = Rollout { plan: &plan, lock, binary: staged?, timeout: arguments.timeout };
     let version = &rollout.binary.version;
     if arguments.dry_run {
-        return Ok(report(context, &format!("Drover {version} runs there. Nothing was changed."))?);
+        report(context, &format!("Drover {version} runs there. Nothing was changed."))?;
+        return Ok(None);
     }
     for (index, target) in order.iter().enumerate() {
         if index > 0 {
@@ -124,7 +150,20 @@ async fn upgrade(
             );
         }
     }
-    Ok(context.console.write_line(&format!("Upgraded to Drover {version}: {}", names(&order)))?)
+    Ok(Some(format!("Upgraded to Drover {version}: {}", names(&order))))
+}
+
+async fn hold_format(context: &Context, arguments: &Arguments) -> Result<()> {
+    if !arguments.hold_format || arguments.dry_run {
+        return Ok(());
+    }
+    active_format::hold(context).await.map_err(|error| refusal(format!("hold the active format: {error}")))
+}
+
+/// Returns `true` if the file is this program, the only one whose format version the client knows.
+async fn is_own_binary(content: &[u8]) -> bool {
+    let Ok(path) = std::env::current_exe() else { return false };
+    tokio::fs::read(path).await.is_ok_and(|own| own == content)
 }
 
 async fn create_plan(engine: &EngineClient, arguments: &Arguments, digest: Digest) -> Result<Plan> {

@@ -110,7 +110,7 @@ pub use service::{
     ServiceStatus, ServiceUpdated,
 };
 pub use stream::{Channel, Frame, InvalidFrame};
-pub use swarm::{ClusterInfo, InitRequest, JoinRequest, JoinTokens, Swarm, UnlockKey};
+pub use swarm::{ClusterInfo, FormatStatus, InitRequest, JoinRequest, JoinTokens, Swarm, UnlockKey};
 pub use swarm_spec::{
     CaConfig, DispatcherConfig, EncryptionConfig, ExternalCa, OrchestrationConfig, RaftConfig, SwarmSpec,
     TaskDefaults,

@@ -36,6 +36,9 @@ pub struct ClusterInfo {
     /// An extension; absent while encryption is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_path_encryption: Option<DataPathEncryption>,
+    /// An extension; absent from managers of format version 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<FormatStatus>,
     /// The join tokens; absent in `GET /info`.
     #[serde(skip_serializing_if = "empty")]
     pub join_tokens: Option<JoinTokens>,
@@ -43,6 +46,20 @@ pub struct ClusterInfo {
 
 /// The cluster with its join tokens.
 pub type Swarm = ClusterInfo;
+
+/// The active format of the cluster, and what keeps it from rising.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct FormatStatus {
+    /// The format that every node supports.
+    pub active: u32,
+    /// The format version of this manager, to which the active format rises.
+    pub supported: u32,
+    /// Set if an operator holds the active format.
+    pub held: bool,
+    /// The first ten older nodes, and an upgrade in progress.
+    pub waiting_for: Vec<String>,
+}
 
 /// The join tokens of a cluster.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -62,7 +79,12 @@ impl fmt::Debug for JoinTokens {
 
 impl ClusterInfo {
     /// Converts the cluster, without its join tokens.
-    pub fn new(cluster: &model::Cluster, tls_info: TlsInfo, encryption: Option<DataPathEncryption>) -> Self {
+    pub fn new(
+        cluster: &model::Cluster,
+        tls_info: TlsInfo,
+        encryption: Option<DataPathEncryption>,
+        format: Option<FormatStatus>,
+    ) -> Self {
         Self {
             id: cluster.id.to_string(),
             version: cluster.meta.version.into(),
@@ -75,6 +97,7 @@ impl ClusterInfo {
             subnet_size: cluster.subnet_prefix.into(),
             data_path_port: cluster.data_path_port.into(),
             data_path_encryption: encryption,
+            format,
             join_tokens: None,
         }
     }
@@ -84,9 +107,13 @@ impl ClusterInfo {
         cluster: &model::Cluster,
         tls_info: TlsInfo,
         encryption: Option<DataPathEncryption>,
+        format: Option<FormatStatus>,
     ) -> Self {
         let model::JoinTokens { worker, manager } = cluster.join_tokens.clone();
-        Self { join_tokens: Some(JoinTokens { worker, manager }), ..Self::new(cluster, tls_info, encryption) }
+        Self {
+            join_tokens: Some(JoinTokens { worker, manager }),
+            ..Self::new(cluster, tls_info, encryption, format)
+        }
     }
 }
 

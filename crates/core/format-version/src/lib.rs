@@ -2,6 +2,7 @@
 //!
 //! * [`FormatVersion`]: the newest format that a binary supports, or the oldest one that can read some data.
 //! * [`NewerFormat`]: the error for data that a later release has written.
+//! * [`OlderNode`]: the error for a node that does not support the active format of its cluster.
 //! * [`record`]: reads the JSON records of the data root.
 //!
 //! It does no I/O, and does not know which data needs which version. `docs/reference/formats.md` has the rules.
@@ -27,6 +28,8 @@ impl FormatVersion {
     pub const V5: Self = Self(5);
     /// The newest version that this binary supports.
     pub const CURRENT: Self = Self::V5;
+    /// The oldest version with which this binary works in one cluster.
+    pub const PREVIOUS: Self = Self::V4;
 
     /// Returns the version with this number. Zero, the value of an absent field, is the first version.
     pub fn new(number: u32) -> Self {
@@ -41,6 +44,16 @@ impl FormatVersion {
     /// Returns an error if this binary cannot read data of this version.
     pub fn check(self) -> Result<Self, NewerFormat> {
         if self <= Self::CURRENT { Ok(self) } else { Err(NewerFormat { required: self }) }
+    }
+
+    /// Returns an error if a node that supports up to this version cannot be in a cluster with the `active` format. `node`
+    /// is its name in the message.
+    pub fn check_supports(self, active: Self, node: &str) -> Result<(), OlderNode> {
+        if self >= active {
+            Ok(())
+        } else {
+            Err(OlderNode { active, node: node.to_owned(), supported: self })
+        }
     }
 }
 
@@ -65,4 +78,15 @@ impl fmt::Display for FormatVersion {
 )]
 pub struct NewerFormat {
     pub required: FormatVersion,
+}
+
+/// An error returned for a node that does not support the active format of its cluster.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the active format of the cluster is {active}, and {node} supports up to {supported}: upgrade Drover on it"
+)]
+pub struct OlderNode {
+    active: FormatVersion,
+    node: String,
+    supported: FormatVersion,
 }

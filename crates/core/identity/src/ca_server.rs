@@ -69,8 +69,6 @@ pub struct NewNode {
     pub role: Role,
     /// The requested availability, as it was sent: `active`, `pause` or `drain`.
     pub availability: String,
-    /// `false` for a node of an earlier version, which always sends VXLAN packets to the default port.
-    pub supports_data_path_port: bool,
     /// `false` for a node of an earlier version, which cannot encrypt the data path.
     pub supports_encryption: bool,
     /// The newest format version that it supports.
@@ -142,14 +140,7 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
         // The certificate is signed first, so that an invalid request adds no node.
         let response = sign(&authority, &csr_pem, &node_id, role)?;
         self.source
-            .admit(NewNode {
-                node_id,
-                role,
-                availability,
-                supports_data_path_port,
-                supports_encryption,
-                format_version,
-            })
+            .admit(NewNode { node_id, role, availability, supports_encryption, format_version })
             .await?;
         Ok(Response::new(pb::IssueResponse { managers: self.source.managers(), ..response }))
     }

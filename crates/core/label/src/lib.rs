@@ -1,7 +1,7 @@
 //! The catalogue of the `drover.*` labels, in which the features are stored that Docker's API has no fields for.
 //!
 //! * [`CATALOGUE`] has a [`Label`] for each, and [`find`] returns that of a name.
-//! * [`value`]: the types of values, and the format versions of their spellings.
+//! * [`value`]: the types of values.
 //! * [`warnings`] describes the labels that are unknown, or on the wrong object.
 //!
 //! It does not interpret labels: `model` and `route` parse them into the types that all other crates use.
@@ -66,6 +66,10 @@ pub use value::Type;
 pub use warning::{Suggestion, Warning, probable_mistakes, warnings};
 
 type Labels = BTreeMap<String, String>;
+
+/// The label of the cluster that holds its active format. It has no prefix `drover.`, because managers of format version 4
+/// have to keep it, and their clients advise to remove unknown labels with that prefix.
+pub const HOLD_FORMAT: &str = "drover-hold-format";
 
 /// The labels that have an effect only together with a schedule.
 pub const SCHEDULE_OPTIONS: [&Label; 5] =
@@ -133,13 +137,6 @@ impl Label {
         let is_same = from.zip(to).map_or(from == to, |(from, to)| self.value.is_same(from, to));
         self.change == Change::ReplacesTasks && !is_same
     }
-}
-
-/// Returns the oldest format version that reads all labels of an object as this binary does.
-pub fn format_version(object: Object, labels: &Labels) -> FormatVersion {
-    let version =
-        |(name, text)| Some(find(name).filter(|label| label.object == object)?.format_version(text));
-    reserved(labels).filter_map(version).max().unwrap_or_default()
 }
 
 /// Returns the name of the secret or config of which the one with these labels is a later version.

@@ -1,14 +1,9 @@
 //! The values of labels. Booleans, durations and sizes have the grammars of the crate `format`.
 //!
-//! Nodes before format version 4 read only the *basic* spellings: whole numbers, fewer units, and booleans as words. Labels
-//! are stored as users wrote them, so that clients find no difference to their files. Any other spelling therefore
-//! requires version 4.
+//! Labels are stored as users wrote them, so that clients find no difference to their files. Stored labels may have the
+//! *basic* spellings of format versions 1 to 3, of which a few are outside of these grammars.
 
 use std::time::Duration;
-
-use format_version::FormatVersion;
-
-use crate::{Group, Label};
 
 /// The type of a label's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,39 +40,6 @@ impl Type {
             Self::Duration => duration(one) == duration(other),
             Self::Size => size_bytes(one) == size_bytes(other),
             Self::BooleanOrDuration | Self::Choice(_) | Self::Text(_) => one == other,
-        }
-    }
-}
-
-impl Label {
-    /// Returns an example that old nodes read. For a boolean it has the value of the text, since users copy it.
-    pub fn basic_spelling(&self, text: &str) -> String {
-        let is_boolean = matches!(self.value, Type::Boolean | Type::BooleanOrDuration);
-        let value = boolean(text.trim()).filter(|_| is_boolean);
-        value.map_or_else(|| self.example.to_owned(), |value| value.to_string())
-    }
-
-    /// Returns the oldest format version that reads the label with this text as this binary does.
-    pub fn format_version(&self, text: &str) -> FormatVersion {
-        let is_route_option = Group::of(self.name) == Some(Group::Route);
-        let text = if is_route_option { text.trim() } else { text };
-        let (is_valid, is_basic) = match self.value {
-            Type::Boolean if is_route_option => (boolean(text).is_some(), boolean_word(text).is_some()),
-            // This is the default, so that ignoring the label has the same effect.
-            Type::Boolean if text == "false" => return FormatVersion::V1,
-            Type::Boolean => (boolean(text).is_some(), text == "true"),
-            Type::Duration => (duration(text).is_some(), is_basic_duration(text)),
-            Type::Size => (size_bytes(text).is_some(), is_basic_size(text)),
-            Type::BooleanOrDuration => {
-                let is_basic = text.parse::<u64>().is_ok() || boolean_word(text).is_some();
-                (is_basic || boolean(text).is_some() || duration(text).is_some(), is_basic)
-            }
-            Type::Choice(_) | Type::Text(_) => (true, true),
-        };
-        match (is_valid, is_basic) {
-            (false, _) => FormatVersion::V1,
-            (true, true) => self.since,
-            (true, false) => self.since.max(FormatVersion::V4),
         }
     }
 }
@@ -129,33 +91,6 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::{DRAIN_TIMEOUT, PRIVILEGED, ROUTE_BODY_LIMIT, ROUTE_COMPRESS, ROUTE_HSTS, TRAEFIK_STRICT};
-
-    #[test]
-    fn suggested_spelling_keeps_the_value_of_a_boolean() {
-        assert_eq!(crate::PRIVILEGED.basic_spelling("no"), "false");
-        assert_eq!(crate::PRIVILEGED.basic_spelling("1"), "true");
-        assert_eq!(crate::ROUTE_HSTS.basic_spelling("n"), "false");
-        assert_eq!(crate::DRAIN_TIMEOUT.basic_spelling("1.5s"), "30s");
-    }
-
-    #[test]
-    fn spellings_that_older_nodes_misread_require_version_4() {
-        for (label, basic, others) in [
-            (DRAIN_TIMEOUT, "0|00|500ms|1h30m|4294967295h", "1.5s|+1s|10us|4294967296ms|-0"),
-            (PRIVILEGED, "true|false", "yes|True|1|no"),
-            (ROUTE_COMPRESS, "true| Yes |off|false", "1|t|n"),
-            (ROUTE_BODY_LIMIT, "10|10MB|1 \tGiB|18446744073709551615", "1.5g|1t|1."),
-            (ROUTE_HSTS, "0|1|600|on", "24h|y"),
-        ] {
-            for (texts, expected) in [(basic, label.since), (others, FormatVersion::V4)] {
-                for text in texts.split('|') {
-                    assert_eq!(label.format_version(text), expected, "{}={text}", label.name);
-                }
-            }
-        }
-        assert_eq!(TRAEFIK_STRICT.format_version("false"), FormatVersion::V1);
-    }
 
     #[test]
     fn basic_spellings_outside_of_the_common_grammar_remain_valid() {

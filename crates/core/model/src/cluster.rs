@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::{ClusterId, ClusterLabels, Invalid, LogDriver, Meta, NodeId, Subnet, Timestamp, TlsInfo, User};
+use crate::{
+    ClusterId, ClusterLabels, FormatVersion, Invalid, LogDriver, Meta, NodeId, Subnet, Timestamp, TlsInfo,
+    User,
+};
 
 /// The cluster, of which there is exactly one object.
 #[derive(Debug, Clone, PartialEq)]
@@ -48,15 +51,26 @@ pub struct Cluster {
     pub encryption: Option<crate::Encryption>,
     /// The smallest path MTU that nodes have reported, to which all overlays adapt. Written by: `leader`.
     pub path_mtu: Option<u32>,
+    /// The active format, which every node supports. It never falls. Written by: `control` in a new cluster, then `leader`.
+    pub format: FormatVersion,
 }
 
-/// The lock that keeps upgrades from running at the same time. Managers of earlier releases drop it, and its holder then
-/// takes it again.
+/// The lock that keeps upgrades from running at the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpgradeLock {
     pub holder: UpgradeHolder,
     /// The time from which another upgrade can take the lock, unless it is renewed.
     pub expires_at: Timestamp,
+}
+
+impl UpgradeLock {
+    /// A lock that expires later than this was taken before a clock was set back.
+    const REMAINING_MAX: Duration = Duration::from_secs(5 * 60);
+
+    /// Returns `true` unless the lock has expired.
+    pub fn is_valid(&self, now: Timestamp) -> bool {
+        now < self.expires_at && self.expires_at <= now.plus(Self::REMAINING_MAX)
+    }
 }
 
 /// The holder of an [`UpgradeLock`].
@@ -193,6 +207,9 @@ impl Cluster {
     /// The UDP port of VXLAN, as assigned by IANA.
     pub const DATA_PATH_PORT_DEFAULT: u16 = 4789;
 
+    /// The active format of a cluster whose log states none, as those of format versions 1 to 4.
+    pub const FORMAT_MIN: FormatVersion = FormatVersion::V4;
+
     /// The maximum length of `removed_nodes`. Each write of the cluster object contains them all, at some 35 bytes
     /// each, and the size of a log entry is limited.
     const REMOVED_NODES_MAX: usize = 10_000;
@@ -282,6 +299,7 @@ mod tests {
             upgrade_lock: None,
             encryption: None,
             path_mtu: None,
+            format: FormatVersion::CURRENT,
             users: BTreeMap::new(),
         }
     }

@@ -22,7 +22,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::{FormatVersion, LabelError, Labels};
+use crate::{LabelError, Labels};
 use reader::Reader;
 
 /// The typed values of the labels of one kind of object.
@@ -41,18 +41,12 @@ pub struct ParsedLabels<E>(Arc<Parsed<E>>);
 struct Parsed<E> {
     labels: Labels,
     extensions: E,
-    format_version: FormatVersion,
     error: Option<LabelError>,
 }
 
 impl<E: Extensions> ParsedLabels<E> {
     pub fn extensions(&self) -> &E {
         &self.0.extensions
-    }
-
-    /// Returns the oldest format version that reads the labels as this binary does.
-    pub fn format_version(&self) -> FormatVersion {
-        self.0.format_version
     }
 
     /// Returns the error of the first invalid label.
@@ -83,8 +77,7 @@ impl<E: Extensions> From<Labels> for ParsedLabels<E> {
     fn from(labels: Labels) -> Self {
         let mut reader = Reader { labels: &labels, error: None };
         let extensions = E::read(&mut reader);
-        let format_version = label::format_version(E::OBJECT, &labels);
-        Self(Arc::new(Parsed { error: reader.error, labels, extensions, format_version }))
+        Self(Arc::new(Parsed { error: reader.error, labels, extensions }))
     }
 }
 

@@ -58,14 +58,7 @@ impl Node {
 
     /// Returns the newest format version that the node supports, or `None` if it has not reported anything yet.
     pub fn format_version(&self) -> Option<FormatVersion> {
-        let description = self.description.as_ref()?;
-        let mut plugins = description.engine.plugins.iter().filter(|plugin| plugin.kind == Plugin::FORMAT);
-        Some(match plugins.find_map(|plugin| plugin.name.parse().ok()) {
-            Some(number) => FormatVersion::new(number),
-            // The releases of version 2 that do not announce it are recognized by a field that they always send.
-            None if !description.host_networks.is_empty() => FormatVersion::V2,
-            None => FormatVersion::V1,
-        })
+        self.description.as_deref().map(NodeDescription::format_version)
     }
 
     /// Returns `true` if the node has reported that the disk of its data root is almost full.
@@ -82,6 +75,19 @@ impl Node {
     /// Returns `true` if the node has reported a volume with this name whose files are on the node.
     pub fn has_volume(&self, name: &str) -> bool {
         self.volume(name).is_some_and(NodeVolume::is_local)
+    }
+}
+
+impl NodeDescription {
+    /// Returns the newest format version that the node supports.
+    pub fn format_version(&self) -> FormatVersion {
+        let mut plugins = self.engine.plugins.iter().filter(|plugin| plugin.kind == Plugin::FORMAT);
+        match plugins.find_map(|plugin| plugin.name.parse().ok()) {
+            Some(number) => FormatVersion::new(number),
+            // The releases of version 2 that do not announce it are recognized by a field that they always send.
+            None if !self.host_networks.is_empty() => FormatVersion::V2,
+            None => FormatVersion::V1,
+        }
     }
 }
 
@@ -271,7 +277,8 @@ impl Plugin {
     const CLIENT_ADDRESS: (&str, &str) = ("Ingress", "client-address");
     const HOST_IP: (&str, &str) = ("Ports", "host-ip");
     const DISK_PRESSURE: (&str, &str) = ("Condition", "disk-pressure");
-    const FORMAT: &str = "Format";
+    /// The kind of [`Self::format`].
+    pub const FORMAT: &str = "Format";
 
     /// Returns the plugin by which a node announces the newest format version that it supports. It is not a field of
     /// the description, which a manager of an earlier release would drop whenever it writes the node.

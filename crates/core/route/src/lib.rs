@@ -7,7 +7,6 @@
 //!
 //! It does no I/O, and matches no requests: that is done by the crate `router`.
 
-mod closed;
 mod condition;
 mod error;
 mod htpasswd;
@@ -26,7 +25,6 @@ use std::collections::BTreeMap;
 
 use traefik::Mode;
 
-pub use closed::{closed_labels, closed_traefik_labels};
 pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};

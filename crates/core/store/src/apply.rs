@@ -37,11 +37,7 @@ impl View {
     fn apply_in_place(&mut self, index: u64, time: Timestamp, changes: Vec<Change>) -> Result<(), Conflict> {
         let mut node_changes = NodeTaskChanges::default();
         let meta = Meta { version: Version(index), created_at: time, updated_at: time };
-        let mut format_version = self.format_version;
-        let changes = changes
-            .into_iter()
-            .inspect(|change| format_version = format_version.max(change.format_version()));
-        let mut changes = changes.peekable();
+        let mut changes = changes.into_iter().peekable();
         while changes.peek().is_some() {
             let created_tasks = iter::from_fn(|| changes.next_if_map(created_task)).map(|mut task| {
                 Arc::make_mut(&mut task).meta = meta;
@@ -55,7 +51,6 @@ impl View {
         }
         self.indexes.update_nodes(node_changes);
         self.index = index;
-        self.format_version = format_version;
         Ok(())
     }
 
@@ -70,7 +65,7 @@ impl View {
         match change {
             Change::Put(object) => {
                 let created_at = current.map_or(meta.created_at, |current| current.created_at);
-                let object = self.with_removed_nodes(object, meta.updated_at);
+                let object = self.with_dropped_fields(object, meta.updated_at);
                 self.write(object.with_meta(Meta { created_at, ..*meta }), node_changes);
             }
             Change::Delete(key, _) => self.delete(key, node_changes),
@@ -78,13 +73,16 @@ impl View {
         Ok(())
     }
 
-    /// Returns a cluster with the removed nodes that are known already, and any other object as it is. Managers of a version
-    /// that does not know removed nodes write the cluster without them.
-    fn with_removed_nodes(&self, mut object: Object, now: Timestamp) -> Object {
-        if let (Object::Cluster(next), Some(previous)) = (&mut object, self.cluster())
-            && next.lacks_removed_nodes(previous, now)
-        {
-            Arc::make_mut(next).add_removed_nodes(previous, now);
+    /// Returns a cluster with the removed nodes and the active format that are known already, and any other object as it
+    /// is. Managers of a version that does not know these fields write the cluster without them.
+    fn with_dropped_fields(&self, mut object: Object, now: Timestamp) -> Object {
+        if let (Object::Cluster(next), Some(previous)) = (&mut object, self.cluster()) {
+            if next.lacks_removed_nodes(previous, now) {
+                Arc::make_mut(next).add_removed_nodes(previous, now);
+            }
+            if next.format < previous.format {
+                Arc::make_mut(next).format = previous.format;
+            }
         }
         object
     }
@@ -111,7 +109,6 @@ impl View {
                 return Err(Conflict::AlreadyExists(existing.key()));
             }
             view.check_unique(&object)?;
-            view.raise_format_version(object.format_version());
             view.write(object, &mut node_changes);
         }
         view.indexes.update_nodes(node_changes);
@@ -576,10 +573,7 @@ mod tests {
         fn restored_view_is_the_same_with_all_indexes(random_changes in any_changes()) {
             let view = view_with(&random_changes);
 
-            let restored = View::restore(view.index(), view.objects()).map(|mut restored| {
-                restored.raise_format_version(view.format_version());
-                restored
-            });
+            let restored = View::restore(view.index(), view.objects());
 
             prop_assert_eq!(restored, Ok(view));
         }

@@ -116,7 +116,6 @@ mod tests {
     /// Equalizes what differences do not cover.
     fn ended(mut view: View) -> View {
         view.advance_to(u64::MAX);
-        view.raise_format_version(model::FormatVersion::CURRENT);
         view
     }
 

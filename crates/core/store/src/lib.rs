@@ -4,7 +4,7 @@
 //! * [`View`]: an immutable snapshot of all objects, which is cheap to clone at any size.
 //! * [`Change`]: a put or delete with optimistic concurrency control. It names the version it was based on;
 //!   [`View::apply`] applies a batch atomically.
-//! * [`Feature`]: what managers of earlier releases do not support.
+//! * [`View::format`] is the active format of the cluster, and [`FormatStatus`] decides when it rises.
 //! * [`Draft`] and [`Plan`]: the working copy of a planning stage and its result; [`Wakeups`]: the times at which it
 //!   has to run again.
 //! * [`differences`] and [`Touched`]: the difference between two views, at a cost proportional to what changed.
@@ -18,7 +18,7 @@ mod daemon_ports;
 mod diff;
 mod draft;
 mod env;
-mod feature;
+mod format;
 mod index;
 mod load;
 mod node_index;
@@ -43,7 +43,7 @@ pub use change::{Change, Conflict};
 pub use diff::{Difference, changed_services, differences, named_object_differences};
 pub use draft::Draft;
 pub use env::Env;
-pub use feature::{Feature, UpgradeRequired};
+pub use format::FormatStatus;
 pub use object::{Key, Object};
 pub use plan::Plan;
 pub use tasks::TaskKey;

@@ -31,6 +31,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         upgrade_lock: None,
         encryption: None,
         path_mtu: None,
+        format: model::FormatVersion::CURRENT,
         users: Default::default(),
     }
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use image_reference::RepositoryName;
 use model::{
-    Certificate, CertificateId, Cluster, ClusterId, FormatVersion, ManifestReference, ManifestReferenceId,
-    Network, NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, SpecVersion, Task,
-    TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
+    Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Network,
+    NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, SpecVersion, Task, TaskId,
+    TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
 };
 
 use crate::index::Indexes;
@@ -20,7 +20,6 @@ use crate::{Key, Object};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct View {
     pub(crate) index: u64,
-    pub(crate) format_version: FormatVersion,
     pub(crate) clusters: Table<ClusterId, Cluster>,
     pub(crate) nodes: Table<NodeId, Node>,
     pub(crate) services: Table<ServiceId, Service>,
@@ -351,7 +350,6 @@ impl View {
     pub fn object_count(&self) -> usize {
         let Self {
             index: _,
-            format_version: _,
             clusters,
             nodes,
             services,

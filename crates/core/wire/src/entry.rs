@@ -13,6 +13,8 @@ use crate::{Error, pb};
 pub struct LogEntry {
     /// The proposer's clock, which every manager uses as the time of the changes.
     pub at: Timestamp,
+    /// The active format that the proposer knew. A manager of a lower version stops before the entry.
+    pub format: FormatVersion,
     /// Applied atomically.
     pub changes: Vec<Change>,
 }
@@ -42,9 +44,8 @@ pub fn decode(bytes: &[u8]) -> Result<LogEntry, Error> {
 
 impl From<&LogEntry> for pb::LogEntry {
     fn from(entry: &LogEntry) -> Self {
-        let LogEntry { at, changes } = entry;
-        let version = changes.iter().map(Change::format_version).max().unwrap_or_default();
-        Self { at: at.0, changes: to_messages(changes), format_version: version.number() }
+        let LogEntry { at, format, changes } = entry;
+        Self { at: at.0, changes: to_messages(changes), format_version: format.number() }
     }
 }
 
@@ -53,8 +54,8 @@ impl TryFrom<pb::LogEntry> for LogEntry {
 
     fn try_from(entry: pb::LogEntry) -> Result<Self, Error> {
         let pb::LogEntry { at, changes, format_version } = entry;
-        FormatVersion::new(format_version).check()?;
-        Ok(Self { at: Timestamp(at), changes: convert_list(changes, "changes")? })
+        let format = FormatVersion::new(format_version).check()?;
+        Ok(Self { at: Timestamp(at), format, changes: convert_list(changes, "changes")? })
     }
 }
 

@@ -10,22 +10,11 @@ use crate::assignment::{AssignmentItem, AssignmentItems, ItemKey, differences};
 use crate::field::{convert_list, convert_required};
 use crate::{Error, pb};
 
-/// The oldest format version that can read a journal without policies, host addresses and a tunnel: all fields that were added since are optional.
-const FORMAT_VERSION: FormatVersion = FormatVersion::V1;
+/// The oldest format version that can read a journal. A node can go back to it until the active format has risen.
+const FORMAT_VERSION: FormatVersion = FormatVersion::V4;
 
 /// The observed statuses of an agent's tasks.
 pub type Statuses = OrdMap<TaskId, TaskStatus>;
-
-/// Returns `true` if the node opens a port of the item on single addresses.
-fn has_host_ips(item: &AssignmentItem) -> bool {
-    matches!(item, AssignmentItem::Port(port) if !port.host_ips.is_empty())
-        || matches!(item, AssignmentItem::TaskTemplate(spec) if spec.endpoint.host_ports().any(model::PortSpec::is_restricted))
-}
-
-/// Returns `true` if a release that ignores a part of the item would send clear text.
-fn has_tunnel(item: &AssignmentItem) -> bool {
-    matches!(item, AssignmentItem::Node(node) if node.data_path.tunnel.is_some())
-}
 
 /// Encodes the entry that leads from the state already written to the latest one; an empty written state results in a
 /// complete snapshot.
@@ -41,12 +30,6 @@ pub fn encode_entry(
         )
     };
     for (old_item, new_item) in differences(written.0, latest.0).filter(may_be_written) {
-        if matches!(new_item, Some(AssignmentItem::Policy(_)))
-            || new_item.is_some_and(has_host_ips)
-            || new_item.is_some_and(has_tunnel)
-        {
-            entry.format_version = FormatVersion::V4.number();
-        }
         match (old_item, new_item) {
             (Some(removed_item), None) => entry.removed.push(removed_item.key().into()),
             (_, new_item) => entry.items.extend(new_item.map(redact_credentials)),
@@ -183,14 +166,11 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn only_policies_host_addresses_and_tunnels_require_version_4(item in samples::item()) {
-            let is_new = matches!(item, AssignmentItem::Policy(_)) || has_host_ips(&item) || has_tunnel(&item);
-            let expected = if is_new { 4 } else { 1 };
-
+        fn previous_release_can_read_each_entry(item in samples::item()) {
             let (bytes, _) = written(&[(AssignmentItems::unit(item.key(), item), Statuses::new())]);
 
             let header = pb::JournalEntryHeader::decode_length_delimited(&bytes[..]).unwrap();
-            prop_assert_eq!(header.format_version, expected);
+            prop_assert_eq!(header.format_version, FormatVersion::PREVIOUS.number());
         }
 
         #[test]

@@ -19,7 +19,6 @@ mod error;
 mod field;
 pub mod framing;
 pub mod journal;
-pub mod legacy;
 pub mod outcome;
 mod redaction;
 #[cfg(test)]

@@ -23,7 +23,8 @@ mod service;
 mod task_spec;
 mod volume;
 
-use cluster::{cluster, tls_info};
+pub(crate) use cluster::cluster;
+use cluster::tls_info;
 pub(crate) use item::item;
 use node::node;
 use service::{endpoint_spec, port, service};
@@ -318,7 +319,11 @@ pub(crate) fn entry() -> impl Strategy<Value = LogEntry> {
         3 => object().prop_map(Change::Put),
         1 => (key(), version()).prop_map(|(key, version)| Change::Delete(key, version)),
     ];
-    (time(), vec(change, 0..6)).prop_map(|(at, changes)| LogEntry { at, changes })
+    (time(), cluster::active_format(), vec(change, 0..6)).prop_map(|(at, format, changes)| LogEntry {
+        at,
+        format,
+        changes,
+    })
 }
 
 pub(crate) fn outcome() -> impl Strategy<Value = Result<u64, Conflict>> {

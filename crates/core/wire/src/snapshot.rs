@@ -14,9 +14,9 @@ const BYTES_PER_OBJECT: usize = 224;
 pub fn encode(view: &View) -> Vec<u8> {
     let count = view.object_count();
     let mut bytes = Vec::with_capacity(BYTES_PER_OBJECT.saturating_mul(count));
-    let version = view.format_version();
+    let version = view.format();
     let header = pb::SnapshotHeader {
-        format: if version <= FormatVersion::V2 { 1 } else { version.number() },
+        format: version.number(),
         index: view.index(),
         object_count: count as u64,
         format_version: version.number(),
@@ -37,15 +37,14 @@ pub fn decode(bytes: &[u8]) -> Result<View, Error> {
     if format == 0 {
         return Err(Error::field("format", "is missing"));
     }
-    let version = FormatVersion::new(format.max(format_version)).check()?;
+    FormatVersion::new(format.max(format_version)).check()?;
     let mut objects = Objects { rest, read: 0, failure: None };
     let view = View::restore(index, &mut objects);
     let Objects { rest: _, read, failure } = objects;
     if let Some(failure) = failure {
         return Err(failure);
     }
-    let mut view = view.map_err(Error::Inconsistent)?;
-    view.raise_format_version(version);
+    let view = view.map_err(Error::Inconsistent)?;
     if read != object_count {
         return Err(Error::Length { what: "snapshot", found: read, expected: object_count });
     }
@@ -94,6 +93,8 @@ impl Iterator for Objects<'_> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use proptest::strategy::ValueTree;
+    use proptest::test_runner::TestRunner;
 
     use super::*;
     use crate::samples;
@@ -134,14 +135,17 @@ mod tests {
     }
 
     #[test]
-    fn version_2_is_recorded_in_a_field_that_its_earlier_releases_ignore() {
-        let mut view = View::default();
-        view.raise_format_version(FormatVersion::V2);
+    fn header_states_the_active_format() {
+        let sample = samples::cluster().new_tree(&mut TestRunner::deterministic()).unwrap().current();
 
-        let bytes = encode(&view);
+        for format in [FormatVersion::PREVIOUS, FormatVersion::CURRENT] {
+            let bytes =
+                encode(&View::restore(1, [model::Cluster { format, ..sample.clone() }.into()]).unwrap());
 
-        assert_eq!(pb::SnapshotHeader::decode_length_delimited(bytes.as_slice()).unwrap().format, 1);
-        assert_eq!(decode(&bytes).unwrap().format_version(), FormatVersion::V2);
+            let header = pb::SnapshotHeader::decode_length_delimited(bytes.as_slice()).unwrap();
+            assert_eq!([header.format, header.format_version], [format.number(); 2]);
+            assert_eq!(decode(&bytes).unwrap().format(), format);
+        }
     }
 
     #[test]

@@ -12,4 +12,5 @@ mod probe;
 mod updater;
 
 pub use error::Error;
+pub use probe::check_replaced_daemon;
 pub use updater::{Config, Updater};

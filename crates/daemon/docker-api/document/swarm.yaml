@@ -105,6 +105,17 @@ components:
         DataPathPort: {type: integer, description: The UDP port of VXLAN.}
         JoinTokens: {$ref: '#/components/schemas/JoinTokens', description: The join tokens; absent in `GET /info`.}
         DataPathEncryption: {$ref: '#/components/schemas/DataPathEncryption', x-drover-extension: true}
+        Format: {$ref: '#/components/schemas/FormatStatus', x-drover-extension: true}
+
+    FormatStatus:
+      type: object
+      description: The active format of the cluster, and what keeps it from rising.
+      required: [Active, Supported, Held, WaitingFor]
+      properties:
+        Active: {type: integer, description: The format that every node supports.}
+        Supported: {type: integer, description: 'The format version of this manager, to which the active format rises.'}
+        Held: {type: boolean, description: Set if the label `drover-hold-format` of the cluster holds the active format.}
+        WaitingFor: {type: array, items: {type: string}, description: 'The first ten older nodes, and an upgrade in progress.'}
 
     DataPathEncryption:
       type: object

@@ -18,6 +18,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: upgrade, in: query, schema: {type: string}, description: The id with which the client has locked upgrades.}
+        - {name: format, in: query, schema: {type: integer}, description: 'The active format of the cluster, which a manager adds for the node.'}
       requestBody: {required: true, content: {application/octet-stream: {}}}
       responses:
         '200':

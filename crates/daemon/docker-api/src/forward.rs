@@ -18,14 +18,13 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use engine::ErrorKind;
-use engine_json::ApiVersion;
 use engine_json::container::ExecCreated;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use model::{FormatVersion, NodeId};
+use model::NodeId;
 use node_client::NodeClient;
 
 use crate::access::Access;
@@ -175,9 +174,6 @@ impl Forwarder {
 
     async fn send(&self, node: NodeId, mut request: Request) -> Result<Response, ApiError> {
         if let Some(Version(version)) = request.extensions().get().copied() {
-            let control = self.backend.control();
-            let format = control.and_then(|control| control.view().node(node)?.format_version());
-            let version = version.min(latest_version(format));
             let path = format!("/v{version}{}", request.uri().path());
             set_path(&mut request, &path)?;
         }
@@ -235,11 +231,6 @@ pub(crate) fn node_client(backend: Arc<dyn Backend>) -> NodeClient {
     NodeClient::from_fn(move || backend.node_dispatcher())
 }
 
-/// Returns the latest API version that a node serves. Clients have negotiated theirs with the manager.
-fn latest_version(format: Option<FormatVersion>) -> ApiVersion {
-    if format >= Some(FormatVersion::V4) { ApiVersion::CURRENT } else { ApiVersion::DEFAULT }
-}
-
 async fn relay_upgraded(client: OnUpgrade, process: OnUpgrade) {
     match tokio::try_join!(client, process) {
         Ok((client, process)) => relay(TokioIo::new(client), TokioIo::new(process)).await,
@@ -286,12 +277,5 @@ mod tests {
 
         assert_eq!((execs.nodes.len(), execs.order.len()), (10_000, 10_000));
         assert_eq!(["0", "1", "10000"].map(|id| execs.nodes.contains_key(id)), [false, true, true]);
-    }
-
-    #[test]
-    fn nodes_of_earlier_releases_are_asked_in_a_version_that_they_serve() {
-        let formats = [None, Some(FormatVersion::V3), Some(FormatVersion::V4)];
-
-        assert_eq!(formats.map(|format| latest_version(format).to_string()), ["1.50", "1.50", "1.54"]);
     }
 }

@@ -43,6 +43,7 @@ pub const CONTROLLERS: &[Controller] = &[
         name: "data-path",
         create: |context| leader::reconcile_data_path(context.proposer()).boxed(),
     },
+    Controller { name: "format", create: |context| leader::raise_format(context.proposer()).boxed() },
     Controller { name: "manager-addresses", create: manager_addresses },
     Controller { name: "autolock", create: autolock },
     Controller { name: "certificates", create: certificates },

@@ -95,12 +95,7 @@ impl Node {
             Some(ManagerKind::AppliedByAll(applied)) => {
                 self.applied_by_all = self.applied_by_all.max(applied.log_index);
             }
-            Some(
-                ManagerKind::Connection(_)
-                | ManagerKind::Logs(_)
-                | ManagerKind::Volume(_)
-                | ManagerKind::Networks(_),
-            ) => {
+            Some(ManagerKind::Connection(_) | ManagerKind::Logs(_)) => {
                 self.counters.unanswered_calls += 1;
             }
             Some(ManagerKind::Assignment(_) | ManagerKind::LogsEnd(_) | ManagerKind::LeaseGrant(_))

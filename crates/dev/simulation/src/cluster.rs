@@ -21,6 +21,8 @@ pub struct Cluster {
     pub hosts: Vec<Host>,
     /// The source of the decisions of the scenario.
     pub rng: StdRng,
+    /// Set if the cluster is initialized with a hold on the previous format.
+    pub starts_with_hold: bool,
     /// For each host, the checker of its manager.
     checkers: BTreeMap<HostId, ManagerChecker>,
 }
@@ -37,7 +39,7 @@ impl Cluster {
             Host::new(HostId(number), clock, rng.random(), workload)
         };
         let hosts = (1..=HOST_COUNT).map(host).collect();
-        Self { hosts, rng, checkers: BTreeMap::new() }
+        Self { hosts, rng, starts_with_hold: false, checkers: BTreeMap::new() }
     }
 
     pub fn host(&mut self, id: HostId) -> &mut Host {

@@ -3,6 +3,7 @@
 //! Routes get certificates and managers make backups during the whole run. Each run also has one [`Procedure`].
 
 mod acme_server;
+mod active_format;
 mod autoscaling;
 mod backups;
 mod data_path;

@@ -6,10 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use agent::{
-    Agent, Archive, ContainerPhase, Exit, ImportMode, LogOptions, LogStream, NetworkChange, NetworkState,
-    RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
+    Agent, ContainerPhase, Exit, LogOptions, LogStream, NetworkChange, NetworkState, RuntimeError,
+    StartedContainer, TaskAssignment, TaskContainer,
 };
-use bytes::Bytes;
 use identity::{GrpcStream, Tls};
 use membership::{BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, WorkerEnvironment};
 use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
@@ -40,6 +39,8 @@ struct State {
     tunnel: Option<TunnelHandle>,
     /// The problems on the latest daemon.
     problems: Arc<ProblemState>,
+    /// The version that the node reports, if it is not the current one.
+    format_version: Option<FormatVersion>,
 }
 
 impl FakeRuntime {
@@ -57,6 +58,10 @@ impl FakeRuntime {
 
     pub fn set_problems(&self, problems: Arc<ProblemState>) {
         self.state().problems = problems;
+    }
+
+    pub fn set_format_version(&self, version: FormatVersion) {
+        self.state().format_version = Some(version);
     }
 
     pub fn tls(&self) -> Option<Tls> {
@@ -179,14 +184,6 @@ impl agent::Runtime for FakeRuntime {
         Ok(Box::pin(tokio_stream::empty()))
     }
 
-    async fn export_volume(&self, _name: &str) -> Result<Archive, VolumeError> {
-        Err(VolumeError { kind: VolumeErrorKind::Failed, message: "simulated users export nothing".into() })
-    }
-
-    async fn import_volume(&self, name: &str, _: ImportMode, archive: Archive) -> Result<(), VolumeError> {
-        volume::import(self.host, name, archive).await
-    }
-
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
         delay(30).await;
         self.state().tunnel.iter().for_each(|tunnel| tunnel.apply(&state));
@@ -207,14 +204,11 @@ impl agent::Runtime for FakeRuntime {
         Ok(())
     }
 
-    async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
-        Ok(Bytes::new())
-    }
-
     fn description(&self) -> NodeDescription {
         let node = testkit::notation::node(&self.host.to_string());
         let mut description = *node.description.expect("the notation describes nodes");
-        description.engine.plugins = vec![Plugin::format(FormatVersion::CURRENT), Plugin::encryption()];
+        let version = self.state().format_version.unwrap_or(FormatVersion::CURRENT);
+        description.engine.plugins = vec![Plugin::format(version), Plugin::encryption()];
         description
     }
 

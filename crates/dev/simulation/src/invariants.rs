@@ -63,6 +63,14 @@ fn check_view(history: &mut History, view: View) {
     }
     if let Some((_, before)) = history.views.range(..index).next_back() {
         testkit::invariants::check_monotonic_states(before, &view);
+        assert!(before.format() <= view.format(), "the active format has fallen at {index}");
+    }
+    for node in view.nodes() {
+        assert!(
+            node.format_version().is_none_or(|version| version >= view.format()),
+            "{} does not support the active format at {index}",
+            node.name()
+        );
     }
     testkit::invariants::check_addresses(&view);
     view.nodes().for_each(|node| testkit::invariants::check_host_ports(&view, node.id));

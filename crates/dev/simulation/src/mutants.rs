@@ -34,7 +34,8 @@ const VOLUMES: [(&str, &str); 6] = [
 ];
 
 /// The mutants within controllers. Each controller is also a mutant itself, so that none can be added without a check.
-const CONTROLLERS: [(&str, &str); 6] = [
+const CONTROLLERS: [(&str, &str); 7] = [
+    ("older-node-served", "a node below the active format gets a session"),
     ("probes-ignored", "traffic moves into tunnels although a port is blocked"),
     ("phase-not-awaited", "encryption is switched off without waiting for nodes"),
     ("peer-keys-not-resent", "a new phase or generation of keys does not update the peers of tunnels"),

@@ -18,6 +18,7 @@ use crate::{clock, controllers, faults, history, probes, volume};
 pub fn init(cluster: &mut Cluster, id: HostId) {
     let mut request = InitRequest { listen_addr: address_of(id).to_string(), ..InitRequest::default() };
     request.spec.labels.insert(label::ACME_DIRECTORY.name.into(), controllers::ACME_DIRECTORY.into());
+    request.spec.labels.extend(cluster.starts_with_hold.then(|| (label::HOLD_FORMAT.into(), "true".into())));
     let raft = &mut request.spec.raft;
     raft.snapshot_interval = cluster.rng.random_range(10..100);
     raft.log_entries_for_slow_followers = cluster.rng.random_range(1..30);

@@ -47,6 +47,9 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
     let mut cluster = Cluster::new(seed, workload);
     let latency_max = cluster.millis(1..20);
     network::with(|network| network.latency_max = latency_max);
+    let procedure = Procedure::of_seed(seed);
+    cluster.starts_with_hold =
+        workload == Workload::Controllers && matches!(procedure, Procedure::Upgrade(_));
     if workload != Workload::Wan {
         form(&mut cluster, workload);
     }
@@ -58,7 +61,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
         }
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Wan => wan::run(&mut cluster, operation_count),
-        Workload::Controllers => run_controllers(&mut cluster, operation_count, Procedure::of_seed(seed)),
+        Workload::Controllers => run_controllers(&mut cluster, operation_count, procedure),
     };
     cluster.hosts.iter().for_each(invariants::check_disk);
     let (entries, terms) = history::with(|history| (history.latest_view().index(), history.leaders.len()));
@@ -116,7 +119,7 @@ fn run_services(cluster: &mut Cluster, operation_count: u32) -> Duration {
 /// Has half of the operations, since it also waits for controllers.
 fn run_controllers(cluster: &mut Cluster, operation_count: u32, procedure: Procedure) -> Duration {
     controllers::run_without_faults(cluster);
-    if let Procedure::BeforeFaults(run) = procedure {
+    if let Procedure::BeforeFaults(run) | Procedure::Upgrade(run) = procedure {
         run(cluster);
     }
     let convergence = run_with_faults(cluster, operation_count / 2, controllers::start_step);

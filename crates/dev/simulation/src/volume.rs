@@ -12,8 +12,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use agent::{Archive, RuntimeError, TaskAssignment, VolumeError, VolumeErrorKind};
+use agent::{RuntimeError, TaskAssignment};
 use model::{NodeId, TaskId};
+use node_client::Archive;
 use tokio_stream::StreamExt;
 
 use crate::host::HostId;
@@ -113,17 +114,15 @@ impl Volumes {
 
 /// Imports an archive, in which each chunk is a write. Like a tar archive that ends after an entry, it does not show
 /// whether it is complete.
-pub async fn import(host: HostId, name: &str, mut archive: Archive) -> Result<(), VolumeError> {
+pub async fn import(host: HostId, name: &str, mut archive: Archive) -> std::io::Result<()> {
     let mut writes = Vec::new();
     while let Some(chunk) = archive.next().await {
-        let chunk = chunk
-            .map_err(|error| VolumeError { kind: VolumeErrorKind::Invalid, message: error.to_string() })?;
+        let chunk = chunk?;
         writes.push(Write::from_be_bytes(chunk[..].try_into().expect("small chunks are not split")));
     }
     with(|volumes| {
         if !volumes.host(host).is_empty(name) {
-            let message = format!("volume {name} is not empty");
-            return Err(VolumeError { kind: VolumeErrorKind::Conflict, message });
+            return Err(std::io::ErrorKind::DirectoryNotEmpty.into());
         }
         volumes.check_import(host, name, &writes);
         volumes.host(host).create(name);

@@ -40,8 +40,18 @@ impl TestManager {
         Self::start(NodeId::from_bits(7 << 100), clock, raft_config("127.0.0.1:1")).await
     }
 
+    /// Initializes a cluster with these settings, whose clock stands still.
+    pub async fn with_spec(spec: ClusterSpec) -> Self {
+        Self::initialize(NodeId::from_bits(7 << 100), || Timestamp(1_000), raft_config("127.0.0.1:1"), spec)
+            .await
+    }
+
     /// Initializes a cluster with the address and the timing in `config`.
     pub async fn start(node: NodeId, clock: fn() -> Timestamp, config: Config) -> Self {
+        Self::initialize(node, clock, config, ClusterSpec::default()).await
+    }
+
+    async fn initialize(node: NodeId, clock: fn() -> Timestamp, config: Config, spec: ClusterSpec) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = RootCa::generate(SystemTime::now()).unwrap();
         let config = Config { dir: dir.path().join("raft"), raft_id: 1, node_id: node.to_string(), ..config };
@@ -54,7 +64,9 @@ impl TestManager {
         drop(elected.expect("a single manager becomes the leader").unwrap());
         let control = Control::new(Proposer::new(raft, clock, entry_bytes_max), clock);
         let manager = Self { control, node, root, tls, _dir: dir };
-        manager.put(control::initial_changes(initial_cluster(&manager.root, node))).await;
+        manager
+            .put(control::initial_changes(InitialCluster { spec, ..initial_cluster(&manager.root, node) }))
+            .await;
         manager
     }
 

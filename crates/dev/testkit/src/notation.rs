@@ -149,6 +149,7 @@ fn default_cluster() -> Cluster {
         upgrade_lock: None,
         encryption: None,
         path_mtu: None,
+        format: FormatVersion::CURRENT,
         users: Default::default(),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::Ipv4Addr;
 
-use model::{Availability, FormatVersion, Network, NetworkId, NodeState, Subnet};
+use model::{Network, NetworkId, Subnet};
 use store::{Draft, View};
 
 use crate::error::WaitReason;
@@ -22,15 +22,11 @@ pub(crate) struct AddressPools {
 #[derive(Debug)]
 struct NetworkPools {
     own: AddressPool,
-    /// The pool of [`Subnet::INGRESS_OVERFLOW`], or the node that prevents its use. Opened when it is needed.
-    overflow: Option<Result<AddressPool, OldNode>>,
+    /// The pool of [`Subnet::INGRESS_OVERFLOW`]. Opened when it is needed.
+    overflow: Option<AddressPool>,
     /// The last allocated address that is in use; stored in the network object.
     last_confirmed: Option<Ipv4Addr>,
 }
-
-/// The name of a node whose containers would not be isolated from the overflow subnet.
-#[derive(Debug)]
-struct OldNode(String);
 
 /// The addresses of one subnet, as a bitmap.
 ///
@@ -58,10 +54,7 @@ impl AddressPools {
             let (network, count, subnet) = (name.clone(), pools.own.capacity(), pools.own.subnet);
             match &pools.overflow {
                 None => WaitReason::NoFreeAddress { network, count, subnet },
-                Some(Ok(pool)) => WaitReason::NoOverflowAddress { network, count: count + pool.capacity() },
-                Some(Err(OldNode(node))) => {
-                    WaitReason::OverflowUnsupported { network, subnet, node: node.clone() }
-                }
+                Some(pool) => WaitReason::NoOverflowAddress { network, count: count + pool.capacity() },
             }
         })
     }
@@ -70,7 +63,7 @@ impl AddressPools {
     pub(crate) fn release(&mut self, network: NetworkId, address: Ipv4Addr) {
         if let Some(pools) = self.pools.get_mut(&network) {
             pools.own.release(address);
-            pools.overflow.iter_mut().flatten().for_each(|pool| pool.release(address));
+            pools.overflow.iter_mut().for_each(|pool| pool.release(address));
         }
     }
 
@@ -118,23 +111,15 @@ impl NetworkPools {
             return Some(address);
         }
         let overflow = self.overflow.get_or_insert_with(|| open_overflow(view, network));
-        overflow.as_mut().ok().and_then(AddressPool::allocate).or_else(|| self.own.allocate())
+        overflow.allocate().or_else(|| self.own.allocate())
     }
 }
 
-fn open_overflow(view: &View, network: &Network) -> Result<AddressPool, OldNode> {
-    let old_node = view.nodes().find(|node| {
-        node.spec.availability != Availability::Drain
-            && node.status.state != NodeState::Down
-            && node.format_version().is_some_and(|version| version < FormatVersion::V4)
-    });
-    if let Some(node) = old_node {
-        return Err(OldNode(node.name()));
-    }
+fn open_overflow(view: &View, network: &Network) -> AddressPool {
     let subnet = Subnet::INGRESS_OVERFLOW;
     let mut pool = AddressPool::with_range(network, subnet, subnet).expect("the bitmap of a /16 is small");
     pool.read(view, network.id);
-    Ok(pool)
+    pool
 }
 
 /// Returns the status of an address that a user requested.

@@ -21,11 +21,6 @@ pub(crate) enum WaitReason {
         "network {network} has no free address: the {count} addresses of its subnet and its overflow subnet are used up"
     )]
     NoOverflowAddress { network: String, count: u64 },
-    #[error(
-        "network {network} has no free address in {subnet}, and further ones require format version 4 on all nodes: \
-         upgrade Drover on {node}"
-    )]
-    OverflowUnsupported { network: String, subnet: Subnet, node: String },
     #[error("no {} port from {from} to {to} is free", .protocol.as_str())]
     NoFreePort { protocol: Protocol, from: u16, to: u16 },
     #[error(transparent)]

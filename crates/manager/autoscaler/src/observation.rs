@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use engine_json::extension::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources};
 use model::{
-    FormatVersion, ForwardingMode, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task,
-    TaskState, Timestamp,
+    ForwardingMode, LoadSignal, Node, NodeId, NodeState, Service, ServiceSpec, Task, TaskState, Timestamp,
 };
 use store::View;
 
@@ -197,7 +196,6 @@ impl Observer<'_> {
         let received = self.reports.get(&node.id).filter(|received| self.now < received.at + REPORT_AGE_MAX);
         match received {
             Some(received) => observation.measured_at = observation.measured_at.min(received.at),
-            None if is_too_old_to_report(node) => observation.record_missing(node, "upgrade Drover on it"),
             None => observation.record_missing(node, "it does not report"),
         }
         received
@@ -214,11 +212,6 @@ impl Observation {
             self.blocker = Some(ScaleDownBlocker::Unmeasured(node.name(), cause));
         }
     }
-}
-
-/// Returns `true` if the format version of a node is too old to report load.
-pub(crate) fn is_too_old_to_report(node: &Node) -> bool {
-    node.format_version().is_some_and(|version| version < FormatVersion::V4)
 }
 
 #[cfg(test)]
@@ -262,7 +255,6 @@ mod tests {
 
         assert_eq!(blocker("node b down", |_| {}), None);
         assert_eq!(blocker("node b format=4", |_| {}), unmeasured("b", "it does not report"));
-        assert_eq!(blocker("node b format=3", |_| {}), unmeasured("b", "upgrade Drover on it"));
         assert_eq!(
             blocker("node b down", |it| it.at = Duration::ZERO),
             unmeasured("a", "it does not report")

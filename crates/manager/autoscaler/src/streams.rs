@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use crate::observation::{REPORT_AGE_MAX, ReceivedReport, is_too_old_to_report};
+use crate::observation::{REPORT_AGE_MAX, ReceivedReport};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Short, since a request may be waiting on the node.
@@ -44,7 +44,7 @@ impl Streams {
     /// Opens and closes streams, so that each node that can answer the query does.
     pub fn reconcile(&mut self, view: &View, query: LoadQuery) {
         let has_services = !query.services.is_empty();
-        let is_asked = |node: &Node| node.status.state != NodeState::Down && !is_too_old_to_report(node);
+        let is_asked = |node: &Node| node.status.state != NodeState::Down;
         let is_new_query = *self.reader.query != query;
         let has_same_nodes = self.view.as_ref().is_some_and(|last| last.has_same_nodes(view));
         self.view = has_services.then(|| view.clone());

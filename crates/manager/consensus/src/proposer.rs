@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use model::{NodeId, Role, Timestamp};
 use prometheus_text::DurationHistogram;
-use store::{Change, Conflict, UpgradeRequired, View};
+use store::{Change, Conflict, View};
 use tokio::sync::watch;
 use wire::pb::raft_server::RaftServer;
 
@@ -36,9 +36,6 @@ pub enum UpdateError {
     /// The linearizable read before the decision failed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// Not all managers support the changes.
-    #[error(transparent)]
-    UpgradeRequired(#[from] UpgradeRequired),
     /// The managers could not decode the entry, or this one cannot decode its outcome.
     #[error("{0}")]
     Outcome(String),
@@ -77,8 +74,9 @@ impl Proposer {
 
     /// Proposes changes, with a term only if this manager still leads in it.
     async fn propose_in_term(&self, term: Option<u64>, changes: Vec<Change>) -> Result<u64, UpdateError> {
-        self.check_support(&changes)?;
-        let entry = wire::entry::encode(&wire::entry::LogEntry { at: self.now(), changes });
+        // The entry that raises the format has the former one: if it conflicts, older binaries must still read the log.
+        let format = self.view().format();
+        let entry = wire::entry::encode(&wire::entry::LogEntry { at: self.now(), format, changes });
         let started_at = Instant::now();
         let applied = match term {
             Some(term) => self.raft.propose_from(Origin::Leader { term }, entry).await?,
@@ -89,15 +87,6 @@ impl Proposer {
         let outcome = wire::outcome::decode(&applied.outcome)
             .map_err(|error| UpdateError::Outcome(error.to_string()))?;
         Ok(outcome?)
-    }
-
-    /// Refuses changes that a manager of an earlier release would skip or lose.
-    fn check_support(&self, changes: &[Change]) -> Result<(), UpgradeRequired> {
-        if changes.iter().all(|change| change.feature().is_none()) {
-            return Ok(());
-        }
-        let (view, own_node) = (self.view(), self.raft.config().node_id.parse().ok());
-        changes.iter().try_for_each(|change| view.check_support(change, own_node))
     }
 
     /// Returns `true` if the changes can be applied atomically.
@@ -164,7 +153,6 @@ impl Proposer {
             Ok(_) => Ok(true),
             Err(
                 UpdateError::Conflict(_)
-                | UpdateError::UpgradeRequired(_)
                 | UpdateError::Propose(ProposeError::NotLeader { .. } | ProposeError::Busy),
             ) => Ok(false),
             Err(error) => Err(error),

@@ -9,7 +9,7 @@ use consensus::Proposer;
 use futures_util::{Stream, StreamExt};
 use identity::Latency;
 use image_reference::Digest;
-use model::{FormatVersion, NodeId, NodeState};
+use model::{NodeId, NodeState};
 use store::{Key, View};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -76,8 +76,6 @@ struct Session {
     outbox: mpsc::Sender<Box<Notice>>,
     /// The first inventory has arrived.
     has_reported: bool,
-    /// Nodes of earlier versions give up on a query after 5 s, and are better served by a partial answer.
-    can_wait: bool,
     waiting_queries: Vec<pb::ImageNameQuery>,
 }
 
@@ -123,7 +121,7 @@ impl ContentTracker {
     }
 
     fn connect(&self, node: NodeId, outbox: &mpsc::Sender<Box<Notice>>) -> Option<u64> {
-        Some(self.lock_current().as_mut()?.connect(&self.proposer.view(), node, outbox.clone()))
+        Some(self.lock_current().as_mut()?.connect(node, outbox.clone()))
     }
 
     /// Handles the messages of a node until its session ends.
@@ -167,8 +165,7 @@ impl Leadership {
     }
 
     /// Starts a session, which replaces the node's former one, and returns its number.
-    fn connect(&mut self, view: &View, node: NodeId, outbox: mpsc::Sender<Box<Notice>>) -> u64 {
-        let version = view.node(node).and_then(|node| node.format_version());
+    fn connect(&mut self, node: NodeId, outbox: mpsc::Sender<Box<Notice>>) -> u64 {
         self.last_session += 1;
         let number = self.last_session;
         self.disconnected.insert(node, self.tracker.tags_of(node), Instant::now());
@@ -178,7 +175,6 @@ impl Leadership {
             address: String::new(),
             outbox,
             has_reported: false,
-            can_wait: version.is_none_or(|version| version >= FormatVersion::V4),
             waiting_queries: Vec::new(),
         };
         self.sessions.insert(node, session);
@@ -226,7 +222,7 @@ impl Leadership {
         let known = self.tracker.find_image(&query.name);
         let may_wait = (1..=NAME_BYTES_MAX).contains(&query.name.len())
             && (!self.tracker.is_complete() || self.disconnected.have_newer_image(&query.name, known));
-        match self.sessions.get_mut(&node).filter(|session| may_wait && session.can_wait) {
+        match self.sessions.get_mut(&node).filter(|_| may_wait) {
             Some(session) if session.waiting_queries.len() < OUTBOX_CAPACITY => {
                 session.waiting_queries.push(query)
             }
@@ -430,11 +426,11 @@ mod tests {
 
     #[test]
     fn new_leader_resolves_tags_only_after_all_reports() {
-        let view = notation::parse("node a format=4 | node b format=4");
+        let view = notation::parse("node a | node b");
         let (mut leadership, node) =
             (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
         let (outbox, notices) = mpsc::channel(2);
-        view.node_ids().for_each(|node| _ = leadership.connect(&view, node, outbox.clone()));
+        view.node_ids().for_each(|node| _ = leadership.connect(node, outbox.clone()));
 
         leadership.answer_query(node, query("shop:1"));
         leadership.answer_query(node, query(""));
@@ -484,7 +480,7 @@ mod tests {
     #[test]
     fn tag_is_not_resolved_while_the_node_with_its_newest_image_reconnects() {
         let [a, b] = ["a", "b"].map(|name| NodeId::from_bits(notation::id_bits(name)));
-        let view = notation::parse("node a format=4 | node b");
+        let view = notation::parse("node a | node b");
         // The version on b, whether it reports again, its later state, the seconds that pass, and the answer.
         for (version, reports, later, seconds, expected) in [
             (3, false, "node b", 5, None),
@@ -496,7 +492,7 @@ mod tests {
             let (mut leadership, (outbox, mut notices)) =
                 (Leadership::new(1, Latency::default()), mpsc::channel(2));
             for (node, version) in [(a, 2), (b, version)] {
-                leadership.connect(&view, node, outbox.clone());
+                leadership.connect(node, outbox.clone());
                 report_tag(&mut leadership, node, version);
             }
             leadership.check_reports(&view);
@@ -504,7 +500,7 @@ mod tests {
 
             leadership.disconnect(b);
             leadership.answer_query(a, query("shop:1"));
-            leadership.connect(&view, b, outbox);
+            leadership.connect(b, outbox);
             if reports {
                 report_tag(&mut leadership, b, version);
             }
@@ -518,23 +514,11 @@ mod tests {
     }
 
     #[test]
-    fn node_of_an_earlier_version_is_answered_at_once() {
-        let (view, (outbox, notices)) = (notation::parse("node a format=3"), mpsc::channel(1));
-        let (mut leadership, node) =
-            (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
-        leadership.connect(&view, node, outbox);
-
-        leadership.answer_query(node, query("shop:1"));
-
-        assert_eq!(notices.len(), 1);
-    }
-
-    #[test]
     fn node_with_too_many_waiting_queries_loses_its_session() {
-        let view = notation::parse("node a format=4 | node b format=4");
+        let view = notation::parse("node a | node b");
         let (mut leadership, node) =
             (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
-        let session = leadership.connect(&view, node, mpsc::channel(1).0);
+        let session = leadership.connect(node, mpsc::channel(1).0);
 
         let refused = (0..=OUTBOX_CAPACITY).find(|_| {
             leadership.answer_query(node, query("shop:1"));
@@ -551,7 +535,7 @@ mod tests {
 
         let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
             let view = notation::parse(cluster);
-            let session = leadership.connect(&view, node, mpsc::channel(1).0);
+            let session = leadership.connect(node, mpsc::channel(1).0);
             leadership.check(&view, Scope::All);
             leadership.has_session(node, session)
         });

@@ -5,11 +5,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use consensus::{Member, Proposer};
 use identity::{Authority, CaSource, JoinToken, NewNode, RootCa, Tokens};
-use model::{Availability, Cluster, Node, NodeId, NodeState, Role, Timestamp, Version};
-use store::{Change, View};
+use model::{Availability, Cluster, FormatVersion, Node, NodeId, NodeState, Role, Timestamp, Version};
+use store::{Change, Object, View};
 use tonic::Status;
 
-use crate::{Error, ErrorKind, cluster::admitted_node, manager_version, node::removal};
+use crate::{Error, ErrorKind, cluster::admitted_node, node::removal};
 
 /// The time after its admission in which a node can cancel its join; longer than all time limits of a join.
 const JOIN_DURATION_MAX: Duration = Duration::from_secs(10 * 60);
@@ -35,23 +35,7 @@ impl CaSource for Admission {
     }
 
     async fn admit(&self, node: NewNode) -> Result<(), Status> {
-        let NewNode {
-            node_id,
-            role,
-            availability,
-            supports_data_path_port,
-            supports_encryption,
-            format_version,
-        } = node;
-        let port = self.proposer.view().cluster().map(|cluster| cluster.data_path_port);
-        if let Some(port) =
-            port.filter(|port| *port != Cluster::DATA_PATH_PORT_DEFAULT && !supports_data_path_port)
-        {
-            return Err(Status::failed_precondition(format!(
-                "this cluster uses the data path port {port}, which the version of this node does not support: \
-                 upgrade Drover on this node"
-            )));
-        }
+        let NewNode { node_id, role, availability, supports_encryption, format_version } = node;
         let id = parse_node_id(&node_id)?;
         let availability = match availability.as_str() {
             "" | "active" => Availability::Active,
@@ -64,17 +48,17 @@ impl CaSource for Admission {
             if view.node(id).is_some() {
                 return Ok::<_, Error>(Vec::new());
             }
+            crate::format::check_node(view, "this node", format_version)?;
             let is_encrypted =
                 |cluster: &Cluster| cluster.spec.requests_encryption() || cluster.encryption.is_some();
             if !supports_encryption && view.cluster().is_some_and(|cluster| is_encrypted(cluster)) {
                 let text = "this cluster encrypts its data path: upgrade Drover on this node";
                 return Err(Error::new(ErrorKind::FailedPrecondition, text));
             }
-            if node.role == Role::Manager {
-                manager_version::check(view, "this node", Some(format_version))?;
-            }
             let node = Node { spec_based_on: Version(view.index()), ..node.clone() };
-            Ok(vec![Change::Put(node.into())])
+            // An older node also writes the cluster, unchanged. It then conflicts with a concurrent rise of the format.
+            let cluster = view.cluster().filter(|_| format_version < FormatVersion::CURRENT).cloned();
+            Ok(cluster.map(Object::Cluster).into_iter().chain([node.into()]).map(Change::Put).collect())
         });
         admitted.await.map(|_| ()).map_err(to_status)
     }

@@ -1,8 +1,6 @@
 //! Requests of users to renew and revoke certificates. They are stored, and the leader executes them.
 
-use model::{
-    AcmeRefusal, Certificate, CertificateId, FormatVersion, Revocation, RevocationReason, Timestamp,
-};
+use model::{AcmeRefusal, Certificate, CertificateId, Revocation, RevocationReason, Timestamp};
 use route::Route;
 use store::{Change, View};
 
@@ -104,8 +102,7 @@ fn ordered_name<'a>(sources: &'a CertificateSources<'_>, host: &'a str) -> Resul
     }
 }
 
-/// Refuses a route whose wildcard certificate cannot be ordered, or that older nodes would refuse with all other routes
-/// of its service.
+/// Refuses a route whose wildcard certificate cannot be ordered.
 pub(crate) fn check_wildcard(view: &View, route: &Route) -> Result<(), Error> {
     if !route.needs_wildcard_order() {
         return Ok(());
@@ -114,16 +111,7 @@ pub(crate) fn check_wildcard(view: &View, route: &Route) -> Result<(), Error> {
     if view.acme_settings().and_then(|settings| settings.dns_secret(host.as_str())).is_none() {
         return Err(invalid(format!("{host} needs the option certificate: {}", AcmeRefusal::Wildcard)));
     }
-    let old = view.nodes().filter(|node| node.format_version() == Some(FormatVersion::V3));
-    match old.map(|node| node.name()).collect::<Vec<_>>().join(", ").as_str() {
-        "" => Ok(()),
-        nodes => Err(Error::new(
-            ErrorKind::FailedPrecondition,
-            format!(
-                "{host} without the option certificate requires format version 4: upgrade Drover on {nodes}"
-            ),
-        )),
-    }
+    Ok(())
 }
 
 fn invalid(text: String) -> Error {

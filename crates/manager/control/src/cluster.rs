@@ -1,9 +1,9 @@
 //! Initialization of a cluster, and changes of its settings.
 
 use model::{
-    Availability, Cluster, ClusterId, ClusterSpec, Encryption, EncryptionPhase, JoinTokens, Meta, Network,
-    NetworkId, NetworkSpec, Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, RootCa, Subnet, UnlockKey,
-    Version,
+    Availability, Cluster, ClusterId, ClusterSpec, Encryption, EncryptionPhase, FormatVersion, JoinTokens,
+    Meta, Network, NetworkId, NetworkSpec, Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, RootCa,
+    Subnet, UnlockKey, Version,
 };
 use store::{Change, Object};
 
@@ -56,6 +56,9 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
     let encryption = spec
         .requests_encryption()
         .then(|| Encryption::new(EncryptionPhase::Enforced, spec.tunnel_port(data_path_port), 1));
+    // With a hold, nodes of the previous release can join.
+    let format =
+        if spec.labels.extensions().holds_format { FormatVersion::PREVIOUS } else { FormatVersion::CURRENT };
     let meta = Meta::default();
     let cluster = Cluster {
         id,
@@ -75,6 +78,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         upgrade_lock: None,
         encryption,
         path_mtu: None,
+        format,
         users: Default::default(),
     };
     let ingress = Network {
@@ -158,8 +162,8 @@ impl Control {
         next.spec = spec;
         data_path::update_settings(&view, cluster, &mut next)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
-        crate::trusted_proxies::check(&view, &cluster.spec.labels, &next.spec.labels)?;
-        traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
+        crate::format::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
+        traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels);
         if let Some(token) = rotate.worker {
             next.join_tokens.worker = token;
         }

@@ -73,7 +73,6 @@ impl From<UpdateError> for Error {
                 ErrorKind::Invalid,
                 format!("the object takes {size} bytes; one change may take {limit}"),
             ),
-            UpdateError::UpgradeRequired(_) => Self::new(ErrorKind::FailedPrecondition, error.to_string()),
             UpdateError::Propose(_) | UpdateError::Read(_) | UpdateError::Outcome(_) => {
                 Self::new(ErrorKind::Unavailable, error.to_string())
             }

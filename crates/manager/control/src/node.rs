@@ -6,7 +6,7 @@ use consensus::Member;
 use model::{Node, NodeId, NodeSpec, NodeState, Role, Version};
 use store::{Change, Key, Object, View};
 
-use crate::{Control, Error, error::ErrorKind, find, manager_version, version_check, volume_release};
+use crate::{Control, Error, error::ErrorKind, find, version_check, volume_release};
 
 impl Control {
     /// Replaces the spec of a node, based on the version that the user has read.
@@ -17,8 +17,11 @@ impl Control {
             if spec.role == Role::Worker && node.spec.role == Role::Manager {
                 check_demotion(view, &self.proposer.status().members, id)?;
             }
-            if spec.role == Role::Manager && node.spec.role == Role::Worker {
-                manager_version::check(view, &format!("node {}", node.name()), node.format_version())?;
+            // A node that has reported nothing was checked at its admission.
+            if let (Role::Worker, Role::Manager, Some(supported)) =
+                (node.spec.role, spec.role, node.format_version())
+            {
+                crate::format::check_node(view, &format!("node {}", node.name()), supported)?;
             }
             Ok(spec_changes(view, node, spec.clone()))
         });

@@ -6,7 +6,7 @@ use std::time::Duration;
 use authorization::Operation;
 use model::{Revision, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
-use store::{Change, Feature, Object, View};
+use store::{Change, Object, View};
 
 use crate::{Control, Error, ErrorKind, find, registry_auth, version_check};
 
@@ -30,7 +30,6 @@ pub enum RollbackTarget {
 impl Control {
     /// Returns the steps of a rollback in their order, after all of them have passed the checks of an update.
     pub fn plan_rollback(&self, view: &View, target: &RollbackTarget) -> Result<Rollback, Error> {
-        check_recording(view)?;
         let now = self.proposer.now();
         let mut rollback = match target {
             RollbackTarget::Service { name, number } => {
@@ -165,16 +164,6 @@ impl Control {
         };
         let _ = tokio::time::timeout(PORT_TIMEOUT, self.proposer.views().wait_for(are_free)).await;
     }
-}
-
-/// Returns an error while the cluster records no revisions.
-pub fn check_recording(view: &View) -> Result<(), Error> {
-    if view.supports(Feature::Revisions) {
-        return Ok(());
-    }
-    let version = Feature::Revisions.format_version();
-    let text = format!("revisions require format version {version} on all managers: upgrade Drover on them");
-    Err(Error::new(ErrorKind::FailedPrecondition, text))
 }
 
 fn written_services(changes: &mut [Change]) -> impl Iterator<Item = &mut model::Service> {

@@ -22,8 +22,6 @@ pub enum RouteFault {
     Closed,
     /// It has less protection than its labels suggest.
     Unsafe,
-    /// The format version of a node is too low for it.
-    OldNode,
     /// A node cannot listen on its port.
     PortTaken,
     NoTask,

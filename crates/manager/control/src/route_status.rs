@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use model::{Certificate, CertificateId, FormatVersion, Protocol, Service, TaskState, Timestamp};
+use model::{Certificate, CertificateId, Protocol, Service, TaskState, Timestamp};
 use route::{Host, Route, Scheme};
 use route_resolution::Resolution;
 use store::View;
@@ -42,11 +42,6 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
     let provided = provided_certificates(view, &routes);
     let sources = CertificateSources::new(view, now);
     let conflicts = conflicts(&routes);
-    let versions: BTreeMap<_, _> = view
-        .services()
-        .filter_map(|service| Some((service.id, service.spec.route_labels()?.format_version())))
-        .collect();
-    let version_of = |service: &Service| versions.get(&service.id).copied().unwrap_or_default();
     let mut of_nodes: BTreeMap<_, Vec<RouteProblem>> = BTreeMap::new();
     let status =
         |(((service, route), conflict), warning): (((_, Route), Option<RouteProblem>), Option<String>)| {
@@ -63,9 +58,8 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             };
             let expiry = validity.as_ref().and_then(|validity| expiry(validity, now));
             let mut problems: Vec<RouteProblem> = [expiry, problem, conflict].into_iter().flatten().collect();
-            let version = version_of(service);
-            let entry = of_nodes.entry((route.scheme, version));
-            problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme, version)));
+            let entry = of_nodes.entry(route.scheme);
+            problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme)));
             problems.extend(
                 closure(view, service, &route).map(|text| RouteProblem::new(RouteFault::Closed, text)),
             );
@@ -202,22 +196,15 @@ fn ordered_certificate(
 }
 
 /// Returns the first reasons why nodes do not serve a route.
-fn node_problems(view: &View, scheme: Scheme, required: FormatVersion) -> Vec<RouteProblem> {
+fn node_problems(view: &View, scheme: Scheme) -> Vec<RouteProblem> {
     const NODES_MAX: usize = 3;
     let ready = view.nodes().filter(|node| node.status.state == model::NodeState::Ready);
     let problems = ready.filter_map(move |node| {
-        let problem =
-            |fault, text: &str| Some(RouteProblem::new(fault, format!("node {} {text}", node.name())));
-        if node.format_version()? < store::Feature::Routes.format_version() {
-            return problem(RouteFault::OldNode, "serves no routes: upgrade Drover on it");
-        }
-        if node.format_version()? < required {
-            return problem(RouteFault::OldNode, "does not serve this route: upgrade Drover on it");
-        }
         let mut failures = node.description.as_ref()?.port_failures.iter();
         let failure =
             failures.find(|it| it.protocol == Protocol::Tcp && scheme.listen_ports().contains(&it.port))?;
-        problem(RouteFault::PortTaken, &format!("cannot listen on port {}: {}", failure.port, failure.error))
+        let text = format!("node {} cannot listen on port {}: {}", node.name(), failure.port, failure.error);
+        Some(RouteProblem::new(RouteFault::PortTaken, text))
     });
     problems.take(NODES_MAX).collect()
 }

@@ -11,8 +11,8 @@ use route::LabelFormat;
 use store::{Change, Key, View};
 
 use crate::{
-    Control, Error, error::ErrorKind, find, label_support, network_references, routes, scaling, secret,
-    unsupported, version_check, volume_options,
+    Control, Error, error::ErrorKind, find, network_references, routes, scaling, secret, unsupported,
+    version_check, volume_options,
 };
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
@@ -26,7 +26,6 @@ pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         crate::route_warning::route_warnings(view, spec),
         crate::route_references::warnings(view, spec),
         scaling::warnings(view, spec),
-        Vec::from_iter(crate::spec_change::order_warning(view, spec)),
         crate::schedule_spec::warnings(view, spec),
         crate::host_ips::warnings(view, spec),
         Vec::from_iter(crate::rebalance::warning(spec)),
@@ -79,7 +78,8 @@ impl Control {
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
                 .and_then(|()| crate::reserved_ports::check(view, &spec, Some(&service.spec)))
-                .and_then(|()| label_support::check(view, &spec, Some(&service.spec)))
+                .and_then(|()| crate::host_ips::check(view, &spec, Some(&service.spec)))
+                .and_then(|()| crate::format::check_service(view, &spec, Some(&service.spec)))
                 .and_then(|()| self.check_routes(view, &spec, Some(service)))
                 .and_then(|()| volume_options::check(view, &spec, Some(&service.spec)));
             is_possible.map_err(|error| {
@@ -284,7 +284,8 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     spec.endpoint.shares_middlewares = crate::route_references::shares_middlewares(view, &spec, previous);
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
-    label_support::check(view, &spec, previous.map(|service| &service.spec))?;
+    crate::host_ips::check(view, &spec, previous.map(|service| &service.spec))?;
+    crate::format::check_service(view, &spec, previous.map(|service| &service.spec))?;
     match spec.mode {
         Mode::Replicated { replicas: count } | Mode::ReplicatedJob { total_completions: count, .. }
             if count > REPLICAS_MAX =>

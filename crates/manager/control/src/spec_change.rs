@@ -1,7 +1,7 @@
 //! The effect of a valid spec on its service: versions, rollback targets, and whether the update has to wait.
 
 use model::{PendingUpdate, Service, ServiceSpec, SpecVersion, UpdateState, UpdateStatus};
-use store::{Change, Feature, View};
+use store::{Change, View};
 
 use crate::service::has_same_tasks;
 use crate::{Control, Error, scaling};
@@ -31,7 +31,7 @@ impl Control {
         // A dry run shows the state after the update.
         let may_wait = !self.is_dry_run && !service.is_awaiting_dependencies && !only_reschedules;
         let blockers = orchestrator::update_blockers(view, service, &spec, deployment);
-        if blockers.is_empty() || !may_wait || !view.supports(Feature::PendingUpdates) {
+        if blockers.is_empty() || !may_wait {
             orchestrator::start_version(view, &mut next, (spec, spec_version), now);
             return Ok(self.changes(view, service, next));
         }
@@ -90,18 +90,6 @@ impl Control {
         };
         template.into_iter().chain([Change::Put(next.into())]).collect()
     }
-}
-
-/// Returns a warning if an update should wait for dependencies, and not all managers can store that.
-pub(crate) fn order_warning(view: &View, spec: &ServiceSpec) -> Option<String> {
-    let service = view.service_by_name(&spec.name).filter(|service| !service.is_awaiting_dependencies)?;
-    let is_unordered = !spec.labels.extensions().dependencies.is_empty()
-        && !view.supports(Feature::PendingUpdates)
-        && !has_same_tasks(spec, &service.spec);
-    is_unordered.then(|| {
-        let (name, version) = (&spec.name, Feature::PendingUpdates.format_version());
-        format!("service {name} is updated without waiting for its dependencies: upgrade all managers to format version {version}")
-    })
 }
 
 /// Returns the service with the effects that every write of a spec has.

@@ -1,7 +1,7 @@
 //! Whether, and how strictly, a cluster reads the labels of Traefik.
 
 use model::{ClusterLabels, LabelFormat, Labels, ServiceSpec};
-use store::{Feature, View};
+use store::View;
 
 use crate::{Error, ErrorKind};
 
@@ -33,31 +33,15 @@ fn set_strict_if_absent(settings: &mut ClusterLabels, is_strict: bool) {
 }
 
 /// Completes the `next` settings of a cluster. It becomes strict by itself only where that takes no route offline.
-pub(crate) fn update_settings(
-    view: &View,
-    current: &ClusterLabels,
-    next: &mut ClusterLabels,
-) -> Result<(), Error> {
+pub(crate) fn update_settings(view: &View, current: &ClusterLabels, next: &mut ClusterLabels) {
     if let Some(is_strict) = current.extensions().traefik_strict {
         set_strict_if_absent(next, is_strict);
     }
-    let required = Feature::StrictTraefik.format_version();
-    let older = view.nodes().filter(|node| node.format_version().is_some_and(|version| version < required));
-    let older: Vec<String> = older.map(|node| node.name()).collect();
     let has_lenient_routes =
         || view.services().any(|service| service.spec.endpoint.route_format == Some(LabelFormat::Traefik));
-    if !current.extensions().accepts_traefik_labels && older.is_empty() && !has_lenient_routes() {
+    if !current.extensions().accepts_traefik_labels && !has_lenient_routes() {
         default_to_strict(next);
     }
-    if next.extensions().is_traefik_strict() && !current.extensions().is_traefik_strict() && !older.is_empty()
-    {
-        let text = format!(
-            "--traefik-strict requires format version {required} on all nodes: upgrade Drover on {}",
-            older.join(", ")
-        );
-        return Err(Error::new(ErrorKind::FailedPrecondition, text));
-    }
-    Ok(())
 }
 
 /// Returns `true` if a spec has labels of Traefik that have no effect, because it has routes in Drover's own.

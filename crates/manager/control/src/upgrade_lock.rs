@@ -9,8 +9,6 @@ use crate::{Control, Error, ErrorKind};
 
 /// The time after which a lock expires unless it is renewed.
 const LOCK_DURATION: Duration = Duration::from_secs(30);
-/// A lock that expires later than this was taken before a clock was set back.
-const REMAINING_MAX: Duration = Duration::from_secs(5 * 60);
 const ID_BYTES_MAX: usize = 64;
 
 impl Control {
@@ -61,7 +59,7 @@ fn stored_lock(view: &View) -> Option<&UpgradeLock> {
 }
 
 fn valid_lock(view: &View, now: Timestamp) -> Option<&UpgradeLock> {
-    stored_lock(view).filter(|lock| now < lock.expires_at && lock.expires_at <= now.plus(REMAINING_MAX))
+    stored_lock(view).filter(|lock| lock.is_valid(now))
 }
 
 fn replacement(view: &View, upgrade_lock: Option<UpgradeLock>) -> Vec<Change> {

@@ -3,10 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{
-    BoundCopy, CopyState, FormatVersion, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent,
-    VolumeId,
-};
+use model::{BoundCopy, CopyState, Node, NodeId, NodeState, Task, VolumeBinding, VolumeContent, VolumeId};
 use store::{Change, View};
 
 use crate::volume_name::VolumeName;
@@ -36,7 +33,7 @@ impl Control {
     ) -> Result<Vec<String>, Error> {
         let view = self.linearizable_view().await?;
         let target = find::node(&view, &request.node)?;
-        if target.status.state == NodeState::Ready && target.format_version() >= Some(FormatVersion::V4) {
+        if target.status.state == NodeState::Ready {
             // The node may not have reported an import that has just finished.
             let status = nodes.status(target.id, &request.name).await?;
             self.wait_for_report(&request.name, target.id, status.map(|status| status.id)).await;

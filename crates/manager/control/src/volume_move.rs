@@ -49,7 +49,6 @@ struct MoveOperation<'a> {
 impl MoveOperation<'_> {
     async fn run(&self, view: &View) -> Result<(), Error> {
         let Self { name, route, .. } = *self;
-        plan::check_versions(view, name, route)?;
         plan::check_target(view, name, route.target)?;
         if self.source_status().await?.has_mount_options {
             return Err(plan::mount_options_error(name));

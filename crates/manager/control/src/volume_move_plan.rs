@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{CopyState, FormatVersion, Node, NodeId, Task, TaskId, VolumeBinding, VolumeContent, VolumeId};
+use model::{CopyState, Node, NodeId, Task, TaskId, VolumeBinding, VolumeContent, VolumeId};
 use store::{Change, Key, View};
 
 use crate::volume_binding::{find_owner, node_name, refusal, replicas, task_name, tasks_using};
@@ -52,25 +52,6 @@ pub(crate) fn mount_options_error(name: &str) -> Error {
         "volume {name} has mount options, so its files are on another file system: create it on the other node \
          with the same options instead"
     ))
-}
-
-/// Refuses a move for which a node is too old: it has no ids, and its imports are not atomic.
-pub(crate) fn check_versions(view: &View, name: &str, route: Transfer) -> Result<(), Error> {
-    let nodes = [route.source, route.target].into_iter().filter_map(|node| view.node(node));
-    let old = nodes.filter(|node| node.format_version() < Some(FormatVersion::V4));
-    let old: Vec<String> = old.map(|node| node.name()).collect();
-    if !old.is_empty() {
-        return Err(refusal(format!(
-            "moving volume {name} requires format version {} on both nodes: upgrade Drover on {}",
-            FormatVersion::V4,
-            old.join(", ")
-        )));
-    }
-    if view.supports(store::Feature::VolumeBindings) {
-        return Ok(());
-    }
-    let change = Change::Put(VolumeBinding::new(name).into());
-    view.check_support(&change, None).map_err(|error| refusal(format!("move volume {name}: {error}")))
 }
 
 /// Refuses a target whose copy has the data of other replicas.

@@ -292,7 +292,6 @@ fn each_fault_of_a_route_has_its_kind() {
     let password = "drover.route.basic_auth=ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
     for (services, kind) in [
         ("web drover.route=http://a.test | next drover.route=http://a.test", "route-conflict"),
-        ("web drover.route=http://a.test | node old format=1", "route-unsupported"),
         ("web drover.route=https://a.test drover.route.certificate=missing", "certificate-invalid"),
         (
             &format!(

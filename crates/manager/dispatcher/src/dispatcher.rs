@@ -27,8 +27,8 @@ use crate::caller;
 use crate::encoded_response::{EncodedBody, EncodedMessage, EncodedResponses};
 use crate::fan_out::{FanOut, FanOutHandle};
 use crate::heartbeats::{self, HeartbeatSender};
+use crate::hello::Hello;
 use crate::isolation;
-use crate::legacy;
 use crate::liveness::SilentNodes;
 use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
@@ -78,8 +78,6 @@ pub struct Dispatcher {
     silent_nodes: watch::Receiver<Option<SilentNodes>>,
     applied_indexes: AppliedIndexes,
     logs: LogBroker,
-    volumes: legacy::VolumeBroker,
-    networks: legacy::NetworkBroker,
     connections: StreamBroker<pb::ConnectionData>,
 }
 
@@ -133,8 +131,6 @@ impl Dispatcher {
                 silent_nodes,
                 applied_indexes,
                 logs: LogBroker::default(),
-                volumes: legacy::VolumeBroker::default(),
-                networks: legacy::NetworkBroker::default(),
                 connections: StreamBroker::default(),
             },
             loops,
@@ -197,11 +193,6 @@ impl Dispatcher {
     /// Returns the round-trip times from this manager.
     pub fn latency(&self) -> &identity::Latency {
         self.tls.latency()
-    }
-
-    /// Returns the calls for nodes of format versions 1 to 3.
-    pub fn legacy_client(&self) -> legacy::Client {
-        legacy::Client { managers: self.managers.borrow().values().cloned().collect(), tls: self.tls.clone() }
     }
 
     /// Connects to the Engine API of a node. The crate `node-client` sends requests over such connections.
@@ -273,8 +264,6 @@ impl dispatcher_server::Dispatcher for Dispatcher {
     type WatchSettledStream = Responses<pb::AppliedByNodes>;
     type LogsStream = Responses<pb::LogRecord>;
     type PublishLogsStream = Responses<pb::LogAcknowledgement>;
-    type CarryVolumeStream = Responses<pb::VolumeMessage>;
-    type DeliverVolumeStream = Responses<pb::VolumeMessage>;
     type ConnectNodeStream = Responses<pb::ConnectionData>;
     type AcceptConnectionStream = Responses<pb::ConnectionData>;
 
@@ -287,6 +276,10 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         if view.node(node).is_none() {
             return Err(Status::permission_denied(format!("node {node} is not part of this cluster")));
         }
+        // Before the welcome, so that the agent backs off and shows the reason.
+        let mut incoming = request.into_inner();
+        let hello = Hello::receive(node, &mut incoming).await?;
+        hello.check(&view)?;
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
         let (welcome, log_index) = (session::welcome(node, &view), view.index());
@@ -307,7 +300,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         let logs = self.logs.clone();
         // Ends with the incoming stream, which the server drops when the connection closes.
         let ended = tokio::spawn(async move {
-            let ended = session.run(request.into_inner(), welcome, log_index).await;
+            let ended = session.run(incoming, hello, welcome, log_index).await;
             logs.remove_session(node, &request_sender);
             ended.inspect_err(|status| tracing::debug!(%node, %status, "session ended"))
         });
@@ -401,55 +394,6 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         // Ends with either side.
         drop(tokio::spawn(log_broker::forward_records(delivery, records, acknowledgements)));
         Ok(Response::new(Box::pin(ReceiverStream::new(responses).map(Ok))))
-    }
-
-    async fn network_reports(
-        &self,
-        request: Request<pb::NetworkQuery>,
-    ) -> Result<Response<pb::NetworkReportList>, Status> {
-        caller::check_manager(&self.proposer, identity::require_manager(&request)?).await?;
-        let reports = self.networks.ask(request.into_inner(), self.logs.outboxes()).await;
-        Ok(Response::new(pb::NetworkReportList { reports }))
-    }
-
-    async fn report_networks(
-        &self,
-        request: Request<pb::NetworkReport>,
-    ) -> Result<Response<pb::ReportNetworksResponse>, Status> {
-        let node_id = caller::calling_node(&request)?.to_string();
-        if !self.networks.answer(pb::NetworkReport { node_id, ..request.into_inner() }) {
-            return Err(Status::not_found("nobody waits for this report"));
-        }
-        Ok(Response::new(pb::ReportNetworksResponse {}))
-    }
-
-    async fn carry_volume(
-        &self,
-        request: Request<Streaming<pb::VolumeMessage>>,
-    ) -> Result<Response<Self::CarryVolumeStream>, Status> {
-        caller::check_manager(&self.proposer, identity::require_manager(&request)?).await?;
-        let mut incoming = request.into_inner();
-        let query = legacy::read_query(&mut incoming).await?;
-        let node: NodeId =
-            query.node_id.parse().map_err(|_| Status::invalid_argument("the query names no node"))?;
-        let agent = self.logs.outbox_of(node);
-        let agent = agent.ok_or_else(|| Status::not_found("the node is not connected to this manager"))?;
-        let NodeStream { incoming: from_agent, outgoing: to_agent } =
-            self.volumes.request_stream(node, &agent, &query.id.clone(), MessageKind::Volume(query)).await?;
-        // Ends with either side.
-        drop(tokio::spawn(stream_broker::forward(incoming, to_agent)));
-        Ok(Response::new(Box::pin(from_agent)))
-    }
-
-    async fn deliver_volume(
-        &self,
-        request: Request<Streaming<pb::VolumeMessage>>,
-    ) -> Result<Response<Self::DeliverVolumeStream>, Status> {
-        let node = caller::calling_node(&request)?;
-        let mut incoming = request.into_inner();
-        let query = legacy::read_query(&mut incoming).await?;
-        let outgoing = self.volumes.accept_stream(node, &query.id, incoming)?;
-        Ok(Response::new(Box::pin(outgoing.map(Ok))))
     }
 
     async fn connect_node(

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use model::{Node, NodeDescription, NodeId, TunnelKey, TunnelStatus};
-use store::{Feature, View};
-use tonic::Status;
+use store::View;
+use tonic::{Status, Streaming};
 use wire::pb;
 
 use crate::report_batcher::Report;
@@ -21,6 +21,14 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
+    /// Reads the first message of a session.
+    pub async fn receive(node: NodeId, incoming: &mut Streaming<pb::AgentMessage>) -> Result<Self, Status> {
+        match incoming.message().await?.and_then(|first| first.kind) {
+            Some(pb::agent_message::Kind::Hello(hello)) => Self::parse(node, hello),
+            Some(_) | None => Err(Status::invalid_argument("the session does not start with hello")),
+        }
+    }
+
     pub fn parse(node: NodeId, hello: pb::Hello) -> Result<Self, Status> {
         let size_bytes = wire::size_of(&hello);
         let description = hello
@@ -42,8 +50,12 @@ impl Hello {
         Report::Hello { node: self.node, description: self.description.clone(), address: self.address }
     }
 
-    /// Refuses a node that would send clear text in an encrypted cluster.
-    pub fn check_encryption(&self, view: &View) -> Result<(), Status> {
+    /// Refuses a node that does not support the active format, or that would send clear text in an encrypted cluster.
+    pub fn check(&self, view: &View) -> Result<(), Status> {
+        let checked = self.description.format_version().check_supports(view.format(), "this node");
+        if let Some(error) = checked.err().filter(|_| !mutant::is_active("older-node-served")) {
+            return Err(Status::failed_precondition(error.to_string()));
+        }
         if has_tunnels(view) && !self.description.supports_encryption() {
             return Err(Status::failed_precondition(
                 "this cluster encrypts its data path: upgrade Drover on this node",
@@ -52,23 +64,18 @@ impl Hello {
         Ok(())
     }
 
-    /// Returns `true` if the stored description lacks a part of this one. Managers before format version 4 drop the ids
-    /// of volumes whenever they write the node, and the manager of an earlier session may have written its report late.
+    /// Returns `true` if the stored description has another format version or tunnel than this one. The manager of an
+    /// earlier session may have written its report late.
     pub fn needs_repeat(&self, view: &View) -> bool {
         let Some(node) = view.node(self.node) else { return false };
         let Some(stored) = node.description.as_deref() else { return false };
-        let has_ids = |description: &NodeDescription| {
-            description.volumes.volumes.iter().any(|volume| volume.id.is_some())
-        };
-        let are_ids_dropped =
-            has_ids(&self.description) && !has_ids(stored) && view.supports(Feature::VolumeBindings);
         let reported = self.description.tunnel.as_ref();
-        are_ids_dropped
+        stored.format_version() != self.description.format_version()
             || (reported != node.tunnel() && tunnel_to_store(view, node, reported) != stored.tunnel)
     }
 }
 
-pub(crate) fn has_tunnels(view: &View) -> bool {
+fn has_tunnels(view: &View) -> bool {
     view.cluster().is_some_and(|cluster| cluster.encryption.is_some())
 }
 
@@ -126,6 +133,21 @@ mod tests {
 
         assert!(hello.needs_repeat(&view));
         assert_eq!(tunnel_to_store(&view, &stored, None), None);
+    }
+
+    #[test]
+    fn version_is_stored_again_after_a_late_report_from_before_the_upgrade() {
+        let view = testkit::notation::parse("node a format=4");
+        let upgraded = testkit::notation::node("a format=5");
+
+        let hello = Hello {
+            node: upgraded.id,
+            description: *upgraded.description.unwrap(),
+            address: None,
+            size_bytes: 1,
+        };
+
+        assert!(hello.needs_repeat(&view));
     }
 
     #[test]

@@ -16,7 +16,6 @@ mod fan_out;
 mod heartbeats;
 mod hello;
 mod isolation;
-pub mod legacy;
 mod liveness;
 mod liveness_monitor;
 mod log_broker;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use identity::Latency;
-use model::{FormatVersion, Node, NodeId, NodeState, Role, TaskState, Timestamp};
+use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 
 /// The number of missed heartbeats after which a node is down.
@@ -280,12 +280,8 @@ impl Liveness {
 /// otherwise be most of the load of its managers.
 pub fn heartbeat_period(view: &View) -> Duration {
     let configured = view.cluster().map_or(PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
-    let is_older =
-        |manager: &Node| manager.format_version().is_some_and(|version| version < FormatVersion::V4);
     match view.node_count() / NODES_PER_PERIOD_STEP {
         0 => configured,
-        // As the leader, it would expect the configured period.
-        _ if view.managers().any(|manager| is_older(manager)) => configured,
         steps => configured.max(Duration::from_secs(1 + steps as u64).min(SCALED_PERIOD_MAX)),
     }
 }

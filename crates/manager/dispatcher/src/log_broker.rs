@@ -76,11 +76,6 @@ impl LogBroker {
         self.lock().agents.get(&node).cloned()
     }
 
-    /// Returns the message queues of all connected agents.
-    pub fn outboxes(&self) -> BTreeMap<NodeId, mpsc::Sender<pb::ManagerMessage>> {
-        self.lock().agents.clone()
-    }
-
     /// Sends a query for the logs of these tasks to the nodes that are connected.
     pub fn subscribe(&self, query: &pb::LogQuery, tasks: &BTreeMap<NodeId, Vec<TaskId>>) -> LogSubscription {
         let (sender, records) = mpsc::channel(LINE_QUEUE_CAPACITY);

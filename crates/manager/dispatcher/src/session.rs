@@ -16,7 +16,7 @@ use crate::applied_index::AppliedIndexes;
 use crate::encoded_response::EncodedMessage;
 use crate::fan_out::{Event, FanOutHandle};
 use crate::heartbeats::HeartbeatSender;
-use crate::hello::{self, Hello};
+use crate::hello::Hello;
 use crate::liveness::heartbeat_period;
 use crate::progress::SessionId;
 use crate::report_batcher::{self, Report, ReportSender};
@@ -42,18 +42,18 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Serves the session until the agent disconnects or sends an invalid message. The agent has got `welcome`, and gets no
-    /// assignments from before `log_index`.
+    /// Serves the session until the agent disconnects or sends an invalid message. The agent has sent `hello` and got
+    /// `welcome`, and gets no assignments from before `log_index`.
     pub async fn run(
         self,
-        mut incoming: Streaming<pb::AgentMessage>,
+        incoming: Streaming<pb::AgentMessage>,
+        hello: Hello,
         welcome: pb::Welcome,
         log_index: u64,
     ) -> Result<(), Status> {
         let mut isolation = self.isolation.clone();
         let is_isolated = async { isolation.wait_for(Option::is_some).await.ok().and_then(|reason| *reason) };
         let exchange = async {
-            let hello = self.receive_required_hello(&mut incoming).await?;
             // Heartbeats are read also while a slow link takes the assignments.
             tokio::select! {
                 result = self.receive(incoming, hello) => result,
@@ -69,24 +69,27 @@ impl Session {
     async fn receive(
         &self,
         mut incoming: Streaming<pb::AgentMessage>,
-        mut last_hello: Option<Hello>,
+        mut hello: Hello,
     ) -> Result<(), Status> {
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
         let mut pending_commits = JoinSet::new();
         let mut lease_reads = JoinSet::new();
+        self.record_heartbeat(&hello)?;
+        self.report(hello.to_report(), hello.size_bytes).await?;
         while let Some(message) = incoming.message().await? {
             let Some(kind) = message.kind else { continue };
-            let needs_repeat = self.record_heartbeat(&kind, last_hello.as_ref())?;
+            self.record_heartbeat(&hello)?;
             match kind {
-                AgentKind::Hello(hello) => {
-                    let hello = last_hello.insert(Hello::parse(self.id.node, hello)?);
+                AgentKind::Hello(next) => {
+                    hello = Hello::parse(self.id.node, next)?;
                     self.report(hello.to_report(), hello.size_bytes).await?;
                 }
                 AgentKind::Heartbeat(heartbeat) => {
                     if let Some(digest) = heartbeat.report_digest {
                         self.report_digests.insert(self.id.node, digest);
                     }
-                    if let Some(hello) = last_hello.as_ref().filter(|_| needs_repeat) {
+                    let needs_repeat = hello.needs_repeat(&self.views.borrow());
+                    if needs_repeat {
                         self.report(hello.to_report(), hello.size_bytes).await?;
                     }
                 }
@@ -105,15 +108,15 @@ impl Session {
         Ok(())
     }
 
-    /// Counts any message as a heartbeat, and returns `true` if the hello has to be stored again.
-    fn record_heartbeat(&self, kind: &AgentKind, hello: Option<&Hello>) -> Result<bool, Status> {
+    /// Counts any message as a heartbeat, unless the cluster has come to need more than the node supports.
+    fn record_heartbeat(&self, hello: &Hello) -> Result<(), Status> {
         let view = self.views.borrow();
-        hello.iter().try_for_each(|hello| hello.check_encryption(&view))?;
+        hello.check(&view)?;
         self.heartbeats.send(
             self.id.node,
             view.node(self.id.node).ok_or_else(removed)?.status.state == NodeState::Ready,
         );
-        Ok(matches!(kind, AgentKind::Heartbeat(_)) && hello.is_some_and(|hello| hello.needs_repeat(&view)))
+        Ok(())
     }
 
     /// Grants a lease after every order to stop from before its request; not without a quorum.
@@ -184,23 +187,6 @@ impl Session {
                 }
             }
         }
-    }
-
-    /// Waits for the hello in an encrypted cluster, where a node that cannot encrypt must not get assignments.
-    async fn receive_required_hello(
-        &self,
-        incoming: &mut Streaming<pb::AgentMessage>,
-    ) -> Result<Option<Hello>, Status> {
-        if !hello::has_tunnels(&self.proposer.view()) {
-            return Ok(None);
-        }
-        let Some(AgentKind::Hello(hello)) = incoming.message().await?.and_then(|first| first.kind) else {
-            return Err(Status::invalid_argument("the session does not start with hello"));
-        };
-        let hello = Hello::parse(self.id.node, hello)?;
-        hello.check_encryption(&self.proposer.view())?;
-        self.report(hello.to_report(), hello.size_bytes).await?;
-        Ok(Some(hello))
     }
 
     /// Returns the statuses of tasks that are assigned to the node. Statuses of other tasks must not compete with

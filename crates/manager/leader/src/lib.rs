@@ -5,6 +5,7 @@
 //! * [`reconcile_roles`] promotes and demotes nodes.
 //! * [`finish_ca_rotations`] ends rotations of the certificate authority.
 //! * [`reconcile_data_path`] switches encryption, and sets the path MTU.
+//! * [`raise_format`] raises the active format.
 //! * [`STAGES`] is the ordered list of planning stages.
 //! * [`plan`] runs all stages on a view, without side effects.
 //! * [`PLANNING_DURATION`] measures the planning loop.
@@ -15,6 +16,7 @@
 mod cluster_loop;
 mod data_path;
 mod forecast;
+mod format;
 mod planner;
 mod roles;
 mod rotation;
@@ -22,6 +24,7 @@ mod stages;
 
 pub use data_path::reconcile_data_path;
 pub use forecast::{forecast, volume_wait_reason};
+pub use format::raise_format;
 pub use planner::{PLANNING_DURATION, run};
 pub use roles::reconcile_roles;
 pub use rotation::finish_ca_rotations;

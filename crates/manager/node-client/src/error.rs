@@ -29,8 +29,6 @@ pub enum Error {
     Refused { status: StatusCode, message: String },
     #[error("the response of the node: {reason}")]
     InvalidResponse { reason: String },
-    #[error("the node is too old to import a volume with labels or an id: upgrade it")]
-    ImportOptionsUnsupported,
 }
 
 impl From<hyper_util::client::legacy::Error> for Error {

@@ -8,7 +8,6 @@
 mod client;
 mod connector;
 mod error;
-mod legacy;
 mod load;
 mod network;
 mod problem;

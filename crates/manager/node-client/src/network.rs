@@ -7,7 +7,7 @@ use engine_json::container::NetworkReport;
 use futures_util::{StreamExt, stream};
 use model::{NodeId, NodeState};
 
-use crate::{Error, NodeClient, legacy};
+use crate::{Error, NodeClient};
 
 /// The time a node has to check its networks. It measures paths to other nodes, and waits for changes in progress,
 /// which take seconds while the kernel removes many namespaces.
@@ -15,17 +15,14 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(12);
 /// The number of nodes that are asked at the same time. Each call may open a connection to every manager.
 const CONCURRENT_CALLS_MAX: usize = 128;
 
-pub(crate) type NetworkReports = BTreeMap<NodeId, Result<NetworkReport, Error>>;
+type NetworkReports = BTreeMap<NodeId, Result<NetworkReport, Error>>;
 
 impl NodeClient {
-    /// Lets all nodes compare their networks with the desired state. Nodes without a session may be missing.
+    /// Lets all nodes compare their networks with the desired state. Nodes that are down are not asked.
     pub async fn network_reports(&self) -> Result<NetworkReports, Error> {
         let view = self.view()?;
         let nodes: Vec<NodeId> =
             view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| node.id).collect();
-        if legacy::is_needed(&view, &nodes) {
-            return Ok(legacy::network_reports(&self.dispatcher()?).await);
-        }
         let reports = stream::iter(nodes).map(|node| async move { (node, self.network_report(node).await) });
         Ok(reports.buffer_unordered(CONCURRENT_CALLS_MAX).collect().await)
     }

@@ -15,7 +15,7 @@ use model::{ImportMode, ImportOptions, NodeId};
 use store::View;
 
 use crate::client::{encode, read_json};
-use crate::{Error, NodeClient, legacy};
+use crate::{Error, NodeClient};
 
 /// The time within which a node reports a new volume. Volumes with mount options are not reported.
 const VOLUME_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,9 +26,6 @@ pub type Archive = BoxStream<'static, io::Result<Bytes>>;
 impl NodeClient {
     /// Exports the contents of a volume.
     pub async fn export_volume(&self, node: NodeId, name: &str) -> Result<Archive, Error> {
-        if legacy::is_needed(&self.view()?, &[node]) {
-            return legacy::export_volume(&self.dispatcher()?, node, name).await;
-        }
         let body = self.call(node, Method::GET, &export_path(name), Body::empty()).await?;
         let interrupted = |error: hyper::Error| {
             io::Error::other(Error::Interrupted { reason: format::error_chain(&error) })
@@ -45,11 +42,7 @@ impl NodeClient {
         archive: Archive,
     ) -> Result<VolumeImported, Error> {
         let dispatcher = self.dispatcher()?;
-        let imported = if legacy::is_needed(&self.view()?, &[node]) {
-            legacy::import_volume(&dispatcher, node, name, options, archive).await?
-        } else {
-            self.upload(node, &import_path(name, options), archive).await?
-        };
+        let imported = self.upload(node, &import_path(name, options), archive).await?;
         // The next task with this volume is scheduled on its node.
         let mut views = dispatcher.views();
         let has_volume = |view: &View| view.node(node).is_some_and(|node| node.has_volume(name));

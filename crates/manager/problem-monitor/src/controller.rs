@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use consensus::{Proposer, Status};
 use dispatcher::Dispatcher;
-use format_version::FormatVersion;
 use model::{NodeId, Timestamp};
 use node_client::NodeClient;
 use problem::ProblemList;
@@ -79,23 +78,12 @@ impl ProblemMonitor {
                     continue;
                 }
                 Ok(Some(_)) => "the new leader has not checked the cluster yet".to_owned(),
-                Err(_) if self.is_too_old(leader) => {
-                    "the leader looks for no problems: upgrade Drover on it".to_owned()
-                }
                 Err(error) => format!("the leader cannot be asked: {error}"),
             };
             known = None;
             self.publish(self.outdated(&reason));
             sleep(RETRY_INTERVAL).await;
         }
-    }
-
-    fn is_too_old(&self, node: NodeId) -> bool {
-        self.proposer
-            .view()
-            .node(node)
-            .and_then(|node| node.format_version())
-            .is_some_and(|it| it < FormatVersion::V4)
     }
 
     async fn report_lost_quorum(&self) -> Infallible {

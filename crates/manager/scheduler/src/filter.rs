@@ -1,9 +1,7 @@
 //! Filters, which determine the nodes that can run a task.
 
 mod constraint;
-mod container_labels;
 mod disk_space;
-mod fencing;
 mod host_ip;
 mod host_port;
 mod max_replicas;
@@ -11,7 +9,6 @@ mod platform;
 mod plugin;
 mod ready;
 mod resource;
-mod swap;
 mod volume;
 
 use store::View;
@@ -62,10 +59,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &ready::Ready,
     &resource::Resource,
     &plugin::Plugin,
-    &fencing::Fencing,
-    &swap::Swap,
     &host_ip::HostIps,
-    &container_labels::ContainerLabels,
     &constraint::Constraints,
     &platform::Platforms,
     &host_port::HostPorts,

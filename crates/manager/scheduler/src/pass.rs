@@ -7,7 +7,7 @@ use std::sync::Arc;
 use model::{
     GenericResource, Mount, NodeId, StatusText, Task, TaskState, TaskTemplate, TaskVolume, Timestamp,
 };
-use store::{Draft, Feature, TaskKey, Touched, View};
+use store::{Draft, TaskKey, Touched, View};
 
 use crate::disk_pressure::Replacements;
 use crate::fencing;
@@ -222,8 +222,7 @@ impl<'a> Pass<'a> {
             }
         }
         let bound = group.volumes().iter().filter(|volume| !matches!(volume.location, Location::Mounted(_)));
-        let volumes = bound.map(|volume| self.bindings.place(&volume.name, replica, node, task.id)).collect();
-        if self.view.supports(Feature::VolumeBindings) { volumes } else { Vec::new() }
+        bound.map(|volume| self.bindings.place(&volume.name, replica, node, task.id)).collect()
     }
 
     /// Writes the reasons last, so that they include the tasks assigned in this pass.

@@ -35,13 +35,8 @@ pub(crate) struct SchedulingRequest {
     /// The maximum number of tasks of the service per node; 0 means unlimited.
     pub(crate) max_replicas: u64,
     pub(crate) volumes: Vec<VolumeRequirement>,
-    /// Set if the node must stop the task when it has lost the managers.
-    pub(crate) is_fenced: bool,
-    pub(crate) configures_swap: bool,
     /// Set if a host-mode port is open on single addresses.
     pub(crate) has_host_ips: bool,
-    /// The format version that a node needs for the labels of the container.
-    pub(crate) container_label_version: model::FormatVersion,
     pub(crate) tolerates_disk_pressure: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
@@ -59,10 +54,7 @@ impl SchedulingRequest {
             drivers: drivers(&spec.task),
             max_replicas: placement.max_replicas,
             volumes,
-            is_fenced: spec.service_labels.extensions().fencing_timeout.is_some(),
             has_host_ips: spec.endpoint.host_ports().any(model::PortSpec::is_restricted),
-            configures_swap: spec.task.resources.as_ref().is_some_and(model::Resources::configures_swap),
-            container_label_version: spec.task.container.labels.format_version(),
             tolerates_disk_pressure: false,
             spread: placement.spread,
         }

@@ -14,12 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use agent::{
-    Agent, Archive, Connection, ContainerPhase, Exit, ImportMode, LogOptions, LogStream, NetworkChange,
-    NetworkState, Runtime, RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError,
-    VolumeErrorKind,
+    Agent, Connection, ContainerPhase, Exit, LogOptions, LogStream, NetworkChange, NetworkState, Runtime,
+    RuntimeError, StartedContainer, TaskAssignment, TaskContainer,
 };
 use async_trait::async_trait;
-use bytes::Bytes;
 use identity::{GrpcStream, JoinToken, KeyStore, NodeIdentity, Tls};
 use model::{EngineDescription, NodeDescription, Platform, TaskId, Timestamp, TlsInfo};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -282,19 +280,6 @@ impl Runtime for SimulatedHost {
         Err(RuntimeError::new("it writes nothing"))
     }
 
-    async fn export_volume(&self, _name: &str) -> std::result::Result<Archive, VolumeError> {
-        Err(no_volumes())
-    }
-
-    async fn import_volume(
-        &self,
-        _name: &str,
-        _target: ImportMode,
-        _archive: Archive,
-    ) -> std::result::Result<(), VolumeError> {
-        Err(no_volumes())
-    }
-
     async fn apply_networks(&self, _state: NetworkState) -> std::result::Result<(), RuntimeError> {
         Ok(())
     }
@@ -309,10 +294,6 @@ impl Runtime for SimulatedHost {
             });
         }
         Ok(())
-    }
-
-    async fn report_networks(&self) -> std::result::Result<Bytes, RuntimeError> {
-        Err(RuntimeError::new("it has no networks"))
     }
 
     fn description(&self) -> NodeDescription {
@@ -340,8 +321,4 @@ impl Runtime for SimulatedHost {
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
         watch::Sender::default().subscribe()
     }
-}
-
-fn no_volumes() -> VolumeError {
-    VolumeError { kind: VolumeErrorKind::NotFound, message: "there are no volumes here".to_owned() }
 }

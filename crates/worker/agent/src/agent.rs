@@ -18,7 +18,6 @@ use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
 use crate::known_nodes::KnownNodes;
 use crate::lease::Leases;
-use crate::legacy::{NetworkReports, VolumeTransfers};
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_state::JOURNAL_INDEX;
@@ -93,8 +92,6 @@ pub struct Agent {
     latency: identity::Latency,
     session: Option<SessionSender>,
     logs: LogStreams,
-    volumes: VolumeTransfers,
-    network_reports: NetworkReports,
     connections: Connections,
     existing_containers: BTreeMap<TaskId, TaskContainer>,
     #[cfg(feature = "simulation")]
@@ -150,8 +147,6 @@ impl Agent {
             latency: identity::Latency::default(),
             session: None,
             logs: LogStreams::default(),
-            volumes: VolumeTransfers::default(),
-            network_reports: NetworkReports::default(),
             existing_containers,
             #[cfg(feature = "simulation")]
             observer: None,
@@ -264,9 +259,9 @@ impl Agent {
 
     fn on_event(&mut self, event: SessionEvent) {
         match event {
-            SessionEvent::Opened { outbox, clients, session_guard } => {
+            SessionEvent::Opened { outbox, bulk, session_guard } => {
                 let statuses = self.state.statuses.clone().into_iter().collect();
-                self.session = Some(SessionSender::new(outbox, *clients, session_guard, statuses));
+                self.session = Some(SessionSender::new(outbox, *bulk, session_guard, statuses));
                 self.sequence = 0;
                 self.leases.renew_now();
             }
@@ -299,16 +294,6 @@ impl Agent {
             pb::manager_message::Kind::Logs(query) => {
                 if let Some(manager) = &self.session {
                     self.logs.answer(query, self.config.node, self.runtime.clone(), manager.bulk_client());
-                }
-            }
-            pb::manager_message::Kind::Volume(query) => {
-                if let Some(manager) = &self.session {
-                    self.volumes.start(query, self.runtime.clone(), manager.bulk_client());
-                }
-            }
-            pb::manager_message::Kind::Networks(query) => {
-                if let Some(manager) = &self.session {
-                    self.network_reports.report(query, self.runtime.clone(), manager.client());
                 }
             }
             pb::manager_message::Kind::Connection(request) => {

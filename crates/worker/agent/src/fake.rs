@@ -6,14 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use futures_util::StreamExt;
 use model::{EngineDescription, Mount, NodeDescription, Platform, TaskId, TlsInfo};
 use tokio::sync::watch;
 
 use crate::runtime::{
-    Archive, ContainerPhase, Error, Exit, ImportMode, LogOptions, LogStream, Runtime, StartedContainer,
-    TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
+    ContainerPhase, Error, Exit, LogOptions, LogStream, Runtime, StartedContainer, TaskAssignment,
+    TaskContainer, VolumeUser,
 };
 use crate::{NetworkChange, NetworkState, backoff};
 
@@ -53,8 +51,6 @@ struct State {
     applied: Vec<NetworkState>,
     changed: Vec<NetworkChange>,
     calls: Vec<&'static str>,
-    volumes: BTreeMap<&'static str, Vec<&'static str>>,
-    imported: Vec<String>,
 }
 
 impl FakeRuntime {
@@ -88,16 +84,6 @@ impl FakeRuntime {
 
     pub fn calls(&self) -> Vec<&'static str> {
         self.state().calls.clone()
-    }
-
-    /// Adds a volume whose archive consists of these chunks; the chunk `broken` is an error.
-    pub fn add_volume(&self, name: &'static str, chunks: &[&'static str]) {
-        self.state().volumes.insert(name, chunks.to_vec());
-    }
-
-    /// Returns the imported archives, each prefixed with the name of its volume.
-    pub fn imported(&self) -> Vec<String> {
-        self.state().imported.clone()
     }
 
     pub fn applied(&self) -> Vec<NetworkState> {
@@ -249,48 +235,6 @@ impl Runtime for FakeRuntime {
 
     async fn logs(&self, _task: TaskId, _options: LogOptions) -> Result<LogStream, Error> {
         Err(Error::new("no logs here"))
-    }
-
-    async fn export_volume(&self, name: &str) -> Result<Archive, VolumeError> {
-        match self.state().volumes.get(name) {
-            None => Err(VolumeError {
-                kind: VolumeErrorKind::NotFound,
-                message: format!("get {name}: no such volume"),
-            }),
-            Some(chunks) => {
-                let chunks = chunks.iter().map(|chunk| match *chunk {
-                    "broken" => Err(std::io::Error::other("a bad sector")),
-                    chunk => Ok(Bytes::from(chunk)),
-                });
-                Ok(Box::pin(futures_util::stream::iter(chunks.collect::<Vec<_>>())))
-            }
-        }
-    }
-
-    async fn import_volume(
-        &self,
-        name: &str,
-        target: ImportMode,
-        mut archive: Archive,
-    ) -> Result<(), VolumeError> {
-        let mut contents = Vec::new();
-        while let Some(chunk) = archive.next().await {
-            let failed = |error: std::io::Error| VolumeError {
-                kind: VolumeErrorKind::Failed,
-                message: error.to_string(),
-            };
-            contents.extend_from_slice(&chunk.map_err(failed)?);
-        }
-        if target == ImportMode::EmptyOnly && self.state().volumes.contains_key(name) {
-            let message = format!("import {name}: the volume is not empty");
-            return Err(VolumeError { kind: VolumeErrorKind::Conflict, message });
-        }
-        self.state().imported.push(format!("{name}: {}", String::from_utf8(contents).unwrap()));
-        Ok(())
-    }
-
-    async fn report_networks(&self) -> Result<Bytes, Error> {
-        Ok(Bytes::from_static(b"all is well"))
     }
 
     async fn apply_networks(&self, state: NetworkState) -> Result<(), Error> {

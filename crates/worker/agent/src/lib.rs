@@ -18,7 +18,6 @@ mod fake;
 mod journal;
 mod known_nodes;
 mod lease;
-mod legacy;
 mod logs;
 mod network_change;
 mod network_reconciler;
@@ -46,8 +45,8 @@ pub use network_state::{
 };
 pub use reconnection::{SessionBackoff, failover_order, session_open_timeout};
 pub use runtime::{
-    Archive, ContainerPhase, Error as RuntimeError, Exit, ImportMode, LogLine, LogOptions, LogStream,
-    Runtime, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind, VolumeUser,
+    ContainerPhase, Error as RuntimeError, Exit, LogLine, LogOptions, LogStream, Runtime, StartedContainer,
+    TaskAssignment, TaskContainer, VolumeUser,
 };
 pub use step::{RunnerStep, next_step};
 pub use tunnel::{Tunnel, TunnelPeer};

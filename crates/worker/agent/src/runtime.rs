@@ -6,12 +6,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
-pub use model::ImportMode;
 use model::{
     Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate, Timestamp,
 };
 use tokio::sync::watch;
-pub use wire::legacy::{VolumeError, VolumeErrorKind};
 
 use crate::{NetworkChange, NetworkState};
 
@@ -71,27 +69,12 @@ pub trait Runtime: Send + Sync + 'static {
     /// Returns the log lines of a task's container.
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, Error>;
 
-    /// Exports the contents of a volume as an archive. Only `legacy` uses this.
-    async fn export_volume(&self, name: &str) -> Result<Archive, VolumeError>;
-
-    /// Imports an archive into a volume, and creates the volume if it does not exist. A truncated archive is an
-    /// error. Only `legacy` uses this.
-    async fn import_volume(
-        &self,
-        name: &str,
-        target: ImportMode,
-        archive: Archive,
-    ) -> Result<(), VolumeError>;
-
     /// Applies the complete state of networks and published ports, independent of the present one.
     async fn apply_networks(&self, state: NetworkState) -> Result<(), Error>;
 
     /// Applies a difference to the present state of networks and published ports. After an error, the complete state
     /// has to be applied.
     async fn change_networks(&self, change: NetworkChange) -> Result<(), Error>;
-
-    /// Returns a report on the state of this host's networks, which is forwarded unchanged. Only `legacy` uses this.
-    async fn report_networks(&self) -> Result<Bytes, Error>;
 
     /// Returns the description of this host, without the parts that have a watch of their own.
     fn description(&self) -> NodeDescription;
@@ -224,9 +207,6 @@ pub struct LogLine {
 
 /// The lines of a container's log.
 pub type LogStream = Pin<Box<dyn Stream<Item = Result<LogLine, Error>> + Send>>;
-
-/// An archive as a stream of chunks, which ends after an error.
-pub type Archive = Pin<Box<dyn Stream<Item = std::io::Result<Bytes>> + Send>>;
 
 /// An error of the host, with a message for the user.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -16,7 +16,6 @@ use wire::pb::dispatcher_client::DispatcherClient;
 use crate::backoff;
 use crate::reconnection::{SessionBackoff, failover_order, next_manager, session_open_timeout};
 use crate::runtime::Runtime;
-use crate::session_sender::ManagerClients;
 
 /// The capacity of the queue of outgoing messages. A session that does not drain it is considered lost.
 const OUTBOX_CAPACITY: usize = 256;
@@ -29,7 +28,7 @@ pub(crate) enum SessionEvent {
     /// A session was opened and accepts messages.
     Opened {
         outbox: mpsc::Sender<pb::AgentMessage>,
-        clients: Box<ManagerClients>,
+        bulk: Box<DispatcherClient<tonic::transport::Channel>>,
         /// The session ends when this is dropped.
         session_guard: oneshot::Sender<()>,
     },
@@ -122,11 +121,10 @@ impl SessionLoop {
         self.connection_error.send_replace(String::new());
         let (session_guard, dropped) = oneshot::channel();
         // The connection is established when it is first used.
-        let bulk = DispatcherClient::new(identity::channel(address, &self.tls));
-        let clients = Box::new(ManagerClients { client, bulk });
+        let bulk = Box::new(DispatcherClient::new(identity::channel(address, &self.tls)));
         let heartbeat = heartbeat_interval(&welcome);
         let welcome = SessionEvent::Message(pb::manager_message::Kind::Welcome(welcome));
-        for event in [SessionEvent::Opened { outbox: outbox.clone(), clients, session_guard }, welcome] {
+        for event in [SessionEvent::Opened { outbox: outbox.clone(), bulk, session_guard }, welcome] {
             if self.events.send(event).await.is_err() {
                 return Ok(());
             }

@@ -11,18 +11,11 @@ use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::session;
 
-/// The gRPC clients of one manager.
-pub(crate) struct ManagerClients {
-    /// Uses the connection of the session.
-    pub client: DispatcherClient<Channel>,
-    /// Uses a separate connection for bulk transfers, which would otherwise delay heartbeats.
-    pub bulk: DispatcherClient<Channel>,
-}
-
 /// The sending side of an open session. Messages for which the queue has no room are kept and retried.
 pub(crate) struct SessionSender {
     outbox: mpsc::Sender<pb::AgentMessage>,
-    clients: ManagerClients,
+    /// Uses a separate connection for bulk transfers, which would otherwise delay heartbeats.
+    bulk: DispatcherClient<Channel>,
     /// Statuses that were not sent yet. A new session starts with all of them.
     unsent: BTreeMap<TaskId, TaskStatus>,
     in_flight: Option<u64>,
@@ -36,13 +29,13 @@ impl SessionSender {
     /// Creates the sender of a new session, in which every known status has to be reported.
     pub fn new(
         outbox: mpsc::Sender<pb::AgentMessage>,
-        clients: ManagerClients,
+        bulk: DispatcherClient<Channel>,
         session_guard: oneshot::Sender<()>,
         statuses: BTreeMap<TaskId, TaskStatus>,
     ) -> Self {
         Self {
             outbox,
-            clients,
+            bulk,
             unsent: if mutant::is_active("statuses-not-resent") { BTreeMap::new() } else { statuses },
             in_flight: None,
             next_report: 1,
@@ -51,14 +44,9 @@ impl SessionSender {
         }
     }
 
-    /// Returns a client that uses the connection of the session.
-    pub fn client(&self) -> DispatcherClient<Channel> {
-        self.clients.client.clone()
-    }
-
     /// Returns a client with a separate connection for bulk transfers.
     pub fn bulk_client(&self) -> DispatcherClient<Channel> {
-        self.clients.bulk.clone()
+        self.bulk.clone()
     }
 
     /// Queues a status.
@@ -121,15 +109,7 @@ mod tests {
         let channel = tonic::transport::Endpoint::from_static("http://127.0.0.1:1").connect_lazy();
         let statuses = [(TaskId::from_bits(1), status(TaskState::Running))].into();
         let client = DispatcherClient::new(channel);
-        (
-            SessionSender::new(
-                outbox,
-                ManagerClients { bulk: client.clone(), client },
-                oneshot::channel().0,
-                statuses,
-            ),
-            inbox,
-        )
+        (SessionSender::new(outbox, client, oneshot::channel().0, statuses), inbox)
     }
 
     fn sent(inbox: &mut mpsc::Receiver<pb::AgentMessage>) -> Vec<String> {

@@ -8,7 +8,6 @@
 //!
 //! It decides nothing about tasks: the crate `agent` says when each operation is due.
 
-mod archive_stream;
 pub mod clock;
 mod container_spec;
 mod dns_server;
@@ -31,7 +30,6 @@ mod port_takeover;
 mod proxied_services;
 mod reserved_ports;
 mod switch_probes;
-mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +39,6 @@ use agent::{
     StartedContainer, TaskAssignment, TaskContainer,
 };
 use async_trait::async_trait;
-use bytes::Bytes;
 use engine::{ContainerId, Engine, Health, HealthStatus};
 use engine_json::RegistryAuth;
 use image::{Auth, ImageStore, ProgressReporter, Reference};
@@ -241,32 +238,12 @@ impl agent::Runtime for Runtime {
         Ok(Box::pin(lines))
     }
 
-    async fn export_volume(&self, name: &str) -> Result<agent::Archive, agent::VolumeError> {
-        volumes::export(&self.engine, name).await
-    }
-
-    async fn import_volume(
-        &self,
-        name: &str,
-        target: agent::ImportMode,
-        archive: agent::Archive,
-    ) -> Result<(), agent::VolumeError> {
-        volumes::import(&self.engine, name, target, archive).await
-    }
-
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
         self.networks.apply(state).await.map_err(|error| runtime_error(&error))
     }
 
     async fn change_networks(&self, change: NetworkChange) -> Result<(), RuntimeError> {
         self.networks.change(change).await.map_err(|error| runtime_error(&error))
-    }
-
-    async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
-        let port_failures = self.networks.port_failures().borrow().clone();
-        let report = network_report::report(&self.host.hostname, &self.engine, &port_failures).await;
-        let report = serde_json::to_vec(&report.map_err(|error| runtime_error(&error))?);
-        report.map(Bytes::from).map_err(|error| runtime_error(&error))
     }
 
     fn description(&self) -> NodeDescription {

@@ -33,7 +33,7 @@ pub struct Arguments {
     #[arg(long, value_name = "LENGTH", default_value_t = 24)]
     default_addr_pool_mask_length: u32,
     /// Create a new single-node cluster from the state of this node, keeping every object
-    #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port"])]
+    #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port", "hold_format"])]
     force_new_cluster: bool,
     /// Restore the swarm and its settings from a file of `swarm backup`, or from standard input with `-`
     #[arg(long, value_name = "FILE", conflicts_with_all = NOT_WITH_RESTORE)]

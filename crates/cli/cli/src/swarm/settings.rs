@@ -43,6 +43,9 @@ pub struct Settings {
     /// Heartbeat period of nodes
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     dispatcher_heartbeat: Option<i64>,
+    /// Keep the active format from rising, so that nodes can run the previous release
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    pub hold_format: Option<bool>,
     /// Number of old Raft snapshots to retain
     #[arg(long, value_name = "COUNT")]
     max_snapshots: Option<u64>,
@@ -89,6 +92,7 @@ impl Settings {
             data_path_encryption,
             data_path_encryption_port,
             dispatcher_heartbeat,
+            hold_format,
             max_snapshots,
             snapshot_interval,
             task_history_limit,
@@ -123,6 +127,7 @@ impl Settings {
             (label::TRAEFIK_STRICT.name, traefik_strict),
             (label::CRONJOB_LABELS.name, cronjob_labels),
             (label::DATA_PATH_ENCRYPTION.name, data_path_encryption),
+            (label::HOLD_FORMAT, hold_format),
         ] {
             spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
         }

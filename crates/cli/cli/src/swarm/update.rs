@@ -7,7 +7,7 @@ use engine_json::{Swarm, SwarmSpec};
 
 use super::encryption::{self, Goal, Output};
 use super::settings::Settings;
-use super::{Rotate, unlock_key};
+use super::{Rotate, active_format, unlock_key};
 
 /// The maximum number of attempts after the first one.
 const RETRIES_MAX: u32 = 5;
@@ -31,7 +31,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
     let was_locking = swarm.spec.encryption_config.auto_lock_managers;
-    let spec = update(context, swarm, &arguments).await?;
+    let route = |version| match arguments.rotate_data_path_keys {
+        true => Rotate::Nothing.route(version).with("rotateDataPathKeys", "true"),
+        false => Rotate::Nothing.route(version),
+    };
+    let spec = store(context, swarm, route, |spec| arguments.settings.apply(spec)).await?;
     // The response has no body in which the daemon could report them.
     for warning in label::warnings(label::Object::Cluster, &spec.labels) {
         context.console.write_error_line(&format!("WARNING: {warning}"));
@@ -47,6 +51,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if spec.encryption_config.auto_lock_managers && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
+    if arguments.settings.hold_format.is_some() {
+        active_format::print(context).await?;
+    }
     let switch = arguments
         .settings
         .data_path_encryption
@@ -60,14 +67,16 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 
 /// Stores the settings, and returns the new spec. It tries again if the cluster was written meanwhile, as it is by each
 /// step of a switch that the user may want to cancel.
-async fn update(context: &Context, mut swarm: Swarm, arguments: &Arguments) -> Result<SwarmSpec> {
+pub(super) async fn store(
+    context: &Context,
+    mut swarm: Swarm,
+    route: impl Fn(u64) -> Route,
+    edit: impl Fn(&mut SwarmSpec),
+) -> Result<SwarmSpec> {
     let mut retries = 0;
     loop {
-        arguments.settings.apply(&mut swarm.spec);
-        let mut route = Rotate::Nothing.route(swarm.version.index);
-        if arguments.rotate_data_path_keys {
-            route = route.with("rotateDataPathKeys", "true");
-        }
+        edit(&mut swarm.spec);
+        let route = route(swarm.version.index);
         let Err(error) = context.engine.post_raw(route, &swarm.spec).await else { return Ok(swarm.spec) };
         let latest: Result<Swarm, _> = context.engine.get(Route::new("/swarm")).await;
         match latest {

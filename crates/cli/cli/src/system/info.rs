@@ -71,6 +71,20 @@ impl Page {
         self.line(2, "Log", info.plugins.log.join(" "));
     }
 
+    /// A manager of format version 4 has no active format, but stores the hold.
+    fn active_format(&mut self, cluster: &engine_json::ClusterInfo) {
+        let is_held = crate::swarm::active_format::is_held(cluster);
+        if cluster.format.is_none() && !is_held {
+            return;
+        }
+        self.line(2, "Format", "");
+        cluster.format.iter().for_each(|status| self.line(3, "Active", status.active));
+        self.line(3, "Held", is_held);
+        if let Some(status) = cluster.format.as_ref().filter(|status| !status.waiting_for.is_empty()) {
+            self.line(3, "Waiting For", status.waiting_for.join(", "));
+        }
+    }
+
     fn swarm(&mut self, swarm: &SwarmInfo) {
         self.line(1, "Swarm", &swarm.local_node_state);
         if matches!(swarm.local_node_state.as_str(), "inactive" | "locked" | "") {
@@ -92,6 +106,7 @@ impl Page {
                 let state = format!("{} (port {})", encryption.state.as_str(), encryption.port);
                 self.line(2, "Data Path Encryption", state);
             }
+            self.active_format(cluster);
             let spec = &cluster.spec;
             self.line(2, "Orchestration", "");
             let limit = spec.orchestration.task_history_retention_limit.unwrap_or(0);

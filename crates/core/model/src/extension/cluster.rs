@@ -29,6 +29,8 @@ pub struct ClusterExtensions {
     pub encrypts_data_path: bool,
     /// The UDP port of WireGuard, if the user has chosen one.
     pub tunnel_port: Option<u16>,
+    /// Set if the active format must not rise. An invalid value holds it too, since a rise cannot be undone.
+    pub holds_format: bool,
 }
 
 impl Extensions for ClusterExtensions {
@@ -46,6 +48,10 @@ impl Extensions for ClusterExtensions {
             option_sets: definitions::read_sets(reader),
             encrypts_data_path: reader.boolean(&label::DATA_PATH_ENCRYPTION),
             tunnel_port: reader.value(&label::DATA_PATH_ENCRYPTION_PORT, unprivileged_port),
+            holds_format: reader
+                .labels
+                .get(label::HOLD_FORMAT)
+                .is_some_and(|text| label::value::boolean(text) != Some(false)),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }

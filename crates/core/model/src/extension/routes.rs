@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub use route::STACK_LABEL;
 use route::{LabelFormat, Route};
 
-use crate::{FormatVersion, Protocol, ServiceLabels, ServiceSpec};
+use crate::{Protocol, ServiceLabels, ServiceSpec};
 
 /// All that determines the routes of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,38 +17,6 @@ pub struct RouteLabels {
 }
 
 impl RouteLabels {
-    /// Returns the oldest format version that serves these routes as this binary does.
-    pub fn format_version(&self) -> FormatVersion {
-        match self.format {
-            LabelFormat::Drover if self.needs_wildcard_order() => {
-                label::ACME_DNS.since.max(self.labels.format_version())
-            }
-            LabelFormat::Drover | LabelFormat::Traefik => {
-                self.labels.format_version().max(label::ROUTE.since)
-            }
-            LabelFormat::StrictTraefik => label::TRAEFIK_STRICT.since,
-        }
-    }
-
-    /// Returns labels with which a node that lacks some options refuses all requests for these URLs, if access to one is
-    /// restricted. Without routes, the node would give the requests to less specific ones.
-    pub fn closed(&self) -> Option<Self> {
-        let routes = self.routes().ok().filter(|routes| routes.iter().any(|it| it.policy.is_protected()))?;
-        let (format, labels) = match self.format {
-            LabelFormat::Drover => (LabelFormat::Drover, route::closed_labels(&self.labels)),
-            LabelFormat::Traefik | LabelFormat::StrictTraefik => {
-                (LabelFormat::Traefik, route::closed_traefik_labels(&routes))
-            }
-        };
-        Some(Self { format, labels: labels.into(), default_port: self.default_port })
-    }
-
-    fn needs_wildcard_order(&self) -> bool {
-        // Most labels need not be parsed for this.
-        self.labels.values().any(|text| text.contains("*."))
-            && self.routes().is_ok_and(|routes| routes.iter().any(Route::needs_wildcard_order))
-    }
-
     pub fn routes(&self) -> ParsedRoutes {
         self.labels.routes(self.format, self.default_port)
     }

@@ -1,4 +1,3 @@
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::*;
@@ -252,24 +251,5 @@ fn negative_limit_of_authentication_responses_is_none() {
             matches!(&steps[0], Middleware::ForwardAuth(auth) if auth.body_limit_bytes == expected),
             "{text}"
         );
-    }
-}
-
-#[test]
-fn closed_labels_protect_each_url_of_strict_routes() {
-    for rule in [
-        "Host(`a`, `*.b`) && PathPrefix(`/c d/`)",
-        "Host(`a`) && (Method(`GET`) || Method(`PUT`))",
-        "HostRegexp(`a`) || Path(`/`)",
-        r#"Path("/`") || Path(`/"`)"#,
-    ] {
-        let routes = strict(&format!("r.a.rule={rule} | r.a.entrypoints=web,websecure")).unwrap();
-
-        let closed = LabelFormat::Traefik.parse(&crate::closed_traefik_labels(&routes), None).unwrap();
-
-        let [found, expected] = [&closed, &routes]
-            .map(|routes| BTreeSet::from_iter(routes.iter().map(|it| (it.scheme, &it.host, &it.path))));
-        assert_eq!(found, expected);
-        assert!(closed.iter().all(|route| route.policy.is_protected()), "{rule}");
     }
 }

@@ -1,7 +1,8 @@
 //! Conversion of the cluster object.
 
 use model::{
-    Cluster, ClusterSpec, NodeId, RootRotation, Timestamp, UnlockKey, UpgradeHolder, UpgradeLock, User,
+    Cluster, ClusterSpec, FormatVersion, NodeId, RootRotation, Timestamp, UnlockKey, UpgradeHolder,
+    UpgradeLock, User,
 };
 
 use crate::field::{
@@ -31,6 +32,7 @@ impl From<&Cluster> for pb::Cluster {
             upgrade_lock,
             encryption,
             path_mtu,
+            format,
         } = cluster;
         Self {
             id: Some((*id).into()),
@@ -51,6 +53,7 @@ impl From<&Cluster> for pb::Cluster {
             upgrade_lock: to_optional_message(upgrade_lock),
             encryption: to_optional_message(encryption),
             path_mtu: *path_mtu,
+            format: format.number(),
         }
     }
 }
@@ -78,6 +81,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             upgrade_lock,
             encryption,
             path_mtu,
+            format,
         } = cluster;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -98,6 +102,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             upgrade_lock: upgrade_lock.map(Into::into),
             encryption: convert_optional(encryption, "encryption")?,
             path_mtu,
+            format: FormatVersion::new(format).max(Self::FORMAT_MIN),
         })
     }
 }

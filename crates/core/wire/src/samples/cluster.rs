@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) fn cluster() -> BoxedStrategy<Cluster> {
+pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
     let secrets = (text(), text(), text(), text(), text(), maybe(root_rotation()));
     let pools = (vec(subnet(), 0..3), any::<u8>(), any::<u16>(), maybe(subnet()), any::<Option<u32>>());
     let removed_nodes = btree_map(node_id(), any::<i64>().prop_map(Timestamp), 0..3);
@@ -15,10 +15,10 @@ pub(super) fn cluster() -> BoxedStrategy<Cluster> {
         removed_nodes,
         btree_map(text(), user(), 0..3),
         maybe(routes::account()),
-        (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>()),
+        (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>(), active_format()),
     )
         .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account, state)| {
-            let (upgrade_lock, encryption, path_mtu) = state;
+            let (upgrade_lock, encryption, path_mtu, format) = state;
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
             let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
             Cluster {
@@ -40,9 +40,14 @@ pub(super) fn cluster() -> BoxedStrategy<Cluster> {
                 upgrade_lock,
                 encryption,
                 path_mtu,
+                format,
             }
         })
         .boxed()
+}
+
+pub(super) fn active_format() -> impl Strategy<Value = model::FormatVersion> {
+    select(vec![model::FormatVersion::PREVIOUS, model::FormatVersion::CURRENT])
 }
 
 fn upgrade_lock() -> impl Strategy<Value = model::UpgradeLock> {

@@ -4,35 +4,17 @@
 
 mod comparison;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use format_version::FormatVersion;
-use store::Feature;
 
 use comparison::compare;
 
 /// The fields, enum values and calls of `proto/`, as `build.rs` lists them.
 const DECLARED: &str = include_str!(concat!(env!("OUT_DIR"), "/declarations.txt"));
-/// The features, by their names in the headings of `proto/formats/`.
-const FEATURES: [Feature; 14] = [
-    Feature::Encryption,
-    Feature::CertificateRequests,
-    Feature::Revisions,
-    Feature::Users,
-    Feature::ImageRegistry,
-    Feature::Routes,
-    Feature::VolumeBindings,
-    Feature::Fencing,
-    Feature::StrictTraefik,
-    Feature::Swap,
-    Feature::HostAddresses,
-    Feature::Rebalancing,
-    Feature::PendingUpdates,
-    Feature::ScheduledJobs,
-];
 
-/// Returns the lines of `proto/formats/`, each with its version and the heading above it.
+/// Returns the lines of `proto/formats/`, each with its newest version and the heading above it there.
 fn decisions() -> BTreeMap<String, (FormatVersion, String)> {
     let dir = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../../../proto/formats");
     let mut decisions = BTreeMap::new();
@@ -68,22 +50,22 @@ fn each_declaration_has_a_format_version() {
 #[test]
 fn no_released_declaration_is_changed_or_removed() {
     let decisions = decisions();
+    let listed = decisions.iter().filter(|(_, (_, heading))| heading == "removed");
+    let listed: BTreeSet<&str> = listed.map(|(line, _)| line.as_str()).collect();
 
     let missing = compare(decisions.keys().map(String::as_str), DECLARED.lines()).removed;
 
-    assert!(missing.is_empty(), "stored data or other nodes may use these: {missing:#?}");
+    let differences = &listed ^ &missing.into_iter().collect();
+    assert!(differences.is_empty(), "stored data or other nodes may use these: {differences:#?}");
 }
 
 #[test]
-fn each_later_declaration_is_optional_or_belongs_to_a_feature_of_its_version() {
+fn each_declaration_of_the_current_version_is_below_a_known_heading() {
     for (line, (version, heading)) in decisions() {
-        let is_feature = |feature: &Feature| {
-            heading == format!("feature {feature:?}") && feature.format_version() == version
-        };
-
         assert!(
-            version == FormatVersion::V1 || heading == "optional" || FEATURES.iter().any(is_feature),
-            "{line} is below [{heading}], which is neither [optional] nor a feature of version {version}"
+            version < FormatVersion::CURRENT
+                || ["optional", "feature", "removed"].contains(&heading.as_str()),
+            "{line} is below the unknown heading [{heading}]"
         );
     }
 }

@@ -6,6 +6,7 @@ use docker_api::backend::{Binaries, ByteStream};
 use docker_api::{ApiError, Status};
 use engine_json::extension::{RunningBinary, StagedBinary};
 use image::Digest;
+use model::FormatVersion;
 use tokio_util::io::StreamReader;
 
 use super::Daemon;
@@ -16,12 +17,13 @@ impl Binaries for Daemon {
         self.updater.running().await.map_err(api_error)
     }
 
-    async fn stage_binary(&self, digest: Digest, content: ByteStream) -> Result<StagedBinary, ApiError> {
-        let log_version = self.member.membership().control.map(|control| control.view().format_version());
-        self.updater
-            .stage(digest, StreamReader::new(content), log_version.unwrap_or_default())
-            .await
-            .map_err(api_error)
+    async fn stage_binary(
+        &self,
+        digest: Digest,
+        content: ByteStream,
+        active_format: FormatVersion,
+    ) -> Result<StagedBinary, ApiError> {
+        self.updater.stage(digest, StreamReader::new(content), active_format).await.map_err(api_error)
     }
 
     async fn discard_binary(&self, digest: Digest) -> Result<(), ApiError> {

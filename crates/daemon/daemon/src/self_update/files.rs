@@ -72,6 +72,11 @@ impl BinaryPaths {
     }
 }
 
+/// Returns `true` if this is the path of a staged binary. All releases give it the same name.
+pub(crate) fn is_staged(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "staged")
+}
+
 /// Returns the SHA-256 digest of a file.
 pub(crate) fn digest(path: &Path) -> io::Result<Digest> {
     let (mut file, mut digester, mut buffer) = (File::open(path)?, Digester::default(), vec![0; READ_BYTES]);

@@ -10,7 +10,7 @@ use engine_json::extension::StagedBinary;
 use format_version::FormatVersion;
 use tokio::process::Command;
 
-use crate::self_update::Error;
+use crate::self_update::{Error, files};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -19,7 +19,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) async fn probe(
     program: &Path,
     daemon_args: &[OsString],
-    log_version: FormatVersion,
+    active_format: FormatVersion,
 ) -> Result<StagedBinary, Error> {
     let output = run(program, ["--version"]).await?;
     if !output.status.success() {
@@ -28,7 +28,7 @@ pub(crate) async fn probe(
     let text = String::from_utf8_lossy(&output.stdout);
     let version = text.strip_prefix("drover ").and_then(|rest| rest.split_whitespace().next());
     let version = version.ok_or_else(|| Error::Unsuitable("the file is not a binary of Drover".into()))?;
-    check_format(&text, log_version)?;
+    check_format(named_format(&text), active_format)?;
     let args = daemon_args.iter().map(OsString::as_os_str).chain([OsStr::new("--validate")]);
     let output = run(program, args).await?;
     if !output.status.success() {
@@ -41,16 +41,44 @@ pub(crate) async fn probe(
     Ok(StagedBinary { version: version.to_owned(), supports_upgrade })
 }
 
-/// Refuses a program that could not open the log of this manager, given its output for `--version`.
-fn check_format(text: &str, log_version: FormatVersion) -> Result<(), Error> {
+/// Returns the format version in the output of `--version`. Binaries below version 4 name none.
+fn named_format(text: &str) -> FormatVersion {
     let named = text.split_once(", format ").and_then(|(_, rest)| rest.split(')').next()?.parse().ok());
-    // Only binaries below version 4 name none.
-    if named.map_or(FormatVersion::V3, FormatVersion::new) >= log_version {
+    named.map_or(FormatVersion::V3, FormatVersion::new)
+}
+
+/// Refuses a file that cannot be in a cluster with the active format.
+fn check_format(file: FormatVersion, active: FormatVersion) -> Result<(), Error> {
+    let problem = if file < active {
+        format!("the file supports up to {file}: to go back, restore a backup from before the upgrade")
+    } else if file.number() > active.number() + 1 {
+        format!("the file has format {file}: first let the active format rise to {}", file.number() - 1)
+    } else {
+        return Ok(());
+    };
+    Err(Error::Unsuitable(format!("the active format of the cluster is {active}, and {problem}")))
+}
+
+/// Refuses to replace a daemon that does not work in one cluster with this binary. It has an effect only if this process
+/// is the staged file, and so a child of that daemon, which is too old to make this check itself.
+pub fn check_replaced_daemon() -> Result<(), Error> {
+    if !std::env::current_exe().is_ok_and(|path| files::is_staged(&path)) {
+        return Ok(());
+    }
+    let daemon = format!("/proc/{}/exe", std::os::unix::process::parent_id());
+    let output = std::process::Command::new(&daemon).arg("--version").stdin(Stdio::null()).output();
+    let output = output.map_err(Error::file("run", Path::new(&daemon)))?;
+    check_replaced(named_format(&String::from_utf8_lossy(&output.stdout)))
+}
+
+fn check_replaced(daemon: FormatVersion) -> Result<(), Error> {
+    let (previous, current) = (FormatVersion::PREVIOUS, FormatVersion::CURRENT);
+    if daemon >= previous {
         return Ok(());
     }
     Err(Error::Unsuitable(format!(
-        "the cluster has used features of format version {log_version}, which the file does not support: to go back, \
-         restore a backup from before the upgrade"
+        "the file has format version {current}, and the daemon one below {previous}: first upgrade all nodes to format \
+         version {previous}, or stop all daemons and replace their binaries by hand"
     )))
 }
 
@@ -84,14 +112,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn binary_that_cannot_open_the_log_is_refused() {
-        for (text, log_version, is_accepted) in [
-            ("drover 0.1.0\n", 3, true),
-            ("drover 0.1.0\n", 4, false),
-            ("drover 0.1.0 (commit 1a2b, format 4)\n", 4, true),
-            ("drover 0.1.0 (commit 1a2b, format 4)\n", 5, false),
+    fn file_has_the_active_format_or_the_next_one() {
+        for (text, active, expected) in [
+            ("drover 0.1.0\n", 4, "is 4, and the file supports up to 3: to go back, restore a backup"),
+            ("drover 0.1.0 (commit 1a2b, format 4)\n", 4, "accepted"),
+            ("drover 0.1.0 (commit 1a2b, format 5)\n", 4, "accepted"),
+            ("drover 0.1.0 (commit 1a2b, format 4)\n", 5, "is 5, and the file supports up to 4"),
+            ("drover 0.1.0 (commit 1a2b, format 6)\n", 4, "first let the active format rise to 5"),
         ] {
-            assert_eq!(check_format(text, FormatVersion::new(log_version)).is_ok(), is_accepted, "{text}");
+            let result = check_format(named_format(text), FormatVersion::new(active));
+
+            let result = result.map_or_else(|error| error.to_string(), |()| "accepted".to_owned());
+            assert!(result.contains(expected), "{text} {active}: {result}");
         }
+    }
+
+    #[test]
+    fn upgrade_that_skips_a_version_is_refused() {
+        let refusal = check_replaced(named_format("drover 0.1.0\n")).unwrap_err().to_string();
+
+        assert!(refusal.contains("first upgrade all nodes to format version 4"), "{refusal}");
+        assert!(check_replaced(FormatVersion::PREVIOUS).is_ok());
     }
 }

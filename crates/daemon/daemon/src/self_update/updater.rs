@@ -92,7 +92,7 @@ impl Updater {
         &self,
         digest: Digest,
         content: impl AsyncRead + Unpin,
-        log_version: FormatVersion,
+        active_format: FormatVersion,
     ) -> Result<StagedBinary, Error> {
         let Inner { config, files, .. } = &*self.0;
         let mut staged = self.lock()?;
@@ -111,7 +111,7 @@ impl Updater {
         }
         elf::check(&header, size_bytes, std::env::consts::ARCH)
             .map_err(|error| Error::Unsuitable(error.to_string()))?;
-        let binary = probe::probe(&files.staged, &config.args, log_version).await?;
+        let binary = probe::probe(&files.staged, &config.args, active_format).await?;
         std::mem::forget(cleanup);
         *staged = Some((digest, binary.clone()));
         Ok(binary)

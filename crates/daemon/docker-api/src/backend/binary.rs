@@ -13,8 +13,13 @@ pub trait Binaries: Send + Sync + 'static {
     /// Describes the binary that the daemon executes.
     async fn running_binary(&self) -> Result<RunningBinary, ApiError>;
 
-    /// Stores a binary, and checks that it runs on this host.
-    async fn stage_binary(&self, digest: Digest, content: ByteStream) -> Result<StagedBinary, ApiError>;
+    /// Stores a binary, and checks that it runs on this host, in a cluster with the active format.
+    async fn stage_binary(
+        &self,
+        digest: Digest,
+        content: ByteStream,
+        active_format: model::FormatVersion,
+    ) -> Result<StagedBinary, ApiError>;
 
     /// Removes the staged binary if it has this digest.
     async fn discard_binary(&self, digest: Digest) -> Result<(), ApiError>;

@@ -129,7 +129,6 @@ impl From<node_client::Error> for ApiError {
                 Status::Unavailable
             }
             Error::InvalidPath | Error::Upload { .. } => Status::BadRequest,
-            Error::ImportOptionsUnsupported => Status::Conflict,
             Error::InvalidResponse { .. } => Status::Internal,
             Error::Refused { status, .. } => match status.as_u16() {
                 400 => Status::BadRequest,

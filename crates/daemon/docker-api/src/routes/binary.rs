@@ -16,7 +16,7 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use image_reference::Digest;
-use model::{Node, NodeId, Role, UpgradeHolder};
+use model::{Cluster, FormatVersion, Node, NodeId, Role, UpgradeHolder};
 
 use super::route_table::Routes;
 use crate::permission::Permission;
@@ -87,11 +87,24 @@ async fn ask_running(app: &App, node: &Node) -> Result<Result<RunningBinary, Res
 
 async fn stage(app: App, Target { node, digest }: Target, query: Query, body: Body) -> RouteResult {
     let Some(node) = node else {
-        return Ok(respond::ok(&app.backend.stage_binary(digest, body_stream(body)).await?));
+        let format = active_format(&app, &query)?;
+        return Ok(respond::ok(&app.backend.stage_binary(digest, body_stream(body), format).await?));
     };
     let body = body_stream(body);
     app.control()?.check_upgrade_client(client_of(&query).as_ref()).map_err(lock_error)?;
-    forward(&app, node, digest, "stage", Body::from_stream(body)).await
+    let verb = format!("stage?format={}", app.control()?.view().format());
+    forward(&app, node, digest, &verb, Body::from_stream(body)).await
+}
+
+/// Returns the active format of the cluster. A worker knows it only from the manager that forwards the request.
+fn active_format(app: &App, query: &Query) -> Result<FormatVersion, ApiError> {
+    let forwarded = match query.text("format") {
+        "" => Cluster::FORMAT_MIN,
+        text => FormatVersion::new(
+            text.parse().map_err(|_| ApiError::bad_request(format!("invalid format {text:?}")))?,
+        ),
+    };
+    Ok(app.backend.control().map_or(forwarded, |control| control.view().format().max(forwarded)))
 }
 
 async fn discard(app: App, Target { node, digest }: Target, query: Query) -> RouteResult {

@@ -65,7 +65,6 @@ async fn of_stack(app: App, Name(name): Name) -> RouteResult {
 }
 
 fn list(view: &View, revisions: &[Arc<model::Revision>]) -> RouteResult {
-    control::check_recording(view).map_err(plain_error)?;
     let stack = revisions.first().and_then(|revision| revision.spec.stack());
     let oldest = stack.map_or(1, |stack| *orchestrator::revision::stack_numbers(view, stack).start());
     Ok(respond::ok(

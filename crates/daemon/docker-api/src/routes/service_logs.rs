@@ -12,7 +12,7 @@ use engine_json as json;
 use engine_json::container::LogConfig;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
-use model::{FormatVersion, ServiceId, Task, TaskId, TaskState, Timestamp};
+use model::{ServiceId, Task, TaskId, TaskState};
 use store::View;
 use tokio::sync::watch;
 use tokio_stream::wrappers::ReceiverStream;
@@ -202,9 +202,6 @@ impl LogReader {
         if new_tasks.is_empty() {
             return;
         }
-        if !self.request.text.is_empty() || self.request.until.is_some() {
-            self.lines.push(stream::iter(unfiltered_warning(view, &new_tasks)).boxed());
-        }
         let (backend, request) = (&self.app.backend, LogsRequest { tail, ..self.request.clone() });
         self.lines.push(match tail.filter(|count| *count > 0) {
             Some(count) => tail::read(Arc::clone(backend), by_slot(view, new_tasks), request, count),
@@ -221,14 +218,6 @@ impl LogReader {
         let details = task.and_then(|task| self.details_by_task.get(&task));
         details.or_else(|| self.details_by_task.values().next()).map_or("", String::as_str)
     }
-}
-
-/// Returns a warning if the node of a task ignores `text` and `until`.
-fn unfiltered_warning(view: &View, tasks: &[&Arc<Task>]) -> Option<LogLine> {
-    let mut nodes = tasks.iter().filter_map(|task| view.node(task.node?));
-    let name = nodes.find(|node| node.format_version() == Some(FormatVersion::V1))?.name();
-    let line = format!("unfiltered log stream: upgrade node {name} to search for a text or up to a time\n");
-    Some(LogLine { task: None, channel: json::Channel::SystemError, at: Timestamp(0), line: line.into() })
 }
 
 /// Groups tasks by their slot, or by their node in a global service, each from the newest to the oldest.
@@ -282,20 +271,4 @@ fn encode_line(line: &LogLine, origin: &str, line_format: LineFormat) -> Bytes {
         channel => channel,
     };
     json::Frame { channel, payload: &text }.encode().into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn node_that_cannot_search_causes_a_warning() {
-        for (format, expected) in [(1, true), (2, false)] {
-            let view = testkit::notation::parse(&format!("node a format={format} | web : 1→a running"));
-
-            let warning = unfiltered_warning(&view, &view.tasks().collect::<Vec<_>>());
-
-            assert_eq!(warning.is_some(), expected);
-        }
-    }
 }

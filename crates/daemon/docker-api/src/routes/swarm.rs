@@ -22,10 +22,12 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn inspect(app: App) -> RouteResult {
-    let view = app.control()?.linearizable_view().await?;
+    let control = app.control()?;
+    let view = control.linearizable_view().await?;
     let cluster =
         view.cluster().ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))?;
-    Ok(respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster), encryption(&view))))
+    let format = format_status(&view, control.proposer().now());
+    Ok(respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster), encryption(&view), format)))
 }
 
 /// Returns the trust root, with which clients compare the certificates of nodes.
@@ -49,6 +51,31 @@ pub(super) fn encryption(view: &store::View) -> Option<json::DataPathEncryption>
         pending_nodes: pending,
         down_nodes: down,
         errors,
+    })
+}
+
+/// Returns the active format, and what keeps it from rising.
+pub(super) fn format_status(view: &store::View, now: model::Timestamp) -> Option<json::FormatStatus> {
+    const NODES_MAX: usize = 10;
+    let store::FormatStatus { active, is_held, awaits_upgrade, older_nodes } = view.format_status(now)?;
+    let describe = |node: &&model::Node| {
+        let down = if node.status.state == model::NodeState::Down { ", down" } else { "" };
+        match node.format_version() {
+            Some(version) => format!("{} (format version {version}{down})", node.name()),
+            None => format!("{} (has not reported its version{down})", node.name()),
+        }
+    };
+    let mut waiting_for: Vec<String> = older_nodes.iter().take(NODES_MAX).map(describe).collect();
+    waiting_for.sort();
+    if older_nodes.len() > NODES_MAX {
+        waiting_for.push(format!("{} more", older_nodes.len() - NODES_MAX));
+    }
+    waiting_for.extend(awaits_upgrade.then(|| "the end of `drover upgrade`".to_owned()));
+    Some(json::FormatStatus {
+        active: active.number(),
+        supported: model::FormatVersion::CURRENT.number(),
+        held: is_held,
+        waiting_for,
     })
 }
 

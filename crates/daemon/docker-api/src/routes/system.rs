@@ -122,7 +122,13 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
             .extend(diagnosis::explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
         info.warnings.extend(diagnosis::explanation::disk_pressure_warning(&view));
         info.cluster = view.cluster().map(|cluster| {
-            json::ClusterInfo::new(cluster, super::swarm::tls_info(cluster), super::swarm::encryption(&view))
+            let format = super::swarm::format_status(&view, control.proposer().now());
+            json::ClusterInfo::new(
+                cluster,
+                super::swarm::tls_info(cluster),
+                super::swarm::encryption(&view),
+                format,
+            )
         });
         if info.managers == 2 {
             info.warnings.push(

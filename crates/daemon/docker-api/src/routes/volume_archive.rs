@@ -7,16 +7,15 @@ use control::find;
 use engine::{ErrorKind, ImportMode, ImportOptions};
 use engine_json::container::VolumeImported;
 use http::HeaderValue;
-use model::{FormatVersion, Node};
 
 use super::route_table::Routes;
 use super::volume::parse_id;
 use super::volume_choice;
+use crate::ApiError;
 use crate::backend::RemoteVolume;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult, body_stream};
 use crate::respond;
-use crate::{ApiError, Status};
 
 /// The header of an export with a warning for the user.
 const WARNING_HEADER: &str = "Drover-Warning";
@@ -73,10 +72,7 @@ async fn import(app: App, Name(name): Name, query: Query, body: Body) -> RouteRe
             app.backend.import_remote_volume(&remote, options.mode, body_stream(body)).await?;
             VolumeImported::default()
         }
-        Some(remote) => {
-            check_node_version(current_node().map(|(node, _)| node).as_deref(), &remote)?;
-            app.nodes.import_volume(remote.node, &name, &options, body_stream(body)).await?
-        }
+        Some(remote) => app.nodes.import_volume(remote.node, &name, &options, body_stream(body)).await?,
     };
     // A replica may have been bound during the import. A node that is a manager has added the same warning.
     let target = current_node().filter(|_| !is_move);
@@ -97,19 +93,6 @@ fn parse_import_options(query: &Query) -> Result<ImportOptions, ApiError> {
         })?,
     };
     Ok(ImportOptions { mode, labels, id: parse_id(query)? })
-}
-
-/// Refuses a node that would ignore labels and an id.
-fn check_node_version(node: Option<&Node>, remote: &RemoteVolume) -> Result<(), ApiError> {
-    if node.and_then(Node::format_version) >= Some(FormatVersion::V4) {
-        return Ok(());
-    }
-    let RemoteVolume { name, node_name, .. } = remote;
-    let message = format!(
-        "import {name}: node {node_name} is too old to import a volume with labels or an id: upgrade it, or run \
-         `drover volume create --label` there first"
-    );
-    Err(ApiError::new(Status::Conflict, message))
 }
 
 /// Returns the volume if its node is not this host, for which no cluster is needed.

@@ -10,12 +10,11 @@ use crate::support::Host;
 
 const ID: VolumeId = VolumeId::from_bits(1);
 
-/// Lets a node report the volume `data` with an id, and this format version.
+/// Lets a node report the volume `data` with an id.
 async fn report(host: &Host, node: NodeId, id: VolumeId) {
     let mut node = (**host.cluster().view().node(node).unwrap()).clone();
     let mut description = node.description.as_deref().unwrap().clone();
     description.volumes.volumes = vec![NodeVolume { id: Some(id), ..NodeVolume::named("data") }];
-    description.engine.plugins = vec![model::Plugin::format(model::FormatVersion::CURRENT)];
     node.description = Some(description.into());
     host.cluster().put(vec![Change::Put(node.into())]).await;
 }
@@ -51,18 +50,6 @@ async fn copy_is_described_imported_and_removed_by_its_id() {
     }
     let calls = ["import into new here 0 onto EmptyOnly a=b", "remove volume data if 1 Some(\"7\")"];
     assert_eq!(host.engine.calls(), calls);
-}
-
-#[tokio::test]
-async fn node_that_would_ignore_labels_gets_no_archive() {
-    let host = Host::manager().await;
-    host.cluster().has_node("w1").await;
-
-    let request = Request::post("/drover/volumes/data/import?node=w1&labels=%7B%22a%22:%22b%22%7D");
-    let (status, message) = host.send(request, "tar").await.error();
-
-    assert!(status == 409 && message.contains("node w1 is too old"), "{message}");
-    assert!(host.engine.calls().is_empty());
 }
 
 #[tokio::test]

@@ -24,13 +24,18 @@ pub const WORKER: HostId = HostId(4);
 #[derive(Clone, Copy)]
 pub enum Procedure {
     BeforeFaults(fn(&mut Cluster)),
+    /// Before the faults, in a cluster that starts with a hold on the previous format.
+    Upgrade(fn(&mut Cluster)),
     AfterFaults(fn(&mut Cluster)),
 }
 
 const PROCEDURES: [Procedure; 7] = [
     Procedure::BeforeFaults(super::data_path::switch_with_obstacles),
     Procedure::BeforeFaults(super::autoscaling::follow_load),
-    Procedure::BeforeFaults(promote),
+    Procedure::Upgrade(|cluster| {
+        super::active_format::upgrade(cluster);
+        promote(cluster);
+    }),
     Procedure::BeforeFaults(rotate_ca),
     Procedure::BeforeFaults(join_again),
     Procedure::BeforeFaults(request_missing_content),
@@ -130,7 +135,7 @@ fn enable_autolock(cluster: &mut Cluster) {
 }
 
 /// Changes the settings of the cluster, as `swarm update` does.
-fn update_cluster(cluster: &mut Cluster, change: fn(&mut ClusterSpec), rotation: Rotation) {
+pub(super) fn update_cluster(cluster: &mut Cluster, change: fn(&mut ClusterSpec), rotation: Rotation) {
     cluster.on_manager(|control| async move {
         let view = workload::read(&control).await.expect("the cluster has converged");
         let object = view.cluster().expect("it is initialized");

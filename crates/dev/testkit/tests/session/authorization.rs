@@ -14,7 +14,11 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
     let (mut raft, mut dispatcher) = (RaftClient::new(channel.clone()), DispatcherClient::new(channel));
     let member =
         pb::Member { raft_id: 4242, node_id: node_id(name).to_string(), address: "127.0.0.1:1".into() };
-    let entry = wire::entry::encode(&wire::entry::LogEntry { at: model::Timestamp(1), changes: Vec::new() });
+    let entry = wire::entry::encode(&wire::entry::LogEntry {
+        at: model::Timestamp(1),
+        format: model::FormatVersion::CURRENT,
+        changes: Vec::new(),
+    });
     let calls = [
         raft.propose(pb::ProposeRequest { entry: entry.into() }).await.err(),
         raft.add_member(pb::AddMemberRequest { member: Some(member) }).await.err(),
@@ -22,9 +26,7 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
         dispatcher.watch_settled(pb::WatchAppliedRequest {}).await.err(),
         dispatcher.relay(pb::RelayRequest::default()).await.err(),
         dispatcher.connect_node(tokio_stream::once(pb::ConnectionData::default())).await.err(),
-        dispatcher.carry_volume(tokio_stream::once(pb::VolumeMessage::default())).await.err(),
         dispatcher.logs(pb::LogQuery::default()).await.err(),
-        dispatcher.network_reports(pb::NetworkQuery { id: "1".into() }).await.err(),
     ];
     calls.into_iter().map(|refused| refused.expect("the call is refused")).collect()
 }

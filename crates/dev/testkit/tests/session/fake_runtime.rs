@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 use agent::{
-    Archive, ContainerPhase, Exit, ImportMode, LogLine, LogOptions, LogStream, NetworkChange, NetworkState,
-    Runtime, RuntimeError, StartedContainer, TaskAssignment, TaskContainer, VolumeError, VolumeErrorKind,
+    ContainerPhase, Exit, LogLine, LogOptions, LogStream, NetworkChange, NetworkState, Runtime, RuntimeError,
+    StartedContainer, TaskAssignment, TaskContainer,
 };
 use async_trait::async_trait;
-use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use model::{
     EngineDescription, FormatVersion, NodeDescription, Platform, Plugin, TaskId, Timestamp, TlsInfo,
@@ -22,7 +21,6 @@ const LINES: [(i64, &str); 3] = [(3, "one\n"), (3, "two\n"), (4, "three\n")];
 pub struct FakeRuntime {
     containers: Mutex<BTreeMap<TaskId, ContainerPhase>>,
     changed: tokio::sync::Notify,
-    plugins: Vec<Plugin>,
     pub created_count: AtomicUsize,
     /// The number of lines that each container has logged.
     pub logged_lines: AtomicUsize,
@@ -31,21 +29,11 @@ pub struct FakeRuntime {
 impl Default for FakeRuntime {
     fn default() -> Self {
         let (containers, changed) = (Mutex::default(), tokio::sync::Notify::new());
-        Self {
-            containers,
-            changed,
-            plugins: Vec::new(),
-            created_count: AtomicUsize::new(0),
-            logged_lines: AtomicUsize::new(2),
-        }
+        Self { containers, changed, created_count: AtomicUsize::new(0), logged_lines: AtomicUsize::new(2) }
     }
 }
 
 impl FakeRuntime {
-    pub fn with_format(version: FormatVersion) -> Self {
-        Self { plugins: vec![Plugin::format(version)], ..Self::default() }
-    }
-
     pub fn containers(&self) -> MutexGuard<'_, BTreeMap<TaskId, ContainerPhase>> {
         self.containers.lock().unwrap()
     }
@@ -124,23 +112,6 @@ impl Runtime for FakeRuntime {
         if options.follow { Ok(lines.chain(stream::pending()).boxed()) } else { Ok(lines.boxed()) }
     }
 
-    async fn export_volume(&self, name: &str) -> Result<Archive, VolumeError> {
-        Err(volume_not_found(name))
-    }
-
-    async fn import_volume(
-        &self,
-        name: &str,
-        _target: ImportMode,
-        _archive: Archive,
-    ) -> Result<(), VolumeError> {
-        Err(volume_not_found(name))
-    }
-
-    async fn report_networks(&self) -> Result<Bytes, RuntimeError> {
-        Ok(Bytes::from_static(br#"{"Node": "legacy"}"#))
-    }
-
     async fn apply_networks(&self, _state: NetworkState) -> Result<(), RuntimeError> {
         Ok(())
     }
@@ -156,7 +127,10 @@ impl Runtime for FakeRuntime {
             nano_cpus: 1_000_000_000,
             memory_bytes: 1 << 30,
             generic: Vec::new(),
-            engine: EngineDescription { plugins: self.plugins.clone(), ..EngineDescription::default() },
+            engine: EngineDescription {
+                plugins: vec![Plugin::format(FormatVersion::CURRENT)],
+                ..EngineDescription::default()
+            },
             tls_info: TlsInfo::default(),
             volumes: model::VolumeInventory::default(),
             port_failures: Vec::new(),
@@ -169,8 +143,4 @@ impl Runtime for FakeRuntime {
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {
         watch::Sender::default().subscribe()
     }
-}
-
-fn volume_not_found(name: &str) -> VolumeError {
-    VolumeError { kind: VolumeErrorKind::NotFound, message: format!("get {name}: no such volume") }
 }

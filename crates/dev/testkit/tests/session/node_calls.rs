@@ -12,22 +12,21 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use model::{FormatVersion, ImportMode, ImportOptions, NodeState};
+use model::{ImportMode, ImportOptions, NodeState};
 use node_client::{Archive, Error, NodeClient, VolumeClient};
 use tokio::sync::{Notify, mpsc};
 
-use crate::cluster::{Cluster, TIMEOUT, node_id, start_agent, wait_until};
+use crate::cluster::{Cluster, TIMEOUT, node_id, start_agent};
 use crate::fake_runtime::FakeRuntime;
 
 /// Starts a cluster with the worker `w1`, which runs until the end of the test.
-async fn start(version: FormatVersion, api: Router) -> NodeClient {
+async fn start(api: Router) -> NodeClient {
     let cluster = Cluster::bootstrap().await;
     let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
     cluster.managers.send_replace([(node_id("m1"), server.address.clone())].into());
-    let (host, dir) = (Arc::new(FakeRuntime::with_format(version)), tempfile::tempdir().unwrap());
+    let (host, dir) = (Arc::new(FakeRuntime::default()), tempfile::tempdir().unwrap());
     let worker = start_agent(node_id("w1"), tls, vec![server.address.clone()], host, dir).await;
     cluster.wait_for_node_state("w1", NodeState::Ready).await;
-    wait_until("w1 reports its version", || cluster.node("w1").format_version() == Some(version)).await;
     let client = NodeClient::new(cluster.dispatcher.clone());
     tokio::spawn(async move {
         let (_cluster, _server, mut worker) = (cluster, server, worker);
@@ -49,32 +48,25 @@ fn failing_archive(signal: Arc<Notify>) -> Archive {
 }
 
 #[tokio::test]
-async fn format_version_of_a_node_selects_the_calls() {
+async fn reports_and_archives_are_requests_to_the_engine_api() {
     let api = Router::new().fallback(async |uri: Uri| match uri.path() {
         "/drover/networks/report" => (StatusCode::OK, r#"[{"Node": "api"}]"#.to_owned()),
         _ => (StatusCode::NOT_FOUND, format!(r#"{{"message": "{uri}"}}"#)),
     });
-    let legacy = ["get a/b?: no such volume"; 2];
     let paths =
         ["/drover/volumes/a%2Fb%3F/export", "/drover/volumes/a%2Fb%3F/import?merge=true&labels=%7B%7D"];
 
-    for (version, reporter, messages) in
-        [(FormatVersion::V3, "legacy", legacy), (FormatVersion::V4, "api", paths)]
-    {
-        let (client, node) = (start(version, api.clone()).await, node_id("w1"));
+    let (client, node) = (start(api).await, node_id("w1"));
 
-        let reports = client.network_reports().await.unwrap();
-        let export = client.export_volume(node, "a/b?").await.err();
-        let import = client
-            .import_volume(node, "a/b?", &ImportMode::Merge.into(), stream::empty().boxed())
-            .await
-            .err();
+    let reports = client.network_reports().await.unwrap();
+    let export = client.export_volume(node, "a/b?").await.err();
+    let import =
+        client.import_volume(node, "a/b?", &ImportMode::Merge.into(), stream::empty().boxed()).await.err();
 
-        assert_eq!(reports[&node].as_ref().unwrap().node, reporter);
-        for (error, expected) in [export, import].into_iter().zip(messages) {
-            let Some(Error::Refused { status, message }) = error else { panic!("{error:?}") };
-            assert_eq!((status, message.as_str()), (StatusCode::NOT_FOUND, expected));
-        }
+    assert_eq!(reports[&node].as_ref().unwrap().node, "api");
+    for (error, expected) in [export, import].into_iter().zip(paths) {
+        let Some(Error::Refused { status, message }) = error else { panic!("{error:?}") };
+        assert_eq!((status, message.as_str()), (StatusCode::NOT_FOUND, expected));
     }
 }
 
@@ -83,7 +75,7 @@ async fn interrupted_export_ends_with_an_error() {
     let signal = Arc::new(Notify::new());
     let for_node = signal.clone();
     let api = Router::new().fallback(move || async { Body::from_stream(failing_archive(for_node)) });
-    let client = start(FormatVersion::V4, api).await;
+    let client = start(api).await;
     let mut archive = client.export_volume(node_id("w1"), "data").await.unwrap();
     assert_eq!(archive.try_next().await.unwrap().unwrap(), "first");
 
@@ -102,7 +94,7 @@ async fn interrupted_import_is_an_error_on_both_sides() {
         let reader = tokio::spawn(async move { sender.send(to_bytes(body, 100).await).await });
         reader.await.unwrap().unwrap();
     });
-    let client = start(FormatVersion::V4, api).await;
+    let client = start(api).await;
 
     let imported = client.import_volume(node_id("w1"), "data", &ImportOptions::default(), archive).await;
 
@@ -112,7 +104,7 @@ async fn interrupted_import_is_an_error_on_both_sides() {
 
 #[tokio::test]
 async fn unreachable_node_is_not_taken_for_one_without_the_volume() {
-    let volumes = VolumeClient(start(FormatVersion::V4, Router::new()).await);
+    let volumes = VolumeClient(start(Router::new()).await);
 
     assert_eq!(volumes.status(node_id("w1"), "data").await.unwrap(), None);
     assert_eq!(volumes.status(node_id("m1"), "data").await.unwrap_err().kind, ErrorKind::Unavailable);
@@ -121,7 +113,7 @@ async fn unreachable_node_is_not_taken_for_one_without_the_volume() {
 #[tokio::test]
 async fn response_above_the_limit_is_refused() {
     let api = Router::new().fallback(async || " ".repeat(16 << 20) + "{}");
-    let volumes = VolumeClient(start(FormatVersion::V4, api).await);
+    let volumes = VolumeClient(start(api).await);
 
     let error = volumes.status(node_id("w1"), "data").await.unwrap_err();
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use identity::Tls;
-use model::{TaskId, TaskState, TaskStatus, Timestamp};
+use model::{FormatVersion, TaskId, TaskState, TaskStatus, Timestamp};
 use store::Change;
 use testkit::notation;
 use tokio::sync::mpsc;
@@ -25,8 +25,16 @@ struct RawSession {
 
 impl RawSession {
     async fn open(server: &Server, tls: &Tls) -> Result<Self, Status> {
+        Self::open_with_format(server, tls, FormatVersion::CURRENT).await
+    }
+
+    async fn open_with_format(server: &Server, tls: &Tls, version: FormatVersion) -> Result<Self, Status> {
         let mut client = DispatcherClient::new(identity::channel(&server.address, tls));
         let (up, sending) = mpsc::channel(16);
+        let description =
+            notation::node(&format!("host format={version}")).description.as_deref().map(Into::into);
+        let hello = Up::Hello(pb::Hello { description, address: String::new() });
+        up.try_send(pb::AgentMessage { kind: Some(hello) }).unwrap();
         let down = client.session(ReceiverStream::new(sending)).await?.into_inner();
         Ok(Self { sender: up, receiver: down })
     }
@@ -206,14 +214,24 @@ async fn node_that_cannot_encrypt_gets_no_assignments_of_an_encrypted_cluster() 
     let encryption = Some(model::Encryption::new(model::EncryptionPhase::Enforced, 4790, 1));
     let object = model::Cluster { encryption, ..(**cluster.view().cluster().unwrap()).clone() };
     cluster.put(vec![Change::Put(object.into())]).await;
-    let mut session = RawSession::open(&server, &tls).await.unwrap();
-    session.next_welcome().await;
 
-    let description = notation::node("w1").description.as_deref().map(Into::into);
-    session.send(Up::Hello(pb::Hello { description, address: String::new() })).await;
+    let refusal = RawSession::open(&server, &tls).await.err().unwrap();
 
-    let refusal = session.receive().await.unwrap_err();
     assert!(refusal.message().ends_with("upgrade Drover on this node"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_below_the_active_format_gets_no_session() {
+    let cluster = Cluster::bootstrap().await;
+    let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
+
+    let refusal = RawSession::open_with_format(&server, &tls, FormatVersion::V4).await.err().unwrap();
+
+    assert_eq!(
+        refusal.message(),
+        "the active format of the cluster is 5, and this node supports up to 4: upgrade Drover on it"
+    );
+    RawSession::open(&server, &tls).await.unwrap().next_assignment().await;
 }
 
 fn task(number: u64) -> model::Task {
@@ -403,27 +421,6 @@ async fn later_stop_does_not_delay_an_earlier_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_report_the_state_of_their_networks() {
-    let cluster = Cluster::bootstrap().await;
-    let (server, other) = (cluster.serve().await, cluster.serve().await);
-    cluster.managers.send_replace([(node_id("m1"), server.address.clone())].into());
-    let _one = cluster.start_worker("w1", &[&server]).await;
-    let _two = cluster.start_worker("w2", &[&other]).await;
-    wait_until("both nodes are ready", || {
-        ["w1", "w2"].iter().all(|name| cluster.node(name).status.state == model::NodeState::Ready)
-    })
-    .await;
-
-    let reports = cluster.dispatcher.legacy_client().network_reports().await;
-
-    let is_healthy = |name: &str| {
-        reports.get(&node_id(name)).and_then(|report| report.as_deref().ok())
-            == Some(br#"{"Node": "legacy"}"#)
-    };
-    assert!(reports.len() == 2 && is_healthy("w1") && is_healthy("w2"), "{reports:?}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lease_is_granted_only_after_earlier_orders_to_stop() {
     let cluster = Cluster::bootstrap().await;
     let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
@@ -449,28 +446,4 @@ async fn lease_is_granted_only_after_earlier_orders_to_stop() {
             "{known:?}"
         );
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ids_of_volumes_that_an_earlier_manager_has_dropped_are_stored_again() {
-    let cluster = Cluster::bootstrap().await;
-    let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
-    cluster.propose_notation("bound other").await;
-    let description = notation::node("w1 volume=data:x").description.unwrap();
-    let session = RawSession::open(&server, &tls).await.unwrap();
-    let has_id = || cluster.node("w1").volume("data").is_some_and(|volume| volume.id.is_some());
-    session
-        .send(Up::Hello(pb::Hello { description: Some((&*description).into()), address: String::new() }))
-        .await;
-    wait_until("the id is stored", has_id).await;
-
-    let dropped = cluster.control.proposer().update(|_| {
-        let node =
-            model::Node { description: notation::node("w1 volume=data").description, ..cluster.node("w1") };
-        Ok::<_, control::Error>(vec![Change::Put(node.into())])
-    });
-    dropped.await.unwrap();
-
-    let heartbeat = || pb::AgentMessage { kind: Some(Up::Heartbeat(pb::Heartbeat::default())) };
-    wait_until("the id is stored again", || session.sender.try_send(heartbeat()).is_ok() && has_id()).await;
 }

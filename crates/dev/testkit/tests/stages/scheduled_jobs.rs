@@ -504,12 +504,3 @@ fn job_without_its_schedule_runs_once() {
     assert_eq!(job.service().schedule_status, None);
     assert_eq!(Vec::from_iter(job.cluster.view.tasks().map(|task| task.run)), [None]);
 }
-
-#[test]
-fn worker_of_format_3_gets_runs() {
-    let mut job = Job::new("where=node.hostname==old | node old format=3");
-
-    job.run_until(HOUR);
-
-    assert_eq!(job.node(), "old");
-}

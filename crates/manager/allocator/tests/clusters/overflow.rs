@@ -35,20 +35,6 @@ fn default_ingress_network_holds_5000_routed_services() {
 }
 
 #[test]
-fn overflow_waits_for_old_nodes_that_may_run_tasks() {
-    for (node, expected) in [
-        ("format=3", "upgrade Drover on a"),
-        ("format=3 drain", "198.19.0.1"),
-        ("format=3 down", "198.19.0.1"),
-        ("format=4", "198.19.0.1"),
-    ] {
-        let plan = planned(&format!("node a {node} | {TINY} | web publish=80:80 : 1 new"));
-
-        assert!(plan.contains(expected), "{node}: {plan}");
-    }
-}
-
-#[test]
 fn overflow_wraps_around_and_skips_held_addresses() {
     let tasks = "1→a running ip=ingress:198.19.0.1, 2 new";
 

@@ -13,7 +13,6 @@ pub fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode
         node_id: id.to_string(),
         role,
         availability: availability.into(),
-        supports_data_path_port: true,
         supports_encryption: true,
         format_version: model::FormatVersion::CURRENT,
     }
@@ -57,24 +56,6 @@ async fn repeated_admission_leaves_the_node_unchanged() {
     let view = cluster.view();
     let node = view.node(id).unwrap();
     assert_eq!((node.meta.version, node.spec.role), (version, Role::Worker));
-}
-
-#[tokio::test]
-async fn nodes_of_earlier_versions_join_only_clusters_with_the_default_data_path_port() {
-    let cluster = Cluster::new().await;
-    let earlier = |id| NewNode {
-        supports_data_path_port: false,
-        ..newcomer(NodeId::from_bits(id), identity::Role::Worker, "")
-    };
-    admission(&cluster).admit(earlier(100)).await.unwrap();
-    let changed = model::Cluster { data_path_port: 7789, ..(**cluster.view().cluster().unwrap()).clone() };
-    cluster.put(vec![store::Change::Put(changed.into())]).await;
-
-    let refused = admission(&cluster).admit(earlier(101)).await.unwrap_err();
-
-    assert!(refused.message().contains("data path port 7789") && refused.message().contains("upgrade"));
-    assert!(cluster.view().node(NodeId::from_bits(101)).is_none());
-    admission(&cluster).admit(NewNode { supports_data_path_port: true, ..earlier(102) }).await.unwrap();
 }
 
 #[tokio::test]

@@ -1,8 +1,7 @@
 use control::CertificateSource::{Ordered, Provided};
 use control::{CertificateSources, Error, Rotation, route_statuses};
 use model::{
-    Certificate, FormatVersion, IssuedCertificate, RevocationReason, SecretData, SecretKind, SecretSpec,
-    Timestamp,
+    Certificate, IssuedCertificate, RevocationReason, SecretData, SecretKind, SecretSpec, Timestamp,
 };
 use store::Change;
 
@@ -149,7 +148,7 @@ async fn secrets_of_the_settings_are_checked_and_kept() {
 }
 
 #[tokio::test]
-async fn wildcard_route_needs_a_provider_and_nodes_that_read_it() {
+async fn wildcard_route_needs_a_provider() {
     let cluster = with_dns_secret().await;
     let create = |name, labels| cluster.control.create_service(labeled(name, labels));
 
@@ -157,14 +156,11 @@ async fn wildcard_route_needs_a_provider_and_nodes_that_read_it() {
     set(&cluster, "dns", "a.org=dns").await.unwrap();
     create("web", "route=*.a.org,b.a.org").await.unwrap();
 
-    assert_eq!(cluster.service("web").spec.route_labels().unwrap().format_version(), FormatVersion::V4);
     assert_eq!(cluster.control.renew_certificate("b.a.org").await.unwrap(), "*.a.org");
     is_refused(
         cluster.control.revoke_certificate("b.a.org", RevocationReason::Unspecified).await,
         "'*.a.org'",
     );
-    cluster.propose_notation("node old plugin=Format:3").await;
-    is_refused(create("other", "route=*.c.a.org").await, "upgrade Drover on old");
 }
 
 #[tokio::test]

@@ -32,7 +32,7 @@ async fn draining_a_node_requires_its_latest_version() {
 #[tokio::test]
 async fn worker_is_promoted_and_the_last_manager_cannot_be_demoted() {
     let cluster = Cluster::new().await;
-    cluster.propose_notation("node w1").await;
+    cluster.propose_notation("node w1 format=5").await;
     let update = async |id, role| {
         let node = (**cluster.view().node(id).unwrap()).clone();
         let spec = model::NodeSpec { role, ..node.spec.clone() };

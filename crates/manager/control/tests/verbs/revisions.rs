@@ -1,19 +1,9 @@
 use control::{Control, Error, RollbackTarget};
-use model::{FormatVersion, RegistryAuth, Timestamp, UpdateState, UpdateStatus};
+use model::{RegistryAuth, Timestamp, UpdateState, UpdateStatus};
 use orchestrator::revision::Author;
 use store::{Change, Draft, Env, Touched};
 
 use crate::support::{Cluster, spec};
-
-/// Returns a cluster whose manager has reported the current format version.
-async fn cluster() -> Cluster {
-    let cluster = Cluster::new().await;
-    let mut node = (**cluster.view().node(cluster.node).unwrap()).clone();
-    node.description =
-        testkit::notation::parse("node a format=4").nodes().next().unwrap().description.clone();
-    cluster.put(vec![Change::Put(node.into())]).await;
-    cluster
-}
 
 fn deployment(cluster: &Cluster) -> Control {
     let deployment = cluster.view().index().to_string();
@@ -68,7 +58,7 @@ fn history(cluster: &Cluster, name: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn ten_revisions_are_kept_and_scaling_displaces_none() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
     deploy(&cluster, "db x0 image=db | web x0 image=v1").await;
 
     for number in 2..=12 {
@@ -85,7 +75,7 @@ async fn ten_revisions_are_kept_and_scaling_displaces_none() {
 
 #[tokio::test]
 async fn concurrent_writes_of_a_deployment_are_one_revision() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
 
     for image in ["a", "b"] {
         let services: Vec<_> = (0..200).map(|number| format!("s{number} x0 image={image}")).collect();
@@ -98,7 +88,7 @@ async fn concurrent_writes_of_a_deployment_are_one_revision() {
 
 #[tokio::test]
 async fn repeated_rollbacks_go_further_back_over_revisions_that_have_succeeded() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
     for words in ["x0 image=v1", "x1 image=v2", "x0 image=v3", "x1 image=v4", "x0 image=v5"] {
         deploy(&cluster, &format!("web {words}")).await;
     }
@@ -120,7 +110,7 @@ async fn repeated_rollbacks_go_further_back_over_revisions_that_have_succeeded()
 
 #[tokio::test]
 async fn pruned_service_returns_with_its_port_and_credentials_until_the_stack_is_removed() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
     let auth = Some(RegistryAuth("renewed".into()));
     deploy(&cluster, "old x0 image=old publish=80:8080").await;
     cluster.control.clone().with_registry_auth(auth.clone()).renew_registry_auth("old").await.unwrap();
@@ -138,7 +128,7 @@ async fn pruned_service_returns_with_its_port_and_credentials_until_the_stack_is
 
 #[tokio::test]
 async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
     deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
     deploy(&cluster, "web x1 image=v2 | api x0 image=a2").await;
     let mut web = cluster.service("web");
@@ -160,28 +150,8 @@ async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
 }
 
 #[tokio::test]
-async fn revisions_begin_with_the_first_change_after_all_managers_are_upgraded() {
-    let cluster = cluster().await;
-    cluster.propose_notation("node old manager format=3").await;
-    deploy(&cluster, "web x0 image=v1 | db x0 image=db").await;
-    deploy(&cluster, "web x0 image=v2").await;
-    assert!(roll_back(&cluster, None).await.unwrap_err().message.contains("format version 4"));
-    let old = cluster.view().nodes().find(|node| node.id != cluster.node).unwrap().clone();
-    cluster.put(vec![Change::Delete(old.id.into(), old.meta.version)]).await;
-
-    write(deployment(&cluster), spec("single x0 image=single")).await;
-    deploy(&cluster, "web x0 image=v2").await;
-    run_stage(&cluster).await;
-    assert_eq!(cluster.view().format_version(), FormatVersion::V1);
-    assert_eq!(history(&cluster, "single"), ["1 ci Create Succeeded"]);
-
-    deploy(&cluster, "web x0 image=v3").await;
-    assert_eq!(roll_back(&cluster, None).await.unwrap(), "db single v2");
-}
-
-#[tokio::test]
 async fn service_that_is_too_large_for_revisions_remains_writable() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
 
     for letter in ["a", "b"] {
         let mut spec = spec("web x0 stack=s");
@@ -194,7 +164,7 @@ async fn service_that_is_too_large_for_revisions_remains_writable() {
 
 #[tokio::test]
 async fn failures_displace_the_last_success_only_after_fifty_revisions() {
-    let cluster = cluster().await;
+    let cluster = Cluster::new().await;
     deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
     let target = RollbackTarget::Stack { name: "s".into(), number: None };
 

@@ -216,14 +216,3 @@ async fn option_set_is_validated_and_stays_while_it_is_used() {
     }
     check(&cluster, &format!("{:?}", Middleware::BodyLimit(7)));
 }
-
-#[tokio::test]
-async fn trusted_proxies_are_refused_where_they_would_have_no_effect() {
-    let cluster = Cluster::new().await;
-    let old = model::Node { meta: Default::default(), ..testkit::notation::node("old plugin=Format:3") };
-    cluster.put(vec![Change::Put(old.into())]).await;
-
-    let error = set(&cluster, "trusted_proxies", Some("10.0.0.0/8")).await.unwrap_err();
-
-    assert!(error.to_string().contains("upgrade Drover on old"), "{error}");
-}

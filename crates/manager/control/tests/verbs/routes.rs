@@ -279,19 +279,6 @@ async fn upgraded_cluster_keeps_its_routes_and_reports_what_is_unsafe() {
 }
 
 #[tokio::test]
-async fn cluster_becomes_strict_only_if_all_nodes_can_serve_its_routes() {
-    let cluster = Cluster::new().await;
-    cluster.propose_notation("node old plugin=Format:3").await;
-
-    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
-    let error =
-        set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap_err();
-
-    assert!(!cluster.view().cluster().unwrap().spec.labels.extensions().is_traefik_strict());
-    assert!(error.message.ends_with("upgrade Drover on old"), "{error}");
-}
-
-#[tokio::test]
 async fn new_mixture_of_labels_is_refused_and_an_existing_one_reported() {
     let cluster = Cluster::new().await;
     let traefik = format!("{RULE}=Host(`a`) {AUTH}");
@@ -317,7 +304,7 @@ async fn status_reports_why_a_route_does_not_work() {
     create_certificate(&cluster, "a", "a.test", 2030).await;
     let labels = "route=https://b.test routes.a=https://a.test routes.a.certificate=a.crt,a.key";
     cluster.control.create_service(labeled("web", labels)).await.unwrap();
-    cluster.propose_notation("node old | node busy plugin=Format:3 port-in-use=443").await;
+    cluster.propose_notation("node busy port-in-use=443").await;
     let view = cluster.view();
 
     let statuses = route_statuses(&view, Timestamp(i64::MAX));
@@ -325,8 +312,7 @@ async fn status_reports_why_a_route_does_not_work() {
     let problems: Vec<String> = statuses.iter().map(|status| problem_texts(status).join("; ")).collect();
     assert!(problems[0].starts_with("the certificate has expired"), "{problems:?}");
     assert!(problems[1].starts_with("self-signed certificate: Let's Encrypt issues no"), "{problems:?}");
-    for expected in ["node old serves no routes", "node busy cannot listen on port 443", "no task is running"]
-    {
+    for expected in ["node busy cannot listen on port 443", "no task is running"] {
         assert!(problems[1].contains(expected), "{problems:?}");
     }
 }

@@ -205,18 +205,6 @@ async fn updates_in_a_cycle_do_not_wait_for_each_other() {
     assert_eq!(cluster.running("peer"), "v2");
 }
 
-#[tokio::test]
-async fn older_manager_turns_the_order_into_a_warning() {
-    let manager = crate::support::Cluster::new().await;
-    manager.propose_notation("node old manager format=3 | migrate job | web image=v1").await;
-
-    let warnings = control::spec_warnings(&manager.view(), &spec(&web("image=v2")));
-    write(&manager.control, &web("image=v2")).await;
-
-    assert!(warnings.concat().contains("without waiting for its dependencies"), "{warnings:?}");
-    assert_eq!(manager.service("web").spec.task.container.image, "v2");
-}
-
 /// Returns a cluster one second after the deployment of `api` with these words, and of a service that waits for it.
 async fn api_release(words: &str) -> PlannedCluster {
     let mut cluster = PlannedCluster::with(&["api image=v1", "web after=api image=v1"]).await;

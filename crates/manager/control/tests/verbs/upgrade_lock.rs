@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use control::ErrorKind;
-use model::{FormatVersion, Timestamp, UpgradeHolder, UpgradeLock};
+use model::{Timestamp, UpgradeHolder, UpgradeLock};
 use store::Change;
 
 use crate::support::Cluster;
@@ -26,7 +26,6 @@ async fn only_one_upgrade_has_the_lock() {
     let may_stage =
         [Some(holder), Some(other), None].map(|client| control.check_upgrade_client(client).is_ok());
     assert_eq!(may_stage, [true, false, false]);
-    assert_eq!(cluster.view().format_version(), FormatVersion::V1, "the cluster can still go back");
 
     control.unlock_upgrade(holder).await.unwrap();
     control.lock_upgrade(&installation).await.unwrap();

@@ -190,20 +190,3 @@ async fn bound_copy_of_another_replica_is_not_to_be_removed() {
 
     assert!(refused.message.ends_with("on node b (db.2): choose another node"), "{refused}");
 }
-
-#[tokio::test]
-async fn node_or_manager_of_the_previous_release_is_named() {
-    for is_manager in [false, true] {
-        let nodes = Nodes::new("node a volume=data | node b").await;
-        let (old, name) = if is_manager { (nodes.cluster.node, "m") } else { (id("b"), "b") };
-        let plugins = vec![model::Plugin::format(model::FormatVersion::V3)];
-        nodes
-            .change_node(old, |node| node.description.as_mut().unwrap().engine.plugins = plugins.clone())
-            .await;
-
-        let error = move_to(&nodes, "b").await.unwrap_err();
-
-        assert!(error.message.contains(&format!("upgrade Drover on {name}")), "{error}");
-        assert_eq!(nodes.describe(), "a=a");
-    }
-}

@@ -75,12 +75,6 @@ fn route_problem(
             );
             Detected::new("route-unsafe", Severity::Warning, route, text, remedy)
         }
-        RouteFault::OldNode => {
-            let remedy = Remedy::new("upgrade these nodes with `drover upgrade`", "their daemons restart");
-            let cause = "nodes with an older binary do not serve all routes";
-            Detected::new("route-unsupported", Severity::Warning, Object::cluster(), cause, remedy)
-                .evidence([text])
-        }
         // Missing tasks and taken ports are problems of the service.
         RouteFault::NoTask | RouteFault::PortTaken | RouteFault::Certificate(_) => return None,
     };

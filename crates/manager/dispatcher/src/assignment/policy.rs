@@ -1,6 +1,6 @@
 //! The load balancing policies of services, which all nodes receive.
 
-use model::{FormatVersion, Service, TrafficPolicy};
+use model::{Service, TrafficPolicy};
 use store::View;
 use wire::assignment::{AssignedPolicy, AssignmentItem, ItemKey};
 
@@ -8,10 +8,10 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
     view.services().filter(|service| has_policy(service)).map(|service| ItemKey::Policy(service.id))
 }
 
-/// Returns the policy of a service, unless it is the default one or the release of the node knows no policies.
-pub(super) fn item(service: &Service, version: Option<FormatVersion>) -> Option<AssignmentItem> {
+/// Returns the policy of a service, unless it is the default one.
+pub(super) fn item(service: &Service) -> Option<AssignmentItem> {
     let extensions = service.spec.labels.extensions();
-    (has_policy(service) && version >= Some(FormatVersion::V4)).then(|| {
+    has_policy(service).then(|| {
         AssignmentItem::Policy(AssignedPolicy {
             service: service.id,
             traffic: extensions.traffic.clone(),

@@ -151,7 +151,7 @@ impl Publisher {
     /// of these replaces the item that the node has of itself.
     fn publish_differences(&mut self, before: &Snapshot, keys: &ChangedKeys, updates: &mut Updates) -> Keys {
         let topics = self.topics.keys().copied().take_while(|topic| topic.network().is_none());
-        let proxies: Vec<_> = topics.filter(|topic| matches!(topic, Topic::Proxy(_))).collect();
+        let proxies: Vec<_> = topics.filter(|topic| matches!(topic, Topic::Proxy { .. })).collect();
         let mut sent_nodes = Keys::new();
         for (&topic, keys) in keys.topics.iter().chain(proxies.iter().map(|topic| (topic, &keys.proxies))) {
             let Some(state) = self.topics.get_mut(&topic) else { continue };

@@ -2,16 +2,10 @@
 
 use std::sync::Arc;
 
-use model::FormatVersion;
 use route::TrustedProxies;
 use route_resolution::Resolution;
-use store::{Feature, View};
+use store::View;
 use wire::assignment::{AssignedCertificate, AssignedRoutes, AssignmentItem, ItemKey};
-
-/// Returns `true` if the release of a node knows these items.
-pub(super) fn are_supported(version: Option<FormatVersion>) -> bool {
-    version >= Some(Feature::Routes.format_version())
-}
 
 pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
     let services = view.services().filter(|service| service.spec.endpoint.route_format.is_some());
@@ -19,16 +13,8 @@ pub(super) fn keys(view: &View) -> impl Iterator<Item = ItemKey> {
     services.map(|service| ItemKey::Routes(service.id)).chain(certificates)
 }
 
-pub(super) fn routes(
-    view: &View,
-    service: &model::Service,
-    version: Option<FormatVersion>,
-) -> Option<AssignmentItem> {
-    let mut labels = service.spec.route_labels()?;
-    // An earlier release would refuse them, or serve them with less protection.
-    if version < Some(labels.format_version()) {
-        labels = labels.closed()?;
-    }
+pub(super) fn routes(view: &View, service: &model::Service) -> Option<AssignmentItem> {
+    let labels = service.spec.route_labels()?;
     let secrets =
         view.route_secrets(&service.spec).map(|(name, secret)| (name.to_owned(), secret.spec.data.clone()));
     let service_name = service.spec.name.clone();

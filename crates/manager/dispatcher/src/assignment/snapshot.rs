@@ -14,7 +14,7 @@ use wire::assignment::{
 };
 
 use super::index::Index;
-use super::topic::{Capabilities, Topic};
+use super::topic::Topic;
 use super::{ManagerAddresses, data_path, policy, routes};
 
 type Ports = BTreeMap<(u16, Protocol), AssignedPort>;
@@ -40,14 +40,14 @@ impl Snapshot {
     /// Returns the topics of a node. Its networks are the ingress network, and those of its tasks and standalone containers.
     pub fn topics(&self, node: NodeId) -> BTreeSet<Topic> {
         let view = &self.view;
-        let capabilities = view.node(node).map(|node| Capabilities::of(node)).unwrap_or_default();
+        let has_host_ips = view.node(node).is_some_and(|node| node.supports_host_ips());
         let addresses =
             view.tasks_on_node(node).filter(|task| is_active(task)).flat_map(|task| &task.addresses);
         let networks = addresses
             .map(|address| address.network)
             .chain(view.ingress_network().map(|network| network.id))
             .chain(self.attached_networks(node).iter().copied());
-        networks.map(Topic::Network).chain([Topic::Nodes, Topic::Proxy(capabilities)]).collect()
+        networks.map(Topic::Network).chain([Topic::Nodes, Topic::Proxy { has_host_ips }]).collect()
     }
 
     /// Returns all items of a topic. The index may have more entries than this snapshot needs.
@@ -55,8 +55,8 @@ impl Snapshot {
         let view = &self.view;
         match topic {
             Topic::Nodes => view.nodes().map(|node| AssignmentItem::Node(self.peer(node))).collect(),
-            Topic::Proxy(capabilities) => {
-                let ports = self.ports(capabilities.has_host_ips).values().cloned().map(AssignmentItem::Port);
+            Topic::Proxy { has_host_ips } => {
+                let ports = self.ports(has_host_ips).values().cloned().map(AssignmentItem::Port);
                 let keys = routes::keys(view).chain(policy::keys(view));
                 ports.chain(keys.filter_map(|key| self.item(topic, key))).collect()
             }
@@ -75,15 +75,14 @@ impl Snapshot {
             (Topic::Nodes, ItemKey::Node(id)) => Some(AssignmentItem::Node(self.peer(view.node(id)?))),
             (Topic::Network(_), ItemKey::Endpoint(network, task)) => self.endpoint(network, view.task(task)?),
             (Topic::Network(_), ItemKey::Service(network, service)) => self.service(network, service),
-            (Topic::Proxy(node), ItemKey::Port(published, protocol)) => {
-                self.ports(node.has_host_ips).get(&(published, protocol)).cloned().map(AssignmentItem::Port)
+            (Topic::Proxy { has_host_ips }, ItemKey::Port(published, protocol)) => {
+                self.ports(has_host_ips).get(&(published, protocol)).cloned().map(AssignmentItem::Port)
             }
-            (Topic::Proxy(node), ItemKey::Policy(id)) => policy::item(view.service(id)?, node.format_version),
-            (Topic::Proxy(node), _) if !routes::are_supported(node.format_version) => None,
-            (Topic::Proxy(node), ItemKey::Routes(id)) => {
-                routes::routes(view, view.service(id)?, node.format_version)
+            (Topic::Proxy { .. }, ItemKey::Policy(id)) => policy::item(view.service(id)?),
+            (Topic::Proxy { .. }, ItemKey::Routes(id)) => routes::routes(view, view.service(id)?),
+            (Topic::Proxy { .. }, ItemKey::Certificate(id)) => {
+                Some(routes::certificate(view.certificate(id)?))
             }
-            (Topic::Proxy(_), ItemKey::Certificate(id)) => Some(routes::certificate(view.certificate(id)?)),
             (_, _) => None,
         }
     }

@@ -128,18 +128,14 @@ fn node_with_an_attachment_receives_the_network_and_endpoints_of_live_nodes() {
 }
 
 #[test]
-fn routes_and_certificates_reach_a_node_once_its_release_knows_them() {
-    let with_routes = |nodes: &str| {
-        let mut view = notation::parse(&format!("{nodes} | web"));
-        let mut web = (**view.service(service_id("web")).unwrap()).clone();
-        web.spec.labels.insert("drover.route".into(), "https://a.test".into());
-        web.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
-        let objects = [web.into(), model::Certificate::new("a.test").into()];
-        view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
-        view
-    };
-    let (before, after, managers) =
-        (with_routes("node a"), with_routes("node a plugin=Format:3"), ManagerAddresses::new());
+fn routes_and_certificates_reach_a_node_without_tasks() {
+    let (before, managers) = (notation::parse("node a | web"), ManagerAddresses::new());
+    let mut web = (**before.service(service_id("web")).unwrap()).clone();
+    web.spec.labels.insert("drover.route".into(), "https://a.test".into());
+    web.spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+    let objects = [web.into(), model::Certificate::new("a.test").into()];
+    let mut after = before.clone();
+    after.apply(after.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
     let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
 
     let sent = difference(before, after, node_id("a")).unwrap().put;
@@ -165,17 +161,17 @@ fn restricted_port_reaches_only_nodes_that_honour_its_address() {
 }
 
 #[test]
-fn policy_follows_the_labels_and_reaches_only_nodes_that_know_policies() {
-    let view = |version: u32, label: &str| {
-        let mut view = notation::parse(&format!("node a plugin=Format:{version} | web"));
+fn policy_follows_the_labels() {
+    let view = |label: &str| {
+        let mut view = notation::parse("node a | web");
         let mut web = (**view.service(service_id("web")).unwrap()).clone();
         web.spec.labels.insert(label.into(), "0..1".into());
         view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
         view
     };
-    let views = [view(3, "drover.autoscale"), view(4, "other"), view(4, "drover.autoscale")];
+    let views = [view("other"), view("drover.autoscale")];
     let (managers, node) = (ManagerAddresses::new(), node_id("a"));
-    let [old, plain, scaled] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
+    let [plain, scaled] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
     let policy = AssignmentItem::Policy(wire::assignment::AssignedPolicy {
         service: service_id("web"),
         traffic: model::TrafficPolicy::default(),
@@ -184,76 +180,9 @@ fn policy_follows_the_labels_and_reaches_only_nodes_that_know_policies() {
     });
 
     assert_eq!(describe(&complete(scaled, node)), ["node a", "policy web"]);
-    for without in [old, plain] {
-        assert_eq!(describe(&complete(without, node)), ["node a"]);
-        assert_eq!(difference(without, scaled, node).unwrap().put, std::slice::from_ref(&policy));
-        assert_eq!(difference(scaled, without, node).unwrap().removed, [policy.key()]);
-    }
-}
-
-#[test]
-fn strict_routes_reach_no_node_that_would_read_them_otherwise() {
-    check_routes_require_version_4(model::LabelFormat::StrictTraefik, &[]);
-}
-
-#[test]
-fn node_that_lacks_a_protection_refuses_the_requests_of_its_route() {
-    check_closed_on_version_3(
-        model::LabelFormat::Drover,
-        &[("drover.route", "https://a.test/admin"), ("drover.route.allow", "::1")],
-    );
-    check_closed_on_version_3(
-        model::LabelFormat::StrictTraefik,
-        &[
-            ("traefik.http.routers.a.rule", "Host(`a.test`) && PathPrefix(`/admin`)"),
-            ("traefik.http.routers.a.middlewares", "office@file"),
-        ],
-    );
-}
-
-fn check_closed_on_version_3(format: model::LabelFormat, labels: &[(&str, &str)]) {
-    let mut view = notation::parse("node a plugin=Format:3 | web");
-    let mut web = (**view.service_by_name("web").unwrap()).clone();
-    web.spec.labels = labels.iter().map(|&(name, text)| (name.into(), text.into())).collect();
-    web.spec.endpoint.route_format = Some(format);
-    view.apply_unchecked(&store::Change::Put(web.clone().into()));
-
-    let item = routes::routes(&view, &web, view.nodes().next().unwrap().format_version());
-
-    let Some(AssignmentItem::Routes(assigned)) = item else { panic!("{item:?}") };
-    let route = &assigned.labels.routes().unwrap()[0];
-    assert_eq!(assigned.labels.format_version(), model::FormatVersion::V3);
-    assert!(route.policy.is_protected() && route.to_string() == "https://a.test/admin");
-}
-
-#[test]
-fn routes_reach_no_node_that_cannot_read_their_options() {
-    check_routes_require_version_4(
-        model::LabelFormat::Drover,
-        &[("drover.route", "a.test"), ("drover.route.body_limit", "1.5g")],
-    );
-}
-
-fn check_routes_require_version_4(format: model::LabelFormat, labels: &[(&str, &str)]) {
-    let with_routes = |nodes: &str| {
-        let mut view = notation::parse(&format!("{nodes} | web"));
-        let mut web = (**view.service(service_id("web")).unwrap()).clone();
-        web.spec.endpoint.route_format = Some(format);
-        web.spec.labels = labels.iter().map(|&(name, text)| (name.into(), text.into())).collect();
-        view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
-        view
-    };
-    let (before, after, managers) = (
-        with_routes("node a plugin=Format:3"),
-        with_routes("node a plugin=Format:4"),
-        ManagerAddresses::new(),
-    );
-    let [before, after] = [&before, &after].map(|view| AssignmentInput { view, managers: &managers });
-
-    let sent = difference(before, after, node_id("a")).unwrap().put;
-
-    assert_eq!(describe(&complete(before, node_id("a"))), ["node a"]);
-    assert!(sent.iter().any(|item| matches!(item, AssignmentItem::Routes(_))));
+    assert_eq!(describe(&complete(plain, node)), ["node a"]);
+    assert_eq!(difference(plain, scaled, node).unwrap().put, std::slice::from_ref(&policy));
+    assert_eq!(difference(scaled, plain, node).unwrap().removed, [policy.key()]);
 }
 
 #[test]
@@ -543,7 +472,7 @@ fn secrets_are_assigned_to_a_node_until_its_tasks_have_ended() {
 
 #[test]
 fn credentials_of_dns_providers_reach_no_node() {
-    let before = notation::parse("node a plugin=Format:4 | web : 1→a running");
+    let before = notation::parse("node a | web : 1→a running");
     let mut cluster = (**before.cluster().unwrap()).clone();
     cluster.spec.labels.insert("drover.acme.dns".into(), "*.a.org=dns".into());
     let mut web = (**before.service_by_name("web").unwrap()).clone();

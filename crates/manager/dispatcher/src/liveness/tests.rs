@@ -185,14 +185,6 @@ fn failover_of_a_large_cluster_lasts_while_nodes_return_but_not_forever() {
 }
 
 #[test]
-fn heartbeat_period_grows_only_after_the_upgrade_of_all_managers() {
-    let workers: String = (0..500).map(|number| format!("node n{number}\n")).collect();
-    let view = |version| testkit::notation::parse(&format!("{workers}node m manager format={version}"));
-
-    assert_eq!([3, 4].map(|version| heartbeat_period(&view(version)).as_secs()), [1, 2]);
-}
-
-#[test]
 fn new_node_whose_description_precedes_its_first_heartbeat_is_not_down() {
     let view = testkit::notation::parse("node a unknown");
     let mut liveness = Liveness::new(Timestamp(0));

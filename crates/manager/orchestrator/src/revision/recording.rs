@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{
     Meta, Mode, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceId, Timestamp,
 };
-use store::{Change, Feature, Key, Object, View};
+use store::{Change, Key, Object, View};
 
 use crate::revision::history::{self, is_same_revision};
 use crate::revision::{outcome, retention};
@@ -40,9 +40,7 @@ pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Ch
             added.extend(view.service(*id).into_iter().flat_map(|service| recorder.record_removal(service)));
         }
     }
-    if !added.is_empty() && view.supports(Feature::Revisions) {
-        changes.append(&mut added);
-    }
+    changes.append(&mut added);
 }
 
 /// Returns the deletions of all revisions of a service, oldest first.

@@ -1,7 +1,6 @@
 //! Nodes that are down, or send no reports.
 
 use diagnosis::network_problems::is_under_maintenance;
-use format_version::FormatVersion;
 use model::{Node, NodeId, NodeState, Role, Timestamp};
 use node_client::Error;
 use problem::node_report::Reports;
@@ -49,24 +48,18 @@ pub(crate) fn unreported(view: &View, coverage: &Coverage) -> Option<Detected> {
     let nodes: Vec<_> =
         coverage.missing.iter().filter_map(|(id, error)| Some((view.node(*id)?, error))).collect();
     let (first, first_error) = nodes.first()?;
-    let is_old = |node: &Node| node.format_version().is_some_and(|version| version < FormatVersion::V4);
-    let remedy = match view.nodes().any(|node| is_old(node)) {
-        true => Remedy::new(
-            "upgrade all nodes with `drover upgrade`",
-            "the daemons restart one by one; containers keep running",
-        ),
+    let remedy = match first_error {
         // A manager cannot report that it blocks the port through which its report is fetched.
-        false if matches!(first_error, Some(Error::Connect(_))) => Remedy::new(
+        Some(Error::Connect(_)) => Remedy::new(
             "let all nodes reach the manager port, 2377/tcp by default. On a manager, the command prints the rule \
              that its firewall lacks. If the port is open, read the log of the daemon",
             "none",
         ).command(["drover", "network", "doctor"]).on_node(first.name()),
-        false => Remedy::new("read the log of the daemon on these nodes", "none")
+        Some(_) | None => Remedy::new("read the log of the daemon on these nodes", "none")
             .command(DAEMON_LOG)
             .on_node(first.name()),
     };
     let facts = nodes.iter().map(|(node, error)| match error {
-        _ if is_old(node) => format!("{}: reports need format version 4", node.name()),
         Some(error) => format!("{}: {error}", node.name()),
         None => format!("{}: its heartbeats announce no report", node.name()),
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Role, Service, ServiceId, Task, TaskState};
+use model::{Service, ServiceId, Task, TaskState};
 use store::{Draft, Touched, View};
 
 use super::{Bindings, Replica, bound_volume_names};
@@ -28,7 +28,7 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
 }
 
 /// Returns the newest task of a slot that has been started.
-pub(super) fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
+fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
     let was_started = |task: &&Arc<Task>| {
         task.running_since.is_some()
             || matches!(task.status.state, TaskState::Starting | TaskState::Running | TaskState::Complete)
@@ -60,13 +60,6 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
 fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
     let all = || view.services_binding_volumes().iter().map(|service| service.id).collect();
     let Touched::Only { services, nodes, networks: _, cluster: _ } = touched else { return all() };
-    // The last manager that did not support bindings may have been upgraded, demoted or removed.
-    let may_be_manager = |id| view.node(id).is_none_or(|node| node.role == Role::Manager);
-    if nodes.iter().copied().any(may_be_manager)
-        || !nodes.is_empty() && view.volume_bindings().next().is_none()
-    {
-        return all();
-    }
     let on_nodes = nodes.iter().flat_map(|node| view.tasks_on_node(*node)).map(|task| task.service);
     services.keys().copied().chain(on_nodes).collect()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{BoundCopy, CopyState, NodeId, TaskId, TaskVolume, VolumeBinding};
-use store::{Draft, Feature, View};
+use store::{Draft, View};
 
 use super::Replica;
 
@@ -78,10 +78,9 @@ impl<'a> Bindings<'a> {
         }
     }
 
-    /// Returns the changes; none while a manager could not store them.
+    /// Returns the changes.
     pub(crate) fn into_changes(self) -> BindingChanges {
-        let is_stored = !self.changed.is_empty() && self.view.supports(Feature::VolumeBindings);
-        let mut changed: Vec<VolumeBinding> = self.changed.into_values().filter(|_| is_stored).collect();
+        let mut changed: Vec<VolumeBinding> = self.changed.into_values().collect();
         // Any replica joins an only copy, so that removed services need not accumulate there.
         for binding in changed.iter_mut().filter(|binding| binding.copies.len() == 1) {
             for copy in binding.copies.values_mut() {

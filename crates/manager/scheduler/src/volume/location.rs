@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use model::{
-    BoundCopy, FormatVersion, Node, NodeId, NodeState, Service, TaskTemplate, VolumeBinding, VolumeContent,
-};
-use store::{Feature, View};
+use model::{BoundCopy, Node, NodeId, NodeState, Service, TaskTemplate, VolumeBinding, VolumeContent};
+use store::View;
 
-use super::{Bindings, Replica, adoption, bound_volume_names, is_single_replica};
+use super::{Bindings, Replica, bound_volume_names, is_single_replica};
 use crate::request::parse_constraints;
 
 /// A volume that restricts the nodes of a task.
@@ -87,7 +85,7 @@ impl Query<'_> {
         let of_service = || binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(service));
         let is_lost = |node: &NodeId| self.is_lost(binding, *node);
         let is_displaced = binding.displaced.get(service).is_some_and(|slots| slots.contains(&slot));
-        let own = binding.node_of(service, slot).or_else(|| self.unrecorded_node());
+        let own = binding.node_of(service, slot);
         let own = own.or_else(|| self.inherited_node(binding).filter(|_| !is_displaced));
         let nodes: BTreeSet<NodeId> = match own {
             Some(own) => [own].into(),
@@ -166,9 +164,6 @@ impl Query<'_> {
     }
 
     fn locate_unbound(&self) -> Location {
-        if let Some(node) = self.unrecorded_node() {
-            return Location::Copies([node].into());
-        }
         let owners: Vec<&Node> =
             self.view.nodes().map(|node| &**node).filter(|node| node.volume(self.name).is_some()).collect();
         let has_rejoined = |node: &Node| {
@@ -183,11 +178,7 @@ impl Query<'_> {
         if mounted.is_empty() {
             if local.is_empty() { Location::New } else { self.choose(local) }
         } else if rivals.is_empty() {
-            // Earlier releases do not report volumes with mount options.
-            let may_mount =
-                |node: &Node| node.format_version() < Some(FormatVersion::V4) && !local.contains(&node.id);
-            let unknown = self.view.nodes().filter(|node| may_mount(node)).map(|node| node.id);
-            Location::Mounted(mounted.into_iter().chain(unknown).collect())
+            Location::Mounted(mounted)
         } else if self.eligible(&mounted).is_empty() {
             self.choose(local)
         } else {
@@ -202,19 +193,10 @@ impl Query<'_> {
             return Location::Copies(nodes);
         }
         let eligible = self.eligible(&with_files);
-        // Without bindings, a user could not make the choice.
-        match self.is_sole_user && eligible.len() > 1 && self.view.supports(Feature::VolumeBindings) {
+        match self.is_sole_user && eligible.len() > 1 {
             true => Location::Ambiguous(eligible),
             false => Location::Copies(with_files),
         }
-    }
-
-    /// Returns the node of the slot's last task while managers of an earlier release keep bindings from being stored.
-    fn unrecorded_node(&self) -> Option<NodeId> {
-        let tasks = self.view.tasks_of_slot(self.service.id, self.slot);
-        let node = adoption::last_started(tasks)?.node?;
-        let has_volume = self.view.node(node)?.has_volume(self.name);
-        (has_volume && !self.view.supports(Feature::VolumeBindings)).then_some(node)
     }
 
     fn with_files(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {

@@ -1,7 +1,7 @@
 //! The replacement of tasks with fencing.
 
 use store::{Draft, Env, Touched};
-use testkit::{check, scenario};
+use testkit::scenario;
 
 fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     orchestrator::plan(draft, touched, env);
@@ -58,15 +58,6 @@ fn task_of_a_removed_service_with_the_same_name_counts() {
         let task = cluster.view.tasks_of_service(model::ServiceId::from_bits(7)).next().unwrap();
         assert_eq!((task.node, format!("({})", task.status.err)), (None, WAITS.to_owned()));
     }
-}
-
-#[test]
-fn node_of_an_earlier_release_gets_no_task_with_fencing() {
-    check(
-        scheduler::plan,
-        "node a format=3 | db fencing=8s : 1 pending",
-        "db.1 (no suitable node (no support for fencing on 1 node))",
-    );
 }
 
 #[test]

@@ -222,17 +222,6 @@ mod filtering {
     }
 
     #[test]
-    fn node_gets_no_task_with_container_labels_that_it_cannot_read() {
-        refuses("format=3", "format=4", "privileged=yes", "no support for the container labels on 1 node");
-        places("node a | web privileged=true : 1 pending", "web.1→a");
-    }
-
-    #[test]
-    fn node_of_an_earlier_release_gets_no_task_with_swap_settings() {
-        refuses("format=3", "format=4", "swappiness=0", "no support for swap settings on 1 node");
-    }
-
-    #[test]
     fn node_that_would_ignore_a_host_address_gets_no_task() {
         let reason = "no support for host addresses of ports on 1 node";
         refuses("format=4", "plugin=Ports:host-ip", "host=81:80@127.0.0.1", reason);

@@ -341,25 +341,14 @@ fn binding_follows_a_host_that_joined_again_with_the_same_copy() {
 }
 
 #[test]
-fn upgrade_binds_existing_tasks_once_all_managers_support_it() {
+fn upgrade_binds_existing_tasks() {
     scenario(
         plan,
-        "node m manager format=3 drain | node a volume=data | node b volume=data \
+        "node a volume=data | node b volume=data \
          | backup volume=data : 1→a running | db volume=data : 1→a shutdown to-shutdown made=9000s, 1→b running",
         &[
-            ("", ""),
-            ("node m manager format=4 drain", "+bound data a:?=backup.1 b:?=db.1"),
+            ("", "+bound data a:?=backup.1 b:?=db.1"),
             ("node b volume=data:x", "bound data a:?=backup.1 b:x=db.1"),
         ],
     );
-}
-
-#[test]
-fn replica_stays_with_its_node_while_a_manager_lacks_bindings() {
-    plans(
-        "node a manager format=3 volume=data | node b volume=data down \
-         | db volume=data : 1→b running to-shutdown made=9000s, 1 pending",
-        &format!("db.1 {WAITS_FOR_NODE}"),
-    );
-    plans("node a manager format=3 | db volume=data : 1 pending", "db.1→a");
 }

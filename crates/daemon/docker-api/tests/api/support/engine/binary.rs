@@ -18,7 +18,12 @@ impl Binaries for FakeEngine {
         Ok(RunningBinary { upgrade_disabled: true, ..RunningBinary::default() })
     }
 
-    async fn stage_binary(&self, _digest: Digest, _content: ByteStream) -> Result<StagedBinary, ApiError> {
+    async fn stage_binary(
+        &self,
+        _digest: Digest,
+        _content: ByteStream,
+        _: model::FormatVersion,
+    ) -> Result<StagedBinary, ApiError> {
         disabled()
     }
 

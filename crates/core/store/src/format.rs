@@ -1,0 +1,50 @@
+//! The active format of the cluster, and the decision to raise it.
+//!
+//! Every node supports the active format: older ones are neither admitted nor given a session. A feature of format N
+//! therefore needs no other check than `view.format() >= N`.
+
+use model::{Cluster, FormatVersion, Node, Timestamp};
+
+use crate::View;
+
+/// The active format, and what keeps it from rising to [`FormatVersion::CURRENT`].
+#[derive(Debug, Clone, PartialEq)]
+pub struct FormatStatus<'a> {
+    pub active: FormatVersion,
+    /// Set if an operator holds it.
+    pub is_held: bool,
+    /// Set if an upgrade is in progress. It may be one that goes back, and has checked its file against this format.
+    pub awaits_upgrade: bool,
+    /// The nodes that have not reported the current version. Those that are down count, since they could not return.
+    pub older_nodes: Vec<&'a Node>,
+}
+
+impl FormatStatus<'_> {
+    /// Returns the format that is to become active.
+    pub fn next(&self) -> Option<FormatVersion> {
+        let Self { active, is_held, awaits_upgrade, older_nodes } = self;
+        let is_due =
+            *active < FormatVersion::CURRENT && !is_held && !awaits_upgrade && older_nodes.is_empty();
+        is_due.then_some(FormatVersion::CURRENT)
+    }
+}
+
+impl View {
+    /// Returns the active format of the cluster.
+    pub fn format(&self) -> FormatVersion {
+        self.cluster().map_or(Cluster::FORMAT_MIN, |cluster| cluster.format)
+    }
+
+    /// Returns the status of the active format, if the cluster exists.
+    pub fn format_status(&self, now: Timestamp) -> Option<FormatStatus<'_>> {
+        let cluster = self.cluster()?;
+        let can_rise = cluster.format < FormatVersion::CURRENT;
+        let is_older = |node: &&Node| node.format_version() < Some(FormatVersion::CURRENT);
+        Some(FormatStatus {
+            active: cluster.format,
+            is_held: cluster.spec.labels.extensions().holds_format,
+            awaits_upgrade: can_rise && cluster.upgrade_lock.as_ref().is_some_and(|lock| lock.is_valid(now)),
+            older_nodes: self.nodes().take_while(|_| can_rise).map(|node| &**node).filter(is_older).collect(),
+        })
+    }
+}

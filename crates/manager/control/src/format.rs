@@ -1,0 +1,82 @@
+//! The requests that depend on the active format of the cluster.
+
+use label::Object;
+use model::{ClusterLabels, FormatVersion, Labels, ServiceSpec};
+use store::View;
+
+use crate::{Error, ErrorKind};
+
+/// Refuses a node that does not support the active format. `node` is its name in the message.
+pub(crate) fn check_node(view: &View, node: &str, supported: FormatVersion) -> Result<(), Error> {
+    let checked = supported.check_supports(view.format(), node);
+    checked.map_err(|error| Error::new(ErrorKind::FailedPrecondition, error.to_string()))
+}
+
+/// Refuses a spec that needs a higher format than the active one.
+pub(crate) fn check_service(
+    view: &View,
+    spec: &ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Result<(), Error> {
+    check_labels(view.format(), Object::Service, &spec.labels, current.map(|current| &*current.labels))?;
+    let current = current.map(|current| &*current.task.container.labels);
+    check_labels(view.format(), Object::Container, &spec.task.container.labels, current)
+}
+
+/// Completes and checks the `next` labels of the cluster. A client that replaces all labels by its own keeps the hold.
+pub(crate) fn update_settings(
+    view: &View,
+    current: &ClusterLabels,
+    next: &mut ClusterLabels,
+) -> Result<(), Error> {
+    if current.extensions().holds_format && !next.contains_key(label::HOLD_FORMAT) {
+        next.insert(label::HOLD_FORMAT.to_owned(), true.to_string());
+    }
+    if !next.extensions().holds_format {
+        next.edit(|labels| labels.remove(label::HOLD_FORMAT));
+    }
+    check_labels(view.format(), Object::Cluster, next, Some(current))
+}
+
+/// Refuses a new or changed label of a higher format.
+fn check_labels(
+    active: FormatVersion,
+    object: Object,
+    labels: &Labels,
+    current: Option<&Labels>,
+) -> Result<(), Error> {
+    for (name, _) in label::reserved(labels) {
+        let is_unchanged = current.is_some_and(|current| current.get(name) == labels.get(name));
+        if let Some(label) = label::find(name).filter(|label| label.object == object && label.since > active)
+            && !is_unchanged
+        {
+            let text = format!(
+                "the label {name} requires format {}, and the active format of the cluster is {active}: `drover info` \
+                 shows what it waits for",
+                label.since
+            );
+            return Err(Error::new(ErrorKind::FailedPrecondition, text));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn label_of_a_higher_format_is_refused_unless_it_is_stored_already() {
+        let labels: Labels = [(label::RETRIES.name.to_owned(), "0".to_owned())].into();
+        let check = |active, current| check_labels(active, Object::Service, &labels, current);
+
+        let refusal = check(FormatVersion::V3, None).unwrap_err().message;
+
+        assert!(
+            refusal.starts_with("the label drover.retries requires format 4, and the active format"),
+            "{refusal}"
+        );
+        assert!(check(FormatVersion::V4, None).is_ok());
+        assert!(check(FormatVersion::V3, Some(&labels)).is_ok());
+    }
+}
