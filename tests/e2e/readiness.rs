@@ -4,18 +4,23 @@ use std::thread;
 
 use crate::support::{Lab, Service, eventually, image_archive};
 
-/// A web server that listens once `$GATE` exists. Its page `parts` pauses until `/resume` exists.
+/// A web server that listens once `$GATE` exists. Its page `parts` pauses until `/resume` exists, and its page `late`
+/// begins once `/answer` exists.
 const SERVER: &str = r#"
 mkdir -p /www/cgi-bin; hostname >/www/index.html
 printf '%s\n' '#!/bin/sh' 'printf "Content-Type: text/plain\r\n\r\nbegin "' 'echo >>/begun' \
     'until [ -e /resume ]; do sleep 0.1; done' 'echo end' >/www/cgi-bin/parts
-chmod +x /www/cgi-bin/parts
+printf '%s\n' '#!/bin/sh' 'echo >>/asked' 'until [ -e /answer ]; do sleep 0.1; done' \
+    'printf "Content-Type: text/plain\r\n\r\nlate"' >/www/cgi-bin/late
+chmod +x /www/cgi-bin/*
 until [ -e $GATE ]; do sleep 0.1; done
 exec httpd -f -p 80 -h /www"#;
 
 #[test]
 fn task_gets_traffic_and_replaces_another_once_it_listens() {
     let lab = start("listens", 0);
+    // Its update takes a minute, during which the rest of the test runs.
+    leave_exposed_port_closed(&lab);
     let flags = "-e GATE=/go -p 8080:80 -p 8443:443 --update-order start-first --update-monitor 1ms";
     let web = create_server(&lab, "web", flags);
     let old = newest_container(&lab, "web");
@@ -55,6 +60,24 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
     );
     lab.drover("m1", "service update --detach --force silent").success();
     silent.wait_until("it is replaced", |tasks| tasks.iter().any(|task| task.state.starts_with("Shutdown")));
+
+    eventually(120, "the version with another port gets traffic", || {
+        lab.drover("m1", "exec client timeout 5 wget -qO- http://exposed:3000/hostname").into_result()
+    });
+}
+
+/// Starts an update of the service `exposed` from port 80, which its image exposes, to port 3000.
+fn leave_exposed_port_closed(lab: &Lab) {
+    lab.drover("m1", "commit --change 'EXPOSE 80' client localhost:5000/exposed").success();
+    let flags = "--no-resolve-image --init --network back --update-order start-first -e PORT=80";
+    let program = "localhost:5000/exposed sh -c 'exec httpd -f -h /etc -p $PORT'";
+    let service = Service::create(lab, "m1", "exposed", &format!("{flags} {program}"));
+    service.wait_until_running(1);
+    eventually(20, "the first version answers", || {
+        lab.drover("m1", "exec client timeout 5 wget -qO- http://exposed/hostname").into_result()
+    });
+    lab.drover("m1", "service update --detach --env-add PORT=3000 exposed").success();
+    service.wait_for_error("waits for port 80");
 }
 
 #[test]
@@ -71,6 +94,26 @@ fn successor_waits_with_ports_in_host_mode_and_after_a_health_check_is_removed()
 
         service.wait_for_error("waits for port 80");
     }
+    successor_gets_the_lock_of_a_volume(&lab);
+}
+
+fn successor_gets_the_lock_of_a_volume(lab: &Lab) {
+    let flags = "--no-resolve-image -p 8082:80 --mount source=data,target=/d --network back \
+                 --update-order start-first --update-monitor 1h -e RELEASE=1";
+    let program = "until mkdir /d/lock; do sleep 0.1; done; trap \"rmdir /d/lock; exit\" TERM; \
+                   echo $RELEASE >/index.html; httpd -f -h / & wait";
+    Service::create(lab, "m1", "locked", &format!("{flags} busybox sh -c '{program}'"));
+    let wait_for_release = |release: &str| {
+        eventually(60, &format!("release {release} answers"), || {
+            let page = lab.drover("m1", "exec client timeout 5 wget -qO- http://locked/").into_result()?;
+            if page == release { Ok(()) } else { Err(page) }
+        })
+    };
+    wait_for_release("1");
+
+    lab.drover("m1", "service update --detach --env-add RELEASE=2 locked").success();
+
+    wait_for_release("2");
 }
 
 #[test]
@@ -109,20 +152,33 @@ fn early_probes_count_only_if_they_succeed() {
 #[test]
 fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothing() {
     let lab = start("pauses", 1);
-    let common = "--constraint node.hostname==m1 --label drover.drain.timeout=1h";
+    let common = "--constraint node.hostname==m1 --label drover.drain.timeout=1h \
+                  --update-order start-first --update-monitor 1ms";
     let proxy = lab.address("w1");
     let route = format!("--header Host:shop.test http://{proxy}");
-    let paths = [
+    let http_paths = [
         ("route", "--route http://shop.test", route),
         ("http", "-p published=8080,target=80,app_protocol=http", format!("http://{proxy}:8080")),
-        ("tcp", "-p 8081:80", format!("http://{proxy}:8081")),
-        ("vip", "", "http://vip".to_owned()),
     ];
+    let tcp_paths =
+        [("tcp", "-p 8081:80", format!("http://{proxy}:8081")), ("vip", "", "http://vip".to_owned())];
 
     thread::scope(|scope| {
-        for (name, flags, url) in &paths {
-            let (lab, flags) = (&lab, format!("-e GATE=/ {common} {flags}"));
-            scope.spawn(move || stop_during_response(lab, name, &flags, url));
+        let lab = &lab;
+        let create = move |name, flags| create_server(lab, name, &format!("-e GATE=/ {common} {flags}"));
+        for (name, flags, url) in &http_paths {
+            scope.spawn(move || {
+                let service = create(name, flags);
+                stop_during_response(lab, name, url, &format!("service scale --detach {name}=0"));
+                service.wait_until("it has stopped", <[_]>::is_empty);
+            });
+        }
+        for (name, flags, url) in &tcp_paths {
+            scope.spawn(move || {
+                create(name, flags);
+                stop_during_response(lab, name, url, &format!("service update --detach --force {name}"));
+                only_replica_waits_for_a_request_and_for_no_idle_connection(lab, name, url);
+            });
         }
     });
 
@@ -136,24 +192,50 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
     pooled.wait_until("it has stopped", <[_]>::is_empty);
 }
 
-fn stop_during_response(lab: &Lab, name: &str, flags: &str, url: &str) {
-    let service = create_server(lab, name, flags);
+fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
     let container = newest_container(lab, name);
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
-    let get =
-        |path: &str| lab.drover("m1", &format!("exec client timeout 60 wget -qO- {url}{path}")).into_result();
-    eventually(20, "the server answers", || get("/"));
+    eventually(20, "the server answers", || fetch(lab, url, "/"));
 
     let response = thread::scope(|scope| {
-        let response = scope.spawn(|| get("/cgi-bin/parts"));
+        let response = scope.spawn(|| fetch(lab, url, "/cgi-bin/parts"));
         eventually(20, "the response has begun", || exec("cat /begun"));
-        lab.drover("m1", &format!("service scale --detach {name}=0")).success();
+        lab.drover("m1", stop).success();
+        Service::named(lab, "m1", name).wait_until("it has to stop", |tasks| {
+            tasks.is_empty()
+                || tasks.iter().any(|task| matches!(task.desired.as_str(), "Shutdown" | "Remove"))
+        });
         exec("sh -c 'sleep 1.5; touch /resume'").ok();
         response.join().unwrap()
     });
 
     assert_eq!(response.as_deref(), Ok("begin end"), "{name}");
-    service.wait_until("it has stopped", <[_]>::is_empty);
+}
+
+/// To TCP, a response that never continues is an idle connection.
+fn only_replica_waits_for_a_request_and_for_no_idle_connection(lab: &Lab, name: &str, url: &str) {
+    let container = newest_container(lab, name);
+    let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
+    eventually(20, "the server answers", || fetch(lab, url, "/"));
+
+    thread::scope(|scope| {
+        let idle = scope.spawn(|| fetch(lab, url, "/cgi-bin/parts"));
+        let response = scope.spawn(|| fetch(lab, url, "/cgi-bin/late"));
+        eventually(20, "both requests have arrived", || exec("cat /begun /asked"));
+        lab.drover("m1", &format!("service scale --detach {name}=0")).success();
+        exec("sh -c 'sleep 1.5; touch /answer'").ok();
+
+        assert_eq!(response.join().unwrap().as_deref(), Ok("late"), "{name}");
+        Service::named(lab, "m1", name).wait_until("it has stopped", <[_]>::is_empty);
+        assert!(
+            idle.join().unwrap().is_ok_and(|text| text == "begin"),
+            "{name}: the server ends the connection"
+        );
+    });
+}
+
+fn fetch(lab: &Lab, url: &str, path: &str) -> Result<String, String> {
+    lab.drover("m1", &format!("exec client timeout 60 wget -qO- {url}{path}")).into_result()
 }
 
 /// Starts a lab with the network `back`, and the container `client` on it.

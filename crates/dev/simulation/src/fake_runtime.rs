@@ -147,7 +147,7 @@ impl agent::Runtime for FakeRuntime {
         }
     }
 
-    async fn drain(&self, assignment: &TaskAssignment) {
+    async fn drain(&self, assignment: &TaskAssignment, _scope: &agent::DrainScope) {
         invariants::check_drained(assignment.task.id);
     }
 

@@ -13,6 +13,7 @@
 //! app after=db:service_healthy …     waits until db is healthy
 //! sums job=2/5 … | sweep global-job …   5 completions, at most 2 at a time; once on each node
 //! node a volume=data | db volume=data     a node has a volume, and a service mounts it
+//! db volume-ro=data bind=/srv             a read-only mount of a volume, and a bind mount
 //! node a volume=data:x empty=log mounted=nfs removed=y format=4     volumes with ids, and a removed one
 //! bound data a:x=db.1+db.2 b=db.3         copies with their replicas; one without an id is not created yet
 //! db fencing=30s privileged=true …
@@ -437,14 +438,15 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             let platform = Platform { architecture: architecture.into(), os: os.into() };
             task.placement.get_or_insert_default().platforms.push(platform);
         }
-        kind @ ("volume" | "image-mount") => task.container.mounts.push(Mount {
+        kind @ ("volume" | "volume-ro" | "bind" | "image-mount") => task.container.mounts.push(Mount {
             kind: match kind {
-                "volume" => MountKind::Volume(VolumeOptions::default()),
+                "volume" | "volume-ro" => MountKind::Volume(VolumeOptions::default()),
+                "bind" => MountKind::Bind(BindOptions::default()),
                 _ => MountKind::Image { subpath: String::new() },
             },
             source: value.into(),
             target: format!("/{value}"),
-            read_only: false,
+            read_only: kind == "volume-ro",
             consistency: String::new(),
         }),
         "image" => task.container.image = value.into(),

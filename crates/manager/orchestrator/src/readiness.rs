@@ -3,6 +3,8 @@
 //! Images expose and services publish ports that their programs never open. So a task waits only for the ports that
 //! ready replicas listen on: then there is evidence that the port is used, and a replica that can take the traffic.
 //! A service that scales from zero also waits without such a replica, since proxies hold its traffic.
+//!
+//! Only a target port can fail an update. A port that is only exposed delays it: the next version may not use that port.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +20,8 @@ use crate::slots::Slot;
 const SAMPLE_SIZE: usize = 32;
 /// The time within which ports count as opened together, by one task or by tasks that started together.
 const SETTLE_TIME: Duration = Duration::from_millis(250);
-/// The time that a listening task waits for further ports, which perhaps only an elected replica opens.
+/// The time that a listening task waits for further ports, which perhaps only an elected replica or an earlier version
+/// opens.
 const FURTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the ports for a new task of the service.
@@ -32,12 +35,22 @@ pub(crate) fn expected_ports(view: &View, service: &Service) -> Option<Arc<Expec
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
 /// it did not listen on them either, as with a standby replica.
 pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {
-    if !task.is_awaiting_ports() {
-        return task.status.state == TaskState::Running;
-    }
+    task.status.state == TaskState::Running && missing_ports(slot, task).is_empty()
+}
+
+/// Returns `true` if a task has not [started](has_started) because of a target port.
+pub(crate) fn lacks_target_port(slot: &Slot, task: &Task) -> bool {
+    task.expected_ports.as_ref().is_some_and(|ports| missing_ports(slot, task).intersects(&ports.targets))
+}
+
+/// Returns the awaited ports on which a task before this one has listened; all of them if none was observed.
+fn missing_ports(slot: &Slot, task: &Task) -> PortSet {
     let awaited = task.awaited_ports();
-    let mut previous = slot.before(task.id).iter().filter_map(|old| old.status.listeners.as_ref()).peekable();
-    previous.peek().is_some() && previous.all(|listeners| !listeners.open.intersects(&awaited))
+    let previous = || slot.before(task.id).iter().filter_map(|old| old.status.listeners.as_ref());
+    if awaited.is_empty() || previous().next().is_none() {
+        return awaited;
+    }
+    awaited.intersection(&previous().flat_map(|listeners| listeners.open.iter()).collect())
 }
 
 /// Returns `true` if a task has neither [started](has_started) nor ended.
@@ -85,7 +98,8 @@ fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> 
     } else if missing.is_empty() {
         Duration::ZERO
     } else {
-        (!open.is_empty() && !replaces_listener(view, task, &missing)).then_some(FURTHER_PORTS_TIMEOUT)?
+        let is_needed = replaces_listener(view, task, &missing.intersection(targets));
+        (!open.is_empty() && !is_needed).then_some(FURTHER_PORTS_TIMEOUT)?
     };
     Some((PortSet::default(), delay))
 }

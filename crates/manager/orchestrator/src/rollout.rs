@@ -4,6 +4,7 @@
 //! created after the start of the update.
 
 mod failure_check;
+mod overlap;
 mod progress;
 mod version;
 
@@ -11,14 +12,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, Service, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus,
+    FailureAction, Mount, Service, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder, UpdateState,
+    UpdateStatus,
 };
 use store::Env;
 
-use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 pub(crate) use failure_check::check_failures;
+use overlap::{Overlap, Replacement};
 use progress::UpdateProgress;
 pub(crate) use progress::monitor;
 pub use version::{has_unfinished_update, start_version};
@@ -69,7 +71,8 @@ fn awaits_silent_node(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig)
 /// monitoring period, it is at least that period: a version that crashes soon would otherwise replace all replicas
 /// before its first failure.
 fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Duration {
-    if config.order == UpdateOrder::StartFirst {
+    let mounts = &service_plan.service.spec.task.container.mounts;
+    if config.order == UpdateOrder::StartFirst && !mounts.iter().any(Mount::is_persistent_writable_volume) {
         // Each old task stays for the monitoring period anyway.
         return config.delay;
     }
@@ -172,11 +175,10 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
 }
 
 /// Shuts down the other tasks of slots that have a task of the current version which can stay. With the start-first
-/// order, that task must be ready, and a task of the previous version continues until the new one has passed the
-/// monitoring period.
+/// order, they stop after their [overlap](overlap::remaining) with that task.
 fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
     let mut outdated: Vec<Arc<Task>> = Vec::new();
-    let mut watched_until: Option<Timestamp> = None;
+    let mut next_end: Option<Timestamp> = None;
     for (_, slot) in service_plan.slots.iter() {
         let is_current = |task: &&Arc<Task>| {
             task.spec_version == service_plan.service.spec_version
@@ -186,28 +188,16 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         if service_plan.service.moves().iter().any(|task_move| task_move.slot == current.slot) {
             continue;
         }
-        if config.order == UpdateOrder::StartFirst && !readiness::has_started(slot, current) {
-            continue;
-        }
-        let mut trusted_at = progress::running_since(current).plus(progress::monitor(config));
-        if service_plan.env.is_stale(current, trusted_at) {
-            trusted_at = service_plan.env.now.plus(Env::SILENCE_POLL);
-        }
-        let is_watched = config.order == UpdateOrder::StartFirst && trusted_at > service_plan.env.now;
-        let is_standby = |task: &Task| {
-            let runs =
-                task.status.state == TaskState::Running && !service_plan.evictions.contains_key(&task.id);
-            is_watched && runs && task.spec_version != current.spec_version
-        };
         for task in slot.desired_tasks().filter(|task| task.id != current.id) {
-            if is_standby(task) {
-                watched_until = Some(watched_until.map_or(trusted_at, |earlier| earlier.min(trusted_at)));
-            } else if !(mutant::is_active("lost-task-not-stopped") && is_current(&task)) {
-                outdated.push(Arc::clone(task));
+            match overlap::remaining(service_plan, config, slot, Replacement { old: task, new: current }) {
+                Overlap::Open => {}
+                Overlap::Until(time) => next_end = Some(next_end.map_or(time, |earlier| earlier.min(time))),
+                Overlap::Over if mutant::is_active("lost-task-not-stopped") && is_current(&task) => {}
+                Overlap::Over => outdated.push(Arc::clone(task)),
             }
         }
     }
-    if let Some(time) = watched_until {
+    if let Some(time) = next_end {
         service_plan.wake_at(time);
     }
     for task in outdated {

@@ -111,7 +111,7 @@ fn replica_that_never_listened_is_updated_without_waiting() {
 }
 
 #[test]
-fn version_that_never_listens_fails_the_update() {
+fn version_that_never_listens_on_a_target_port_fails_the_update() {
     for (action, expected, outcome) in [
         ("pause", "1v1 1v2? 2v1", "does not listen on port 80"),
         ("rollback", "1v1 2v1", "rollback completed"),
@@ -121,7 +121,9 @@ fn version_that_never_listens_fails_the_update() {
             TWO,
             &[
                 (
-                    &format!("web.1 +80, web.2 +80, service web x2 v2 order=start-first on-failure={action}"),
+                    &format!(
+                        "web.1 +80, web.2 +80, service web x2 v2 publish=80:80 order=start-first on-failure={action}"
+                    ),
                     "1v1 1v2. 2v1",
                 ),
                 ("web.1 @a running +90 -80, pass 299s", "1v1 1v2? 2v1"),
@@ -131,6 +133,81 @@ fn version_that_never_listens_fails_the_update() {
 
         assert!(message.ends_with(outcome), "{message}");
     }
+}
+
+#[test]
+fn port_that_is_only_exposed_delays_an_update_and_never_fails_it() {
+    for (order, ports, delay, waiting, next) in [
+        ("start-first", "+90 -80", 60, "1v1 1v2? 2v1", "1v2 2v1 2v2."),
+        ("start-first", "-80", 300, "1v1 1v2? 2v1", "1v2? 2v1 2v2."),
+        ("stop-first", "+90 -80", 60, "1v2? 2v1", "1v2 2v2."),
+        ("stop-first", "-80", 300, "1v2? 2v1", "1v2 2v2."),
+    ] {
+        let update = format!("web.1 +80, web.2 +80, service web x2 v2 order={order} on-failure=rollback");
+        let message = runs(
+            TWO,
+            &[
+                (&update, &waiting.replace('?', ".")),
+                (&format!("web.1 @a running {ports}, pass {}s", delay - 1), waiting),
+                ("pass 1s", next),
+                (&format!("web.2 @a running {ports}, pass {delay}s"), "1v2 2v2"),
+            ],
+        );
+
+        assert_eq!(message, "update completed", "{order} {ports}");
+    }
+}
+
+#[test]
+fn exposed_port_that_only_one_replica_of_the_new_version_opens_fails_no_update() {
+    let message = runs(
+        TWO,
+        &[
+            ("web.1 +80, web.2 +80, service web x2 v2 order=start-first", "1v1 1v2. 2v1"),
+            ("web.1 @a running +80, pass 5s", "1v2 2v1 2v2."),
+            ("web.2 @a running -80, pass 300s", "1v2 2v2?"),
+        ],
+    );
+
+    assert_eq!(message, "update completed");
+}
+
+#[test]
+fn start_first_does_not_wait_for_a_task_that_may_wait_for_the_files_of_the_old_one() {
+    const BOTH: &str = "1v1 1v2?";
+    for (old, new, node, once_it_runs, after_monitoring) in [
+        ("volume=data", "volume=data", "a", "1v2", "1v2"),
+        ("volume=d{{.Task.Slot}}", "volume=d{{.Task.Slot}}", "a", "1v2", "1v2"),
+        ("bind=/srv", "bind=/srv", "a", BOTH, "1v2"),
+        ("bind=/srv", "bind=/srv", "b", BOTH, BOTH),
+        ("volume=data", "volume=data", "b", BOTH, BOTH),
+        ("volume=data", "volume=other", "a", BOTH, BOTH),
+        ("volume-ro=data", "volume-ro=data", "a", BOTH, BOTH),
+        ("volume=d{{.Task.ID}}", "volume=d{{.Task.ID}}", "a", BOTH, BOTH),
+    ] {
+        runs(
+            &format!("node a | node b | web {old} : 1→a running"),
+            &[
+                (&format!("web.1 +80, service web v2 publish=80:80 order=start-first {new}"), "1v1 1v2."),
+                (&format!("web.1 @{node} starting, pass 9s"), "1v1 1v2."),
+                ("web.1 running -80", once_it_runs),
+                ("pass 5s", after_monitoring),
+            ],
+        );
+    }
+}
+
+#[test]
+fn second_batch_with_a_shared_volume_waits_for_the_monitoring_period() {
+    runs(
+        "node a | web x2 volume=data : 1→a running, 2→a running",
+        &[
+            ("service web x2 v2 volume=data order=start-first", "1v1 1v2. 2v1"),
+            ("web.1 @a running", "1v2 2v1"),
+            ("pass 4s", "1v2 2v1"),
+            ("pass 1s", "1v2 2v1 2v2."),
+        ],
+    );
 }
 
 #[test]

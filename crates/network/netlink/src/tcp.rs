@@ -19,7 +19,8 @@ const IPV6_ONLY: u16 = 11;
 /// The offsets of `idiag_src` and `idiag_dst`.
 const LOCAL_ADDRESS_AT: usize = 8;
 const PEER_ADDRESS_AT: usize = 24;
-/// The offset of `tcpi_last_data_recv`, in milliseconds.
+/// The offsets of `tcpi_last_data_sent` and `tcpi_last_data_recv`, in milliseconds.
+const LAST_DATA_SENT_AT: usize = 44;
 const LAST_DATA_RECEIVED_AT: usize = 52;
 /// The offsets of `tcpi_bytes_received` and `tcpi_bytes_sent`, eight bytes each.
 const BYTES_RECEIVED_AT: usize = 128;
@@ -54,10 +55,14 @@ pub struct TcpSocket {
     pub peer_address: IpAddr,
     /// Set if a listening socket has the option `IPV6_V6ONLY`.
     pub is_ipv6_only: bool,
+    /// The bytes in the receive queue that the process has not read.
+    pub receive_queue_bytes: u32,
     /// The bytes in the send queue that the peer has not acknowledged; a FIN counts as one.
     pub send_queue_bytes: u32,
     pub has_received_data: bool,
     pub has_sent_data: bool,
+    /// The milliseconds since data was last sent, or since the connection was established.
+    pub last_sent_ms: u32,
     /// The milliseconds since data was last received, or since the connection was established.
     pub last_received_ms: u32,
 }
@@ -113,9 +118,11 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
         peer_address: address_at(payload, PEER_ADDRESS_AT)?,
         is_ipv6_only: Attributes::after(SOCKET_BYTES, payload)
             .any(|(kind, value)| kind == IPV6_ONLY && value == [1]),
+        receive_queue_bytes: u32_at(payload, 56)?.saturating_sub(end),
         send_queue_bytes: u32_at(payload, 60)?,
         has_received_data: count_at(info, BYTES_RECEIVED_AT) > u64::from(end),
         has_sent_data: count_at(info, BYTES_SENT_AT) > 0,
+        last_sent_ms: u32_at(info, LAST_DATA_SENT_AT).unwrap_or(u32::MAX),
         last_received_ms: u32_at(info, LAST_DATA_RECEIVED_AT).unwrap_or(u32::MAX),
     })
 }

@@ -12,8 +12,18 @@ use netlink::{Protocol, Socket};
 use crate::Error;
 use crate::namespace::{NamespaceHandle, run_inside};
 
-/// The time that a new connection has for its first byte, in milliseconds.
-const FIRST_BYTE_MS: u32 = 200;
+/// The time after which a connection without data can be idle, in milliseconds.
+const IDLE_MS: u32 = 200;
+
+/// The state in which a used connection has no request in flight.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DrainedWhen {
+    /// It is closed. This is exact, but a pool keeps its connections open.
+    Closed,
+    /// Its last request has a response, and no data has followed for a moment. TCP does not tell this from a response
+    /// that pauses.
+    Idle,
+}
 
 /// The TCP sockets of a container. Keeps the container's network namespace alive.
 #[derive(Debug)]
@@ -34,12 +44,12 @@ impl ContainerSockets {
         Ok(ContainerSockets { socket: Some(Arc::new(socket)) })
     }
 
-    /// Returns the number of connections on which a response may be unfinished.
-    pub async fn in_flight(&self) -> Result<usize, Error> {
+    /// Returns the number of connections with a request in flight. `rule` gets the client's address and the local port.
+    pub async fn in_flight(&self, rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> Result<usize, Error> {
         let Some(socket) = self.socket.clone() else { return Ok(0) };
         let result = tokio::task::spawn_blocking(move || tcp::sockets(&socket)).await;
         let sockets = result.map_err(|_| Error::Thread { action: "list a container's connections" })?;
-        Ok(in_flight(&sockets.map_err(Error::kernel("list a container's connections"))?))
+        Ok(in_flight(&sockets.map_err(Error::kernel("list a container's connections"))?, rule))
     }
 
     /// Returns the established connections of clients. Blocks while the kernel scans those of the host.
@@ -79,19 +89,25 @@ fn inbound(sockets: &[TcpSocket]) -> impl Iterator<Item = &TcpSocket> {
     })
 }
 
-/// Returns the number of connections on which a response may be unfinished.
-///
-/// TCP does not tell a response that pauses from one that is complete, so a connection that was used counts until it is
-/// closed. Proxies that parse HTTP know the difference, and close their idle connections to a task that drains.
-fn in_flight(sockets: &[TcpSocket]) -> usize {
-    let is_busy = |socket: &&TcpSocket| match socket.state {
-        SocketState::Listening => false,
-        SocketState::Connected => {
-            socket.has_received_data || socket.has_sent_data || socket.last_received_ms < FIRST_BYTE_MS
+fn in_flight(sockets: &[TcpSocket], rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> usize {
+    let is_busy = |socket: &&TcpSocket| match (socket.state, rule(socket.peer_address, socket.local_port)) {
+        (SocketState::Listening, _) => false,
+        (SocketState::Connected, DrainedWhen::Closed) => {
+            socket.has_received_data || socket.has_sent_data || !is_idle(socket)
         }
-        SocketState::Closing => socket.send_queue_bytes > 1,
+        (SocketState::Connected, DrainedWhen::Idle) => !is_idle(socket),
+        (SocketState::Closing, _) => socket.send_queue_bytes > 1,
     };
     inbound(sockets).filter(is_busy).count()
+}
+
+/// The kernel's timestamps are too coarse to order a response and a request that follows it within a few milliseconds.
+/// Such a request counts as answered once it is read.
+fn is_idle(socket: &TcpSocket) -> bool {
+    let is_unanswered =
+        socket.has_received_data && (!socket.has_sent_data || socket.last_received_ms < socket.last_sent_ms);
+    let has_queued_data = socket.receive_queue_bytes > 0 || socket.send_queue_bytes > 0;
+    !is_unanswered && !has_queued_data && socket.last_sent_ms.min(socket.last_received_ms) >= IDLE_MS
 }
 
 #[cfg(test)]
@@ -99,36 +115,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn used_connections_of_clients_count_until_they_are_closed() {
+    fn used_connections_of_clients_count_until_they_are_closed_or_idle() {
         let unused = TcpSocket {
             state: SocketState::Connected,
             local_address: [10, 0, 0, 2].into(),
             local_port: 80,
             peer_address: [10, 0, 0, 3].into(),
             is_ipv6_only: false,
+            receive_queue_bytes: 0,
             send_queue_bytes: 0,
             has_received_data: false,
             has_sent_data: false,
+            last_sent_ms: 9_000,
             last_received_ms: 9_000,
         };
         let listener = TcpSocket { state: SocketState::Listening, ..unused };
         let used = TcpSocket { has_received_data: true, has_sent_data: true, ..unused };
         let closed = TcpSocket { state: SocketState::Closing, ..used };
         let cases = [
-            ("never used", unused, 0),
-            ("established just now", TcpSocket { last_received_ms: 10, ..unused }, 1),
-            ("request without response", TcpSocket { has_sent_data: false, ..used }, 1),
-            ("stream without request", TcpSocket { has_received_data: false, ..used }, 1),
-            ("response that pauses", used, 1),
-            ("outgoing", TcpSocket { local_port: 40_000, ..used }, 0),
-            ("over loopback", TcpSocket { local_address: [127, 0, 0, 1].into(), ..used }, 0),
-            ("to its own address", TcpSocket { peer_address: used.local_address, ..used }, 0),
-            ("closed with unacknowledged data", TcpSocket { send_queue_bytes: 7, ..closed }, 1),
-            ("closed with unacknowledged FIN", TcpSocket { send_queue_bytes: 1, ..closed }, 0),
+            ("never used", unused, [0, 0]),
+            ("established just now", TcpSocket { last_received_ms: 10, ..unused }, [1, 1]),
+            ("first request without response", TcpSocket { has_sent_data: false, ..used }, [1, 1]),
+            ("later request without response", TcpSocket { last_received_ms: 8_000, ..used }, [1, 1]),
+            ("unread request", TcpSocket { receive_queue_bytes: 7, ..used }, [1, 1]),
+            ("response just now", TcpSocket { last_sent_ms: 100, ..used }, [1, 1]),
+            ("response to a slow client", TcpSocket { send_queue_bytes: 7, ..used }, [1, 1]),
+            ("stream without request", TcpSocket { has_received_data: false, ..used }, [1, 0]),
+            ("in a pool, or a response that pauses", used, [1, 0]),
+            ("outgoing", TcpSocket { local_port: 40_000, ..used }, [0, 0]),
+            ("over loopback", TcpSocket { local_address: [127, 0, 0, 1].into(), ..used }, [0, 0]),
+            ("to its own address", TcpSocket { peer_address: used.local_address, ..used }, [0, 0]),
+            ("closed with unacknowledged data", TcpSocket { send_queue_bytes: 7, ..closed }, [1, 1]),
+            ("closed with unacknowledged FIN", TcpSocket { send_queue_bytes: 1, ..closed }, [0, 0]),
         ];
 
         for (name, socket, expected) in cases {
-            assert_eq!(in_flight(&[listener, socket]), expected, "{name}");
+            let count = |rule| in_flight(&[listener, socket], |_, _| rule);
+            assert_eq!([DrainedWhen::Closed, DrainedWhen::Idle].map(count), expected, "{name}");
         }
     }
 }

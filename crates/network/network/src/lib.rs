@@ -57,7 +57,7 @@ mod virtual_ips;
 pub use crate::tunnel::SUBNET as TUNNEL_SUBNET;
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
-pub use container_sockets::ContainerSockets;
+pub use container_sockets::{ContainerSockets, DrainedWhen};
 pub use drift::Subject;
 pub use error::Error;
 pub use host_port::HostPort;

@@ -245,7 +245,7 @@ impl Runtime for SimulatedHost {
         }
     }
 
-    async fn drain(&self, _assignment: &TaskAssignment) {}
+    async fn drain(&self, _assignment: &TaskAssignment, _scope: &agent::DrainScope) {}
 
     async fn stop(&self, assignment: &TaskAssignment) -> std::result::Result<Exit, RuntimeError> {
         let exit = Exit { code: 0, out_of_memory: false };

@@ -423,6 +423,7 @@ impl Agent {
             volume_gate: self.volume_gate.clone(),
             lease,
             applied_by_all: self.applied_by_all.subscribe(),
+            networks: self.networks.subscribe(),
             clock: self.config.clock,
         };
         self.assignments.insert(task, sender);

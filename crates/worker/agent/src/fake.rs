@@ -171,7 +171,7 @@ impl Runtime for FakeRuntime {
         }
     }
 
-    async fn drain(&self, _assignment: &TaskAssignment) {
+    async fn drain(&self, _assignment: &TaskAssignment, _scope: &crate::DrainScope) {
         self.call("drained");
         self.wait_until(|fake| !fake.state().script.is_busy).await;
     }

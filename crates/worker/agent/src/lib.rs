@@ -13,6 +13,7 @@ mod attachment;
 mod backoff;
 mod config;
 mod connections;
+mod drain;
 #[cfg(test)]
 mod fake;
 mod journal;
@@ -38,6 +39,7 @@ pub use agent::{Agent, OpenError};
 pub use attachment::{AttachError, AttachedContainer, Attachments};
 pub use backoff::delay as backoff_delay;
 pub use config::{Config, Connection, DesiredCertificate};
+pub use drain::DrainScope;
 pub use journal::Error as JournalError;
 pub use network_change::{EndpointDelta, NetworkChange, OverlayChange, RoutingChange};
 pub use network_state::{

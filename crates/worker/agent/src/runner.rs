@@ -10,7 +10,9 @@ use model::{
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::backoff;
+use crate::drain::DrainScope;
 use crate::lease::Lease;
+use crate::network_reconciler::NetworkSnapshot;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
 use crate::step::{RunnerStep, next_step};
 use crate::volume_gate::{Admission, VolumeGate};
@@ -60,6 +62,8 @@ pub(crate) struct Runner {
     pub lease: Option<Lease>,
     /// The log index that all live nodes have applied.
     pub applied_by_all: watch::Receiver<u64>,
+    /// The endpoints of other replicas, and the ports and routes that lead to them.
+    pub networks: watch::Receiver<NetworkSnapshot>,
     pub clock: fn() -> Timestamp,
 }
 
@@ -306,8 +310,8 @@ impl Runner {
         self.runtime.stop(&assignment).await
     }
 
-    /// Drains the container: waits until no node routes traffic to it, and then until it has no open connections or
-    /// requests. Both waits are limited.
+    /// Drains the container: waits until no node routes traffic to it, and then until it has no connection in its
+    /// [`DrainScope`]. Both waits are limited.
     async fn drain(&self, assignment: &TaskAssignment) {
         if assignment.task.addresses.is_empty() || !assignment.task.desired_state.is_stop() {
             return;
@@ -321,7 +325,8 @@ impl Runner {
             let task = assignment.task.id;
             tracing::warn!(%task, "stopping a task although some nodes may still route traffic to it");
         }
-        self.runtime.drain(assignment).await;
+        let items = self.networks.borrow().items.clone();
+        self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
     }
 
     fn report_exit(&mut self, exit: Result<Exit, Error>) {

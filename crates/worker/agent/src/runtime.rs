@@ -45,8 +45,8 @@ pub trait Runtime: Send + Sync + 'static {
     /// runtime without such containers ignores this.
     fn mark_stopping(&self, _task: TaskId) {}
 
-    /// Waits until the container has no open connections or requests, at most for the drain timeout of its service.
-    async fn drain(&self, assignment: &TaskAssignment);
+    /// Waits until the container has no connection in `scope`, at most for the drain timeout of its service.
+    async fn drain(&self, assignment: &TaskAssignment, scope: &crate::DrainScope);
 
     /// Sends the stop signal, and SIGKILL after the grace period. Returns after the container has exited.
     async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, Error>;

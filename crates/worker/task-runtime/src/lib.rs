@@ -35,8 +35,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::{
-    ContainerPhase, Exit, LogLine, LogOptions, LogStream, NetworkChange, NetworkState, RuntimeError,
-    StartedContainer, TaskAssignment, TaskContainer,
+    ContainerPhase, DrainScope, Exit, LogLine, LogOptions, LogStream, NetworkChange, NetworkState,
+    RuntimeError, StartedContainer, TaskAssignment, TaskContainer,
 };
 use async_trait::async_trait;
 use engine::{ContainerId, Engine, Health, HealthStatus};
@@ -148,13 +148,9 @@ impl agent::Runtime for Runtime {
         self.engine.mark_task_stopping(&container_id(task));
     }
 
-    async fn drain(&self, assignment: &TaskAssignment) {
-        self.networks
-            .wait_until_drained(
-                &container_id(assignment.task.id),
-                assignment.spec.service_labels.extensions().drain_timeout,
-            )
-            .await;
+    async fn drain(&self, assignment: &TaskAssignment, scope: &DrainScope) {
+        let timeout = assignment.spec.service_labels.extensions().drain_timeout;
+        self.networks.wait_until_drained(&container_id(assignment.task.id), scope, timeout).await;
     }
 
     async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, RuntimeError> {

@@ -6,12 +6,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::{NetworkChange, NetworkState, OverlayChange};
+use agent::{DrainScope, NetworkChange, NetworkState, OverlayChange};
 use blocking_task::spawn_blocking;
 use dataplane::{Dataplane, ListenFailure};
 use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
 use network::{
-    Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
+    Attachment, AttachmentStatus, Bridge, DrainedWhen, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp,
+    mac_of,
 };
 use problem::node_report::Reporter;
 use tokio::sync::{Mutex, watch};
@@ -227,7 +228,7 @@ impl Networks {
     }
 
     /// Waits until no client of a container has a request in flight, but at most for `timeout`.
-    pub async fn wait_until_drained(&self, id: &str, timeout: Duration) {
+    pub async fn wait_until_drained(&self, id: &str, scope: &DrainScope, timeout: Duration) {
         /// Requests that were sent just before the container was removed from load balancing have arrived at the
         /// second check.
         const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -239,7 +240,7 @@ impl Networks {
             let (mut idle_checks, mut pause) = (0, CHECK_INTERVAL);
             while idle_checks < IDLE_CHECKS {
                 tokio::time::sleep(if idle_checks == 0 { pause } else { CHECK_INTERVAL }).await;
-                if connections.in_flight().await? == 0 {
+                if connections.in_flight(|client, port| drained_when(scope, client, port)).await? == 0 {
                     idle_checks += 1;
                 } else {
                     idle_checks = 0;
@@ -458,6 +459,18 @@ impl Networks {
         if let Err(error) = self.network.leave_cluster().await {
             tracing::warn!(error = format::error_chain(&error), "cannot remove all networks");
         }
+    }
+}
+
+/// Returns the state in which the connection of a client to a port of a stopping task is drained.
+fn drained_when(scope: &DrainScope, client: IpAddr, port: u16) -> DrainedWhen {
+    let DrainScope::Active { has_http_ingress, balanced_ports } = scope else { return DrainedWhen::Closed };
+    let proxies = Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX);
+    let is_ingress_proxy =
+        matches!(client, IpAddr::V4(address) if proxies.is_some_and(|net| net.contains(address)));
+    match *has_http_ingress && is_ingress_proxy || balanced_ports.contains(&port) {
+        true => DrainedWhen::Closed,
+        false => DrainedWhen::Idle,
     }
 }
 

@@ -70,7 +70,7 @@ impl Runtime for FakeRuntime {
         }
     }
 
-    async fn drain(&self, _assignment: &TaskAssignment) {}
+    async fn drain(&self, _assignment: &TaskAssignment, _scope: &agent::DrainScope) {}
 
     async fn stop(&self, order: &TaskAssignment) -> Result<Exit, RuntimeError> {
         let exit = Exit { code: 143, out_of_memory: false };

@@ -86,7 +86,7 @@ fn is_expected_end(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
             || earlier.iter().any(|old| had_ended(old) && old.status.state == TaskState::Complete))
 }
 
-/// Returns the new tasks that have waited too long for their ports.
+/// Returns the new tasks that have waited too long for a target port.
 fn not_listening<'a>(
     service: &Service,
     slots: &'a Slots,
@@ -94,7 +94,7 @@ fn not_listening<'a>(
 ) -> impl Iterator<Item = &'a Arc<Task>> {
     progress::tasks_of_update(service, slots).filter_map(move |(slot, new)| {
         let task = *new.first()?;
-        (progress::listen_deadline(slot, task)? <= now).then_some(task)
+        (progress::listen_deadline(slot, task, now)? <= now).then_some(task)
     })
 }
 

@@ -10,7 +10,7 @@ use crate::slots::{Slot, SlotKey, Slots};
 
 /// The default monitoring period, as in Swarm.
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
-/// The time after which a new task that still waits for its ports counts as failed.
+/// The time for which an update waits for the ports of a new task. A task that then lacks a target port has failed.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// The progress of a rolling update.
@@ -38,7 +38,7 @@ impl UpdateProgress {
         let dirty = slots.iter().filter(|(_, slot)| is_dirty(slot, service)).map(|(key, _)| key).collect();
         let mut progress = Self { dirty, ..Self::default() };
         for (slot, new) in tasks_of_update(service, slots) {
-            if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task)) {
+            if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task, now)) {
                 progress.count_waiting(deadline, now);
             } else if !new.is_empty() {
                 progress.count(&new, has_standby(slot, service), delay, now);
@@ -106,10 +106,12 @@ pub(super) fn has_passed_monitor(task: &Task, service: &Service, monitor: Durati
         && running_since(task).plus(monitor) <= now
 }
 
-/// Returns the time until which an update waits for the ports of a new task, if it does.
-pub(super) fn listen_deadline(slot: &Slot, task: &Task) -> Option<Timestamp> {
+/// Returns the time until which an update waits for the ports of a new task, if it does. A time that has passed means
+/// that the task has failed.
+pub(super) fn listen_deadline(slot: &Slot, task: &Task, now: Timestamp) -> Option<Timestamp> {
     let is_waiting = task.is_live() && task.is_awaiting_ports() && !readiness::has_started(slot, task);
-    is_waiting.then(|| running_since(task).plus(LISTEN_TIMEOUT))
+    let deadline = running_since(task).plus(LISTEN_TIMEOUT);
+    (is_waiting && (deadline > now || readiness::lacks_target_port(slot, task))).then_some(deadline)
 }
 
 /// Returns `true` if a task of another version keeps running beside a running one of the current version.

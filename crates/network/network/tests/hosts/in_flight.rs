@@ -3,6 +3,8 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 
+use network::DrainedWhen;
+
 use crate::support::{DEADLINE, Lab, connect, eventually, inside, on_overlay, overlay, wait};
 
 const SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 2);
@@ -17,10 +19,11 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     let client = wait(one.attach("client", &on_overlay("net", CLIENT))).unwrap();
     let connections_by_id =
         ["server", "client", "unknown"].map(|id| (id, wait(one.container_sockets(id)).unwrap()));
-    let in_flight = |id: &str| {
+    let count = |id: &str, rule| {
         let (_, connections) = connections_by_id.iter().find(|(of, _)| *of == id).unwrap();
-        wait(connections.in_flight()).unwrap()
+        wait(connections.in_flight(|_, _| rule)).unwrap()
     };
+    let in_flight = |id: &str| count(id, DrainedWhen::Closed);
     assert_eq!((in_flight("server"), in_flight("unknown")), (0, 0));
     let listener = inside(&server.namespace, || TcpListener::bind("0.0.0.0:80").unwrap());
 
@@ -37,11 +40,13 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     client_stream.write_all(b"ask").unwrap();
     eventually("the request arrives", || in_flight("server") == 1);
     server_stream.read_exact(&mut [0; 3]).unwrap();
-    server_stream.write_all(b"first part").unwrap();
     let end_of_pause = std::time::Instant::now() + std::time::Duration::from_millis(300);
     while std::time::Instant::now() < end_of_pause {
-        assert_eq!(in_flight("server"), 1, "the response may go on");
+        assert_eq!(count("server", DrainedWhen::Idle), 1, "the request has no response");
     }
+    server_stream.write_all(b"first part").unwrap();
+    eventually("an answered connection is idle", || count("server", DrainedWhen::Idle) == 0);
+    assert_eq!(in_flight("server"), 1, "the response may go on");
     assert_eq!(
         connections_by_id.each_ref().map(|(_, sockets)| sockets.established().unwrap().len()),
         [1, 0, 0]

@@ -40,6 +40,7 @@ impl Scenario {
             volume_gate: VolumeGate::default(),
             lease: None,
             applied_by_all: applied,
+            networks: watch::channel(NetworkSnapshot { log_index: 1, items: Default::default() }).1,
             clock: || Timestamp(1),
         };
         Self {

@@ -1,0 +1,164 @@
+//! Decides for which connections a stopping task waits.
+//!
+//! A task that drains gets no new connections. While another replica takes them, a long wait costs nothing. Without one
+//! the wait is an outage, and the idle connections of a pool would extend it to the whole timeout.
+
+use std::collections::BTreeSet;
+
+use model::{ForwardingMode, Mount, Protocol, Task, TaskId};
+use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
+
+use crate::runtime::TaskAssignment;
+use crate::task_assignment::assigned_task;
+
+/// The connections for which a stopping task waits.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DrainScope {
+    /// All that were used, since another replica takes the new ones.
+    Used,
+    /// Those that are not idle, and those of HTTP proxies, which close a connection after its last response.
+    Active {
+        /// The service has a route or an HTTP port, which the ingress proxy serves.
+        has_http_ingress: bool,
+        /// The ports to which proxies balance the requests of other containers.
+        balanced_ports: BTreeSet<u16>,
+    },
+}
+
+impl DrainScope {
+    /// Returns the scope for a task that is withdrawn in `items`.
+    pub(crate) fn of(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
+        let task = &assignment.task;
+        let is_locked_out = |other| writes_to_volume(assignment) && is_local_successor(task, other, items);
+        if ready_replicas(task, items).any(|replica| !is_locked_out(replica.task)) {
+            return Self::Used;
+        }
+        let mut ports = items
+            .range(ItemKey::Port(0, Protocol::Tcp)..)
+            .map_while(|(_, item)| if let AssignmentItem::Port(port) = item { Some(port) } else { None });
+        let has_http_ingress = items.contains_key(&ItemKey::Routes(task.service))
+            || ports.any(|port| port.service == task.service && port.forwarding_mode == ForwardingMode::Http);
+        let balanced_ports = match items.get(&ItemKey::Policy(task.service)) {
+            Some(AssignmentItem::Policy(policy)) => policy.traffic.balanced_ports.clone(),
+            _ => BTreeSet::new(),
+        };
+        Self::Active { has_http_ingress, balanced_ports }
+    }
+}
+
+/// Returns the endpoints of the other replicas that get traffic in a network of the task.
+fn ready_replicas<'a>(
+    task: &'a Task,
+    items: &'a AssignmentItems,
+) -> impl Iterator<Item = &'a AssignedEndpoint> {
+    let endpoints = task.addresses.iter().flat_map(|address| {
+        let key = |task| ItemKey::Endpoint(address.network, TaskId::from_bits(task));
+        items.range(key(0)..=key(u128::MAX))
+    });
+    endpoints
+        .filter_map(|(_, item)| if let AssignmentItem::Endpoint(it) = item { Some(it) } else { None })
+        .filter(|it| it.service == task.service && it.task != task.id && it.serving && !it.is_waiting)
+}
+
+/// Returns `true` if the successor of a task may count as ready while it waits for a lock in their volume.
+fn writes_to_volume(assignment: &TaskAssignment) -> bool {
+    assignment.spec.task.container.mounts.iter().any(Mount::is_persistent_writable_volume)
+}
+
+fn is_local_successor(task: &Task, other: TaskId, items: &AssignmentItems) -> bool {
+    assigned_task(items, other).is_some_and(|other| other.slot == task.slot)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use model::{NodeId, PortTimeouts, ServiceId, TaskState, TrafficPolicy};
+    use testkit::notation::{self, id_bits};
+    use wire::assignment::{AssignedPolicy, AssignedPort};
+
+    use super::*;
+
+    const STOPPING: &str = "1→a running to-shutdown ip=back:10.0.1.2";
+
+    /// Returns the scope of the task that stops on node `a`. A task in the state `starting` stands for one that waits
+    /// for a port.
+    fn scope(services: &str, further: Option<AssignmentItem>) -> DrainScope {
+        let view = notation::parse(&format!("node a | node b | net back | net front | {services}"));
+        let own_node = Some(NodeId::from_bits(id_bits("a")));
+        let own_tasks = || view.tasks().filter(|task| task.node == own_node);
+        let endpoints = view.tasks().map(|task| AssignedEndpoint {
+            network: task.addresses[0].network,
+            task: task.id,
+            service: task.service,
+            address: task.addresses[0].address,
+            node: task.node.unwrap(),
+            serving: task.is_live(),
+            name: String::new(),
+            hostname: String::new(),
+            is_node_down: false,
+            accepts_client_address: false,
+            is_waiting: task.status.state == TaskState::Starting,
+        });
+        let items =
+            endpoints.map(AssignmentItem::Endpoint).chain(own_tasks().cloned().map(AssignmentItem::Task));
+        let items = items.chain(further).map(|item| (item.key(), item)).collect();
+        let task = Arc::clone(own_tasks().find(|task| !task.is_live()).unwrap());
+        let spec = Arc::clone(view.template(task.template_id()).unwrap());
+        DrainScope::of(&TaskAssignment { task, spec, ..crate::fake::assignment("1→a running") }, &items)
+    }
+
+    #[test]
+    fn idle_connections_are_awaited_only_while_another_replica_takes_new_ones() {
+        for (options, others, is_awaited) in [
+            ("", "", false),
+            ("", ", 2→b running ip=back:10.0.1.3", true),
+            ("", ", 1→a running ip=back:10.0.1.3", true),
+            ("", ", 2→b starting ip=back:10.0.1.3", false),
+            ("", ", 2→b running to-shutdown ip=back:10.0.1.3", false),
+            ("", ", 1→b running ip=front:10.0.2.3", false),
+            ("", " | web : 1→b running ip=back:10.0.1.3", false),
+            ("volume=data", ", 1→a running ip=back:10.0.1.3", false),
+            ("volume=data", ", 2→a running ip=back:10.0.1.3", true),
+            ("volume-ro=data", ", 1→a running ip=back:10.0.1.3", true),
+        ] {
+            let scope = scope(&format!("db {options} : {STOPPING}{others}"), None);
+
+            assert_eq!(scope == DrainScope::Used, is_awaited, "{options}{others}");
+        }
+    }
+
+    #[test]
+    fn only_replica_waits_for_the_connections_of_http_proxies() {
+        let port = |service, forwarding_mode| {
+            AssignmentItem::Port(AssignedPort {
+                published: 8080,
+                protocol: Protocol::Tcp,
+                target: 80,
+                service: ServiceId::from_bits(id_bits(service)),
+                service_name: String::new(),
+                forwarding_mode,
+                timeouts: PortTimeouts::default(),
+                preserves_client_address: false,
+                host_ips: Vec::new(),
+            })
+        };
+        let policy = AssignmentItem::Policy(AssignedPolicy {
+            service: ServiceId::from_bits(id_bits("web")),
+            traffic: TrafficPolicy { balanced_ports: [80].into(), ..TrafficPolicy::default() },
+            is_autoscaled: false,
+            scales_from_zero: false,
+        });
+
+        for (item, has_http_ingress, balanced_ports) in [
+            (port("web", ForwardingMode::Http), true, BTreeSet::new()),
+            (port("web", ForwardingMode::Bytes), false, BTreeSet::new()),
+            (port("other", ForwardingMode::Http), false, BTreeSet::new()),
+            (policy, false, [80].into()),
+        ] {
+            let scope = scope(&format!("web : {STOPPING}"), Some(item));
+
+            assert_eq!(scope, DrainScope::Active { has_http_ingress, balanced_ports });
+        }
+    }
+}
