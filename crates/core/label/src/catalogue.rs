@@ -435,7 +435,7 @@ catalogue! {
         "serves the [routes](../routes.md) in Traefik's labels");
     TRAEFIK_STRICT = cluster_setting!("drover.traefik_strict", "--traefik-strict", V4,
         Type::Boolean, "true",
-        "reads Traefik's labels [strictly](../traefik.md#clusters-that-are-not-strict)");
+        "reads Traefik's labels [strictly](../traefik.md#strict-mode)");
     TRUSTED_PROXIES = cluster_setting!("drover.trusted_proxies", "--trusted-proxies", V4,
         Type::Text("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"), "10.0.0.0/24",
         "the [load balancers](../load-balancers.md) that may name the client of a request");
