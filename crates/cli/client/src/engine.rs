@@ -36,6 +36,8 @@ pub struct EngineClient {
     version: Option<ApiVersion>,
 }
 
+thread_safe::declare!(EngineClient { host, version });
+
 /// The path and the query of a request, and further headers.
 pub struct Route {
     path: String,

@@ -36,6 +36,8 @@ pub struct Tls {
     own_address: Option<Arc<(String, String)>>,
 }
 
+thread_safe::declare!(Tls { state, server, client, latency, own_address });
+
 impl Tls {
     pub fn new(identity: NodeIdentity) -> Self {
         let state = Arc::new(TlsState {

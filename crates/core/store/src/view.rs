@@ -34,6 +34,22 @@ pub struct View {
     pub(crate) indexes: Indexes,
 }
 
+thread_safe::declare!(View {
+    index,
+    clusters,
+    nodes,
+    services,
+    specs,
+    tasks,
+    networks,
+    secrets,
+    manifest_references,
+    certificates,
+    volume_bindings,
+    revisions,
+    indexes
+});
+
 impl View {
     /// Returns the index of the last log entry that was applied.
     pub fn index(&self) -> u64 {

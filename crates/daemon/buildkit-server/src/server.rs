@@ -63,6 +63,19 @@ pub struct Server {
     pub(crate) cancellations: Rendezvous<CancellationToken>,
 }
 
+thread_safe::declare!(Server {
+    builder,
+    images,
+    host,
+    contexts,
+    sessions,
+    jobs,
+    results,
+    statuses,
+    uploads,
+    cancellations
+});
+
 impl Server {
     /// Creates a server that keeps copies of contexts in a directory. Those of an earlier process are removed.
     pub fn new(

@@ -60,6 +60,28 @@ pub struct Daemon {
     pub overlays: task_runtime::Overlays,
 }
 
+thread_safe::declare!(Daemon {
+    id,
+    host,
+    data_root,
+    warnings,
+    missing_addresses,
+    network_settings,
+    images,
+    buildkit,
+    engine,
+    image_gc,
+    disk,
+    registry,
+    updater,
+    importer,
+    audit_log,
+    node_metrics,
+    reporter,
+    member,
+    overlays
+});
+
 impl Daemon {
     fn dispatcher(&self) -> Result<dispatcher::Dispatcher, ApiError> {
         let not_a_manager = || ApiError::new(Status::Unavailable, "this node is no longer a manager");

@@ -71,6 +71,8 @@ pub struct Member {
     is_address_missing: AtomicBool,
 }
 
+thread_safe::declare!(Member { host, resources, state_dir, active, status, is_address_missing });
+
 /// A running node of a cluster.
 struct ActiveNode {
     node: NodeId,

@@ -41,6 +41,8 @@ pub struct ImageStore {
     pub(crate) inner: Arc<Inner>,
 }
 
+thread_safe::declare!(ImageStore { inner });
+
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) config: Config,

@@ -39,6 +39,18 @@ pub struct Registry {
     pub(crate) audit: Option<Arc<dyn Audit>>,
 }
 
+thread_safe::declare!(Registry {
+    blobs,
+    tags,
+    peers,
+    blob_deletion,
+    collection,
+    links,
+    limits,
+    upload_admission,
+    audit
+});
+
 /// A blob or manifest, on this node or another.
 pub(crate) enum Content {
     Local { file: File, size_bytes: u64 },

@@ -51,6 +51,8 @@ pub struct Proposer {
     entry_bytes_max: usize,
 }
 
+thread_safe::declare!(Proposer { raft, wall_clock, log_clock, entry_bytes_max });
+
 impl Proposer {
     /// Creates a proposer on top of this manager's consensus.
     pub fn new(raft: Raft<View>, clock: fn() -> Timestamp, entry_bytes_max: usize) -> Self {

@@ -24,6 +24,8 @@ pub struct Control {
     pub(crate) route_lock: Arc<Mutex<()>>,
 }
 
+thread_safe::declare!(Control { proposer, clock, registry_auth, is_dry_run, route_lock });
+
 impl Control {
     /// Creates the operations with this manager's proposer.
     pub fn new(proposer: Proposer, clock: fn() -> Timestamp) -> Self {

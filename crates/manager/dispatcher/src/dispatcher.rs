@@ -81,6 +81,22 @@ pub struct Dispatcher {
     connections: StreamBroker<pb::ConnectionData>,
 }
 
+thread_safe::declare!(Dispatcher {
+    proposer,
+    tls,
+    clock,
+    managers,
+    fan_out,
+    isolation,
+    reports,
+    heartbeats,
+    report_digests,
+    silent_nodes,
+    applied_indexes,
+    logs,
+    connections
+});
+
 impl Dispatcher {
     /// Creates a dispatcher, and the background loops that must run beside its service.
     pub fn new(

@@ -50,6 +50,8 @@ pub struct Network {
     controller: Arc<NetworkController>,
 }
 
+thread_safe::declare!(Network { controller });
+
 impl Network {
     /// The interval of checks by [`Network::reconcile_forever`].
     pub const RECONCILE_INTERVAL: Duration = Duration::from_millis(2500);

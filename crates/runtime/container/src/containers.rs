@@ -63,6 +63,8 @@ pub struct Containers {
     pub(crate) shared: Arc<Shared>,
 }
 
+thread_safe::declare!(Containers { shared });
+
 pub(crate) struct Shared {
     pub config: Config,
     pub options: RuntimeOptions,

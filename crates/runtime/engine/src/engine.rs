@@ -50,6 +50,8 @@ pub struct Engine {
     pub(crate) inner: Arc<Inner>,
 }
 
+thread_safe::declare!(Engine { inner });
+
 pub(crate) struct Inner {
     config: Config,
     pub dependencies: Dependencies,

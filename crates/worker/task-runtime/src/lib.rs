@@ -72,6 +72,8 @@ pub struct Runtime {
     pub evidence: TaskEvidence,
 }
 
+thread_safe::declare!(Runtime { node, host, images, image_gc, disk, engine, networks, reporter, evidence });
+
 #[async_trait]
 impl agent::Runtime for Runtime {
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {

@@ -34,6 +34,8 @@ pub struct Overlays {
     requested: Arc<Mutex<BTreeMap<AttachmentId, AttachmentKey>>>,
 }
 
+thread_safe::declare!(Overlays { network, access, requested });
+
 /// The access to a cluster.
 #[derive(Clone)]
 pub enum ClusterAccess {

@@ -42,6 +42,8 @@ pub struct App {
     pub principal: Option<Principal>,
 }
 
+thread_safe::declare!(App { engine, backend, nodes, access, principal });
+
 /// The result of a route.
 pub type RouteResult = Result<Response, ApiError>;
 

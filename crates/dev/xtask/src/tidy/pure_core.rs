@@ -30,6 +30,7 @@ const LIBRARIES: &[&str] = &[
     "croner",
     "jiff",
     "mutant",
+    "thread-safe",
 ];
 /// Words that their code may not contain.
 const WORDS: &[&str] = &[

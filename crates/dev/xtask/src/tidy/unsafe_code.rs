@@ -9,14 +9,15 @@ use super::{Rule, Violation};
 pub const RULE: Rule = Rule {
     name: "unsafe code",
     description: "`unsafe` is allowed in `cgroup`, `shim`, `container` and `network`, for system calls without \
-           a safe wrapper, in the file of `image` that starts writeback, in the file of `daemon` that trims the heap, \
+           a safe wrapper, in `thread-safe`, \
+           in the file of `image` that starts writeback, in the file of `daemon` that trims the heap, \
            in the file of `userspace-wireguard` that opens the TUN link, \
            in the file of `lab` that runs code between fork and exec, and in the file of `simulation` that replaces functions of \
            the C library",
     check,
 };
 
-const ALLOWED_CRATES: &[&str] = &["cgroup", "shim", "container", "network"];
+const ALLOWED_CRATES: &[&str] = &["cgroup", "shim", "container", "network", "thread-safe"];
 const ALLOWED_FILES: &[&str] = &[
     "crates/daemon/daemon/src/resident_memory.rs",
     "crates/daemon/lab/src/process.rs",
