@@ -157,9 +157,14 @@ fn start_rate_limited_server(lab: &Lab) -> (BackgroundProcess, String) {
     let directory = serde_json::json!({"newNonce": format!("{url}/dir"), "newAccount": url, "newOrder": url});
     let problem =
         serde_json::json!({"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many accounts"});
+    // nginx is not installed, so that its default directories are missing.
+    let temporary_paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        .map(|kind| format!("{kind}_temp_path /run/nginx-{kind};"))
+        .concat();
     let config = format!(
         "daemon off; master_process off; pid /run/nginx.pid; error_log stderr; events {{}}
-         http {{ access_log off; server {{ listen 14001 ssl; ssl_certificate {certificate}; ssl_certificate_key {key};
+         http {{ access_log off; {temporary_paths}
+           server {{ listen 14001 ssl; ssl_certificate {certificate}; ssl_certificate_key {key};
            location /dir {{ add_header Replay-Nonce nonce; return 200 '{directory}'; }}
            location / {{ add_header Retry-After 7200 always; return 429 '{problem}'; }} }} }}"
     );
