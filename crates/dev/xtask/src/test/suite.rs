@@ -5,7 +5,13 @@ const CLIENTS: &str = "tests/clients::";
 /// The start of the names of the jobs that need the previous release.
 const PREVIOUS_RELEASE: &str = "tests/previous_release::";
 /// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
-const LONG: &[&str] = &["tests/postgres_faults::"];
+const LONG: &[&str] = &[
+    "tests/backup::thousand_services",
+    "tests/build_cache_property::",
+    "tests/daemon_crashes::two_hundred_containers",
+    "tests/postgres_faults::",
+    "tests/release_series::",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suite {
