@@ -3,7 +3,7 @@
 //! Every node supports the active format: older ones are neither admitted nor given a session. A feature of format N
 //! therefore needs no other check than `view.format() >= N`.
 
-use model::{Cluster, FormatVersion, Node, Timestamp};
+use model::{Cluster, FormatVersion, Node, NodeState, Timestamp};
 
 use crate::View;
 
@@ -15,16 +15,17 @@ pub struct FormatStatus<'a> {
     pub is_held: bool,
     /// Set if an upgrade is in progress. It may be one that goes back, and has checked its file against this format.
     pub awaits_upgrade: bool,
-    /// The nodes that have not reported the current version. Those that are down count, since they could not return.
-    pub older_nodes: Vec<&'a Node>,
+    /// The nodes that have not reported the current version, or are down. These may have failed with the new binary, and
+    /// could not return with the former one.
+    pub awaited_nodes: Vec<&'a Node>,
 }
 
 impl FormatStatus<'_> {
     /// Returns the format that is to become active.
     pub fn next(&self) -> Option<FormatVersion> {
-        let Self { active, is_held, awaits_upgrade, older_nodes } = self;
+        let Self { active, is_held, awaits_upgrade, awaited_nodes } = self;
         let is_due =
-            *active < FormatVersion::CURRENT && !is_held && !awaits_upgrade && older_nodes.is_empty();
+            *active < FormatVersion::CURRENT && !is_held && !awaits_upgrade && awaited_nodes.is_empty();
         is_due.then_some(FormatVersion::CURRENT)
     }
 }
@@ -39,12 +40,19 @@ impl View {
     pub fn format_status(&self, now: Timestamp) -> Option<FormatStatus<'_>> {
         let cluster = self.cluster()?;
         let can_rise = cluster.format < FormatVersion::CURRENT;
-        let is_older = |node: &&Node| node.format_version() < Some(FormatVersion::CURRENT);
+        let is_awaited = |node: &&Node| {
+            node.format_version() < Some(FormatVersion::CURRENT) || node.status.state == NodeState::Down
+        };
         Some(FormatStatus {
             active: cluster.format,
             is_held: cluster.spec.labels.extensions().holds_format,
             awaits_upgrade: can_rise && cluster.upgrade_lock.as_ref().is_some_and(|lock| lock.is_valid(now)),
-            older_nodes: self.nodes().take_while(|_| can_rise).map(|node| &**node).filter(is_older).collect(),
+            awaited_nodes: self
+                .nodes()
+                .take_while(|_| can_rise)
+                .map(|node| &**node)
+                .filter(is_awaited)
+                .collect(),
         })
     }
 }

@@ -62,7 +62,7 @@ mod tests {
     fn format_rises_once_every_node_has_reported_it() {
         for (other, is_due) in [
             ("format=5", true),
-            ("format=5 down", true),
+            ("format=5 down", false),
             ("format=6", true),
             ("format=4", false),
             ("format=4 manager", false),
@@ -73,7 +73,7 @@ mod tests {
             let view = view(&format!("node a manager format=5 | node b {other}"), |_| {});
 
             assert_eq!(next(&view, NOW), is_due.then_some(FormatVersion::CURRENT), "{other}");
-            assert_eq!(view.format_status(NOW).unwrap().older_nodes.is_empty(), is_due, "{other}");
+            assert_eq!(view.format_status(NOW).unwrap().awaited_nodes.is_empty(), is_due, "{other}");
         }
     }
 

@@ -57,7 +57,7 @@ pub(super) fn encryption(view: &store::View) -> Option<json::DataPathEncryption>
 /// Returns the active format, and what keeps it from rising.
 pub(super) fn format_status(view: &store::View, now: model::Timestamp) -> Option<json::FormatStatus> {
     const NODES_MAX: usize = 10;
-    let store::FormatStatus { active, is_held, awaits_upgrade, older_nodes } = view.format_status(now)?;
+    let store::FormatStatus { active, is_held, awaits_upgrade, awaited_nodes } = view.format_status(now)?;
     let describe = |node: &&model::Node| {
         let down = if node.status.state == model::NodeState::Down { ", down" } else { "" };
         match node.format_version() {
@@ -65,10 +65,10 @@ pub(super) fn format_status(view: &store::View, now: model::Timestamp) -> Option
             None => format!("{} (has not reported its version{down})", node.name()),
         }
     };
-    let mut waiting_for: Vec<String> = older_nodes.iter().take(NODES_MAX).map(describe).collect();
+    let mut waiting_for: Vec<String> = awaited_nodes.iter().take(NODES_MAX).map(describe).collect();
     waiting_for.sort();
-    if older_nodes.len() > NODES_MAX {
-        waiting_for.push(format!("{} more", older_nodes.len() - NODES_MAX));
+    if awaited_nodes.len() > NODES_MAX {
+        waiting_for.push(format!("{} more", awaited_nodes.len() - NODES_MAX));
     }
     waiting_for.extend(awaits_upgrade.then(|| "the end of `drover upgrade`".to_owned()));
     Some(json::FormatStatus {
