@@ -70,7 +70,7 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
 fn leave_exposed_port_closed(lab: &Lab) {
     lab.drover("m1", "commit --change 'EXPOSE 80' client localhost:5000/exposed").success();
     let flags = "--no-resolve-image --init --network back --update-order start-first -e PORT=80";
-    let program = "localhost:5000/exposed sh -c 'exec httpd -f -h /etc -p $PORT'";
+    let program = "localhost:5000/exposed sh -c 'sleep 1; exec httpd -f -h /etc -p $PORT'";
     let service = Service::create(lab, "m1", "exposed", &format!("{flags} {program}"));
     service.wait_until_running(1);
     eventually(20, "the first version answers", || {

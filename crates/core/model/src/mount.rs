@@ -114,16 +114,10 @@ impl Mount {
         self.named_volume().is_some_and(|volume| volume.driver.as_ref().is_none_or(is_plain))
     }
 
-    /// Returns `true` if a task can write to files that the next task of its slot mounts too.
-    pub fn is_writable_and_persistent(&self) -> bool {
-        let is_persistent = matches!(self.kind, MountKind::Bind(_)) || self.named_volume().is_some();
-        let is_per_task = [".Task.ID", ".Task.Name"].iter().any(|field| self.source.contains(field));
-        is_persistent && !is_per_task && !self.read_only
-    }
-
-    /// Returns `true` for a volume that is [writable and persistent](Self::is_writable_and_persistent).
+    /// Returns `true` for a writable volume that the next task of a slot mounts too.
     pub fn is_persistent_writable_volume(&self) -> bool {
-        self.named_volume().is_some() && self.is_writable_and_persistent()
+        let is_per_task = [".Task.ID", ".Task.Name"].iter().any(|field| self.source.contains(field));
+        self.named_volume().is_some() && !is_per_task && !self.read_only
     }
 
     fn invalid_reason(&self) -> Option<String> {

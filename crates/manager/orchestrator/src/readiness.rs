@@ -9,7 +9,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ExpectedPorts, Listeners, PortSet, Service, ServiceId, Task, TaskState, Timestamp};
+use model::{
+    ExpectedPorts, Listeners, Mount, PortSet, Service, ServiceId, Task, TaskState, Timestamp, UpdateOrder,
+};
 use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::scope::Scope;
@@ -96,7 +98,10 @@ fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> 
     let delay = if is_held(service, served) && closed.intersects(targets) {
         open.intersects(targets).then_some(SETTLE_TIME)?
     } else if missing.is_empty() {
-        Duration::ZERO
+        // No replica serves once the old task has released its volume, and yet the update has to judge the new one.
+        let is_needed =
+            releases_volume_early(service) && replaces_listener(view, task, &closed.intersection(targets));
+        (!is_needed).then_some(Duration::ZERO)?
     } else {
         let is_needed = replaces_listener(view, task, &missing.intersection(targets));
         (!open.is_empty() && !is_needed).then_some(FURTHER_PORTS_TIMEOUT)?
@@ -111,6 +116,12 @@ fn replaces_listener(view: &View, task: &Task, ports: &PortSet) -> bool {
         .filter(|old| old.spec_version != task.spec_version && (task.slot != 0 || old.node == task.node))
         .filter_map(|old| old.status.listeners.as_ref())
         .any(|listeners| listeners.open.intersects(ports))
+}
+
+/// Returns `true` if updates of the service can stop an old task while the new one waits for its ports.
+fn releases_volume_early(service: &Service) -> bool {
+    service.spec.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst)
+        && service.spec.task.container.mounts.iter().any(Mount::is_persistent_writable_volume)
 }
 
 /// Returns `true` if proxies hold the traffic of the service until a replica is ready.

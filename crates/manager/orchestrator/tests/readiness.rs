@@ -173,13 +173,12 @@ fn exposed_port_that_only_one_replica_of_the_new_version_opens_fails_no_update()
 }
 
 #[test]
-fn start_first_does_not_wait_for_a_task_that_may_wait_for_the_files_of_the_old_one() {
+fn start_first_does_not_wait_for_a_task_that_may_wait_for_the_volume_of_the_old_one() {
     const BOTH: &str = "1v1 1v2?";
     for (old, new, node, once_it_runs, after_monitoring) in [
-        ("volume=data", "volume=data", "a", "1v2", "1v2"),
-        ("volume=d{{.Task.Slot}}", "volume=d{{.Task.Slot}}", "a", "1v2", "1v2"),
-        ("bind=/srv", "bind=/srv", "a", BOTH, "1v2"),
-        ("bind=/srv", "bind=/srv", "b", BOTH, BOTH),
+        ("volume=data", "volume=data", "a", "1v2?", "1v2?"),
+        ("volume=d{{.Task.Slot}}", "volume=d{{.Task.Slot}}", "a", "1v2?", "1v2?"),
+        ("bind=/srv", "bind=/srv", "a", BOTH, BOTH),
         ("volume=data", "volume=data", "b", BOTH, BOTH),
         ("volume=data", "volume=other", "a", BOTH, BOTH),
         ("volume-ro=data", "volume-ro=data", "a", BOTH, BOTH),
@@ -194,6 +193,42 @@ fn start_first_does_not_wait_for_a_task_that_may_wait_for_the_files_of_the_old_o
                 ("pass 5s", after_monitoring),
             ],
         );
+    }
+}
+
+#[test]
+fn version_that_gets_the_volume_and_never_listens_fails_the_update() {
+    for (last_event, expected, outcome) in
+        [("web.1 +80, pass 5s", "1v2", "update completed"), ("pass 1s", "1v2?", "does not listen on port 80")]
+    {
+        let message = runs(
+            "node a | web volume=data : 1→a running",
+            &[
+                ("web.1 +80, service web v2 publish=80:80 order=start-first volume=data", "1v1 1v2."),
+                ("web.1 @a running -80, pass 299s", "1v2?"),
+                (last_event, expected),
+            ],
+        );
+
+        assert!(message.contains(outcome), "{message}");
+    }
+}
+
+#[test]
+fn exit_with_0_after_the_monitoring_period_is_a_failure_only_for_a_target_port() {
+    for (port, end, is_paused) in
+        [("", "complete", false), ("", "failed", true), (" publish=80:80", "complete", true)]
+    {
+        let message = runs(
+            ONE,
+            &[
+                (&format!("web.1 +80, service web v2 order=start-first{port}"), "1v1 1v2."),
+                ("web.1 @a running -80, pass 120s", "1v1 1v2?"),
+                (&format!("web.1 {end}"), "1v1 1v2."),
+            ],
+        );
+
+        assert_eq!(message.contains("paused"), is_paused, "{end}{port}: {message}");
     }
 }
 

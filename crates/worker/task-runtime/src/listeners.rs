@@ -29,7 +29,7 @@ pub(crate) async fn observe(engine: &Engine, assignment: &TaskAssignment) -> Opt
     Some(listeners)
 }
 
-/// Waits until a known port is opened. Returns `None` after an error, so that the task gets traffic.
+/// Waits until a known port is opened, or the first one. Returns `None` after an error, so that the task gets traffic.
 pub(crate) async fn wait_for_change(
     engine: &Engine,
     assignment: &TaskAssignment,
@@ -72,7 +72,7 @@ async fn read(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners>
     (listeners != Listeners::default()).then_some(listeners)
 }
 
-/// Waits until one of the closed ports listens; forever if none is closed.
+/// Waits until one of the closed ports listens, or the first port of any number; forever if none is closed.
 async fn wait_for_port(engine: &Engine, id: &ContainerId, last: &Listeners) -> Option<Listeners> {
     static TURN: Mutex<()> = Mutex::const_new(());
     if last.closed.is_empty() {
@@ -83,7 +83,8 @@ async fn wait_for_port(engine: &Engine, id: &ContainerId, last: &Listeners) -> O
     loop {
         let turn = TURN.lock().await;
         let listening = sockets.listening_ports().inspect_err(|error| warn(id, error)).ok()?;
-        if last.closed.iter().any(|port| listening.contains(&port)) {
+        let is_first = last.open.is_empty() && !listening.is_empty();
+        if is_first || last.closed.iter().any(|port| listening.contains(&port)) {
             return Some(updated(last, &listening));
         }
         sleep(POLL_SPACING).await;

@@ -62,8 +62,15 @@ fn failed<'a>(service_plan: &'a ServicePlan<'_, '_>, monitor: Duration) -> Vec<&
         env.is_stale(task, progress::running_since(task).plus(monitor))
             && env.now.duration_since(task.meta.updated_at) <= LATE_REPORT_AGE_MAX
     };
+    // A program that exits with 0 may never have used a port that is only exposed.
+    let has_ended_before_listening = |task: &Task| {
+        let awaited = task.awaited_ports();
+        let lacks_target =
+            task.expected_ports.as_ref().is_some_and(|ports| awaited.intersects(&ports.targets));
+        lacks_target || (!awaited.is_empty() && task.status.state != TaskState::Complete)
+    };
     let is_early = |task: &&Arc<Task>| {
-        !task.awaited_ports().is_empty()
+        has_ended_before_listening(task)
             || task.running_since.is_none_or(|start| task.status.at.duration_since(start) <= monitor)
             || is_reported_late(task)
     };

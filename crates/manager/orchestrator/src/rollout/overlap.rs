@@ -1,9 +1,9 @@
 //! The time for which an old task keeps running beside its replacement.
 //!
 //! With the start-first order, it stays until the new task runs, listens, and has passed the monitoring period. But a
-//! program that locks its files listens only after its predecessor has stopped, so shared files shorten the overlap.
+//! program that locks its files listens only after its predecessor has stopped, so a shared volume ends the overlap.
 
-use model::{Mount, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder};
+use model::{Task, TaskState, Timestamp, UpdateConfig, UpdateOrder};
 use store::{Env, View};
 
 use super::progress;
@@ -42,12 +42,10 @@ pub(super) fn remaining(
     if new.status.state != TaskState::Running {
         return Overlap::Open;
     }
-    let shared = shared_mounts(service_plan.view(), replacement);
-    // A bind mount keeps the monitoring period, since it is often a socket or a configuration file.
-    if shared.iter().any(|mount| mount.named_volume().is_some()) {
+    if shares_writable_volume(service_plan.view(), replacement) {
         return Overlap::Over;
     }
-    if let Some(deadline) = progress::listen_deadline(slot, new, now).filter(|_| shared.is_empty()) {
+    if let Some(deadline) = progress::listen_deadline(slot, new, now) {
         return if deadline > now { Overlap::Until(deadline) } else { Overlap::Open };
     }
     let mut trusted_at = progress::running_since(new).plus(progress::monitor(config));
@@ -60,16 +58,15 @@ pub(super) fn remaining(
     if is_standby && trusted_at > now { Overlap::Until(trusted_at) } else { Overlap::Over }
 }
 
-/// Returns the mounts of the old task to whose files both tasks can write.
-fn shared_mounts<'a>(view: &'a View, Replacement { old, new }: Replacement<'_>) -> Vec<&'a Mount> {
+/// Returns `true` if both tasks can write to one volume. A bind mount does not count, since it is often a socket or a
+/// configuration file.
+fn shares_writable_volume(view: &View, Replacement { old, new }: Replacement<'_>) -> bool {
     let writable = |task: &Task| {
         let template = view.template(task.template_id());
         let mounts = template.into_iter().flat_map(|template| &template.task.container.mounts);
-        mounts.filter(|mount| mount.is_writable_and_persistent())
+        mounts.filter(|mount| mount.is_persistent_writable_volume())
     };
-    let is_remote = |mount: &Mount| mount.named_volume().is_some() && !mount.is_local_volume();
     writable(old)
-        .filter(|mount| old.node == new.node || is_remote(mount))
-        .filter(|mount| writable(new).any(|other| other.source == mount.source))
-        .collect()
+        .filter(|mount| old.node == new.node || !mount.is_local_volume())
+        .any(|mount| writable(new).any(|other| other.source == mount.source))
 }
