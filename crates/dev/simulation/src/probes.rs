@@ -107,6 +107,13 @@ fn heartbeat_response(from: u64, to: u64) -> Vec<u8> {
 async fn report_foreign_statuses(control: Control, tls: Tls) {
     let node: NodeId = tls.identity().node_id().parse().expect("a certificate names a node");
     let (sender, messages) = mpsc::channel(1);
+    // A manager accepts a session only after its hello. This one repeats what the node has reported.
+    let Some(stored) = control.view().node(node).cloned() else { return };
+    let hello = pb::Hello {
+        description: stored.description.as_deref().map(Into::into),
+        address: stored.status.address.map(|address| address.to_string()).unwrap_or_default(),
+    };
+    let _closed = sender.send(pb::AgentMessage { kind: Some(pb::agent_message::Kind::Hello(hello)) }).await;
     let mut client = DispatcherClient::new(identity::channel(&own_address(), &tls));
     let Ok(_session) = client.session(ReceiverStream::new(messages)).await else { return };
     for sequence in 0..100 {
