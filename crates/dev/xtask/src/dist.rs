@@ -37,8 +37,8 @@ impl Profile {
 }
 
 /// The unoptimized binary. With any test among the targets, dependencies have the features of `make test`, and are
-/// not compiled again; this one is small.
-pub const QUICK_TARGETS: &[&str] = &["--workspace", "--bin", "drover", "--test", "dockerfiles"];
+/// not compiled again; this one is small, and needs no further library.
+pub const QUICK_TARGETS: &[&str] = &["--workspace", "--bin", "drover", "--test", "records"];
 
 /// Flags of the build.
 #[derive(Debug, Default, clap::Args)]
