@@ -1,5 +1,6 @@
 //! Admission of nodes: gives the certificate authority access to the cluster state.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -7,6 +8,7 @@ use consensus::{Member, Proposer};
 use identity::{Authority, CaSource, JoinToken, NewNode, RootCa, Tokens};
 use model::{Availability, Cluster, FormatVersion, Node, NodeId, NodeState, Role, Timestamp, Version};
 use store::{Change, Object, View};
+use tokio::sync::Semaphore;
 use tonic::Status;
 
 use crate::{Error, ErrorKind, cluster::admitted_node, node::removal};
@@ -18,12 +20,14 @@ const JOIN_DURATION_MAX: Duration = Duration::from_secs(10 * 60);
 #[derive(Clone)]
 pub struct Admission {
     proposer: Proposer,
+    /// Admits nodes of an older format one at a time, since their writes of the cluster conflict with each other.
+    older_joins: Arc<Semaphore>,
 }
 
 impl Admission {
     /// Creates the admission with this manager's proposer.
     pub fn new(proposer: Proposer) -> Self {
-        Self { proposer }
+        Self { proposer, older_joins: Arc::new(Semaphore::new(1)) }
     }
 }
 
@@ -44,6 +48,8 @@ impl CaSource for Admission {
             other => return Err(Status::invalid_argument(format!("invalid availability: {other:?}"))),
         };
         let node = admitted_node(id, model_role(role), availability);
+        let is_older = format_version < FormatVersion::CURRENT;
+        let _permit = if is_older { self.older_joins.acquire().await.ok() } else { None };
         let admitted = self.proposer.update(|view| {
             if view.node(id).is_some() {
                 return Ok::<_, Error>(Vec::new());
@@ -57,7 +63,7 @@ impl CaSource for Admission {
             }
             let node = Node { spec_based_on: Version(view.index()), ..node.clone() };
             // An older node also writes the cluster, unchanged. It then conflicts with a concurrent rise of the format.
-            let cluster = view.cluster().filter(|_| format_version < FormatVersion::CURRENT).cloned();
+            let cluster = view.cluster().filter(|_| is_older).cloned();
             Ok(cluster.map(Object::Cluster).into_iter().chain([node.into()]).map(Change::Put).collect())
         });
         admitted.await.map(|_| ()).map_err(to_status)

@@ -60,6 +60,22 @@ async fn cluster_that_starts_with_a_hold_accepts_the_previous_release() {
 }
 
 #[tokio::test]
+async fn many_nodes_of_the_previous_release_join_at_once() {
+    let cluster = held_cluster().await;
+    let admission = Admission::new(cluster.control.proposer().clone());
+    let join = |id| {
+        let (admission, node) =
+            (admission.clone(), newcomer(NodeId::from_bits(id), identity::Role::Worker, ""));
+        async move { admission.admit(NewNode { format_version: FormatVersion::V4, ..node }).await }
+    };
+
+    let results = tokio::task::JoinSet::from_iter((100..200).map(join)).join_all().await;
+
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
+    assert_eq!(cluster.view().node_count(), 101);
+}
+
+#[tokio::test]
 async fn rise_that_was_decided_before_the_join_of_an_older_node_conflicts() {
     let cluster = held_cluster().await;
     let raised =
