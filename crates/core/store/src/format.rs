@@ -3,7 +3,7 @@
 //! Every node supports the active format: older ones are neither admitted nor given a session. A feature of format N
 //! therefore needs no other check than `view.format() >= N`.
 
-use model::{Cluster, FormatVersion, Node, NodeState, Timestamp};
+use model::{Cluster, FormatVersion, Node, NodeId, NodeState, Timestamp};
 
 use crate::View;
 
@@ -15,8 +15,8 @@ pub struct FormatStatus<'a> {
     pub is_held: bool,
     /// Set if an upgrade is in progress. It may be one that goes back, and has checked its file against this format.
     pub awaits_upgrade: bool,
-    /// The nodes that have not reported the current version, or are down. These may have failed with the new binary, and
-    /// could not return with the former one.
+    /// The nodes that have not reported the current version, are down, or are unreachable as managers. These may have
+    /// failed with the new binary, and could not return with the former one.
     pub awaited_nodes: Vec<&'a Node>,
 }
 
@@ -37,11 +37,13 @@ impl View {
     }
 
     /// Returns the status of the active format, if the cluster exists.
-    pub fn format_status(&self, now: Timestamp) -> Option<FormatStatus<'_>> {
+    pub fn format_status(&self, now: Timestamp, unreachable_managers: &[NodeId]) -> Option<FormatStatus<'_>> {
         let cluster = self.cluster()?;
         let can_rise = cluster.format < FormatVersion::CURRENT;
         let is_awaited = |node: &&Node| {
-            node.format_version() < Some(FormatVersion::CURRENT) || node.status.state == NodeState::Down
+            node.format_version() < Some(FormatVersion::CURRENT)
+                || node.status.state == NodeState::Down
+                || unreachable_managers.contains(&node.id)
         };
         Some(FormatStatus {
             active: cluster.format,

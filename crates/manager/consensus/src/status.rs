@@ -60,6 +60,12 @@ impl Status {
         self.role == Role::Leader
     }
 
+    /// Returns the nodes of the members that are not reachable.
+    pub fn unreachable_nodes(&self) -> Vec<model::NodeId> {
+        let unreachable = self.members.iter().filter(|member| !member.is_reachable);
+        unreachable.filter_map(|member| member.node_id.parse().ok()).collect()
+    }
+
     /// Clears the leader, and the role of a leader or candidate.
     pub(crate) fn step_down(&mut self) {
         self.leader = None;

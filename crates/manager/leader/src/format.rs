@@ -30,7 +30,8 @@ pub async fn raise_format(proposer: Proposer) {
 }
 
 async fn raise_if_due(proposer: &Proposer, view: &View) -> Result<(), UpdateError> {
-    let next = view.format_status(proposer.now()).and_then(|status| status.next());
+    let unreachable = proposer.status().unreachable_nodes();
+    let next = view.format_status(proposer.now(), &unreachable).and_then(|status| status.next());
     let Some((format, cluster)) = next.zip(view.cluster()) else { return Ok(()) };
     proposer.propose(vec![Change::Put(Cluster { format, ..(**cluster).clone() }.into())]).await?;
     tracing::info!(%format, "raised the active format");
@@ -55,7 +56,7 @@ mod tests {
     }
 
     fn next(view: &View, now: Timestamp) -> Option<FormatVersion> {
-        view.format_status(now).unwrap().next()
+        view.format_status(now, &[]).unwrap().next()
     }
 
     #[test]
@@ -73,8 +74,17 @@ mod tests {
             let view = view(&format!("node a manager format=5 | node b {other}"), |_| {});
 
             assert_eq!(next(&view, NOW), is_due.then_some(FormatVersion::CURRENT), "{other}");
-            assert_eq!(view.format_status(NOW).unwrap().awaited_nodes.is_empty(), is_due, "{other}");
+            assert_eq!(view.format_status(NOW, &[]).unwrap().awaited_nodes.is_empty(), is_due, "{other}");
         }
+    }
+
+    #[test]
+    fn format_waits_for_a_manager_of_which_only_the_worker_has_started() {
+        let view = view("node a manager format=5 | node b manager format=5", |_| {});
+
+        let status = view.format_status(NOW, &[testkit::notation::node("b").id]).unwrap();
+
+        assert_eq!((status.next(), status.awaited_nodes.len()), (None, 1));
     }
 
     #[test]

@@ -26,7 +26,7 @@ async fn inspect(app: App) -> RouteResult {
     let view = control.linearizable_view().await?;
     let cluster =
         view.cluster().ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))?;
-    let format = format_status(&view, control.proposer().now());
+    let format = format_status(&view, &control);
     Ok(respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster), encryption(&view), format)))
 }
 
@@ -55,14 +55,22 @@ pub(super) fn encryption(view: &store::View) -> Option<json::DataPathEncryption>
 }
 
 /// Returns the active format, and what keeps it from rising.
-pub(super) fn format_status(view: &store::View, now: model::Timestamp) -> Option<json::FormatStatus> {
+pub(super) fn format_status(view: &store::View, control: &control::Control) -> Option<json::FormatStatus> {
     const NODES_MAX: usize = 10;
-    let store::FormatStatus { active, is_held, awaits_upgrade, awaited_nodes } = view.format_status(now)?;
+    let unreachable = control.proposer().status().unreachable_nodes();
+    let store::FormatStatus { active, is_held, awaits_upgrade, awaited_nodes } =
+        view.format_status(control.proposer().now(), &unreachable)?;
     let describe = |node: &&model::Node| {
-        let down = if node.status.state == model::NodeState::Down { ", down" } else { "" };
+        let failure = if node.status.state == model::NodeState::Down {
+            ", down"
+        } else if unreachable.contains(&node.id) {
+            ", unreachable as a manager"
+        } else {
+            ""
+        };
         match node.format_version() {
-            Some(version) => format!("{} (format version {version}{down})", node.name()),
-            None => format!("{} (has not reported its version{down})", node.name()),
+            Some(version) => format!("{} (format version {version}{failure})", node.name()),
+            None => format!("{} (has not reported its version{failure})", node.name()),
         }
     };
     let mut waiting_for: Vec<String> = awaited_nodes.iter().take(NODES_MAX).map(describe).collect();

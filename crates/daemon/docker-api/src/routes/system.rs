@@ -122,7 +122,7 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
             .extend(diagnosis::explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
         info.warnings.extend(diagnosis::explanation::disk_pressure_warning(&view));
         info.cluster = view.cluster().map(|cluster| {
-            let format = super::swarm::format_status(&view, control.proposer().now());
+            let format = super::swarm::format_status(&view, control);
             json::ClusterInfo::new(
                 cluster,
                 super::swarm::tls_info(cluster),
