@@ -165,7 +165,8 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
 
     thread::scope(|scope| {
         let lab = &lab;
-        let create = move |name, flags| create_server(lab, name, &format!("-e GATE=/ {common} {flags}"));
+        let create =
+            move |name, flags: &str| create_server(lab, name, &format!("-e GATE=/ {common} {flags}"));
         for (name, flags, url) in &http_paths {
             scope.spawn(move || {
                 let service = create(name, flags);
@@ -180,6 +181,11 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
                 only_replica_waits_for_a_request_and_for_no_idle_connection(lab, name, url);
             });
         }
+        scope.spawn(move || {
+            let service = create("db", "--label drover.drain.idle_timeout=1h");
+            stop_during_response(lab, "db", "http://db", "service scale --detach db=0");
+            service.wait_until("it has stopped", <[_]>::is_empty);
+        });
     });
 
     let flags = "-p published=8082,target=8080,app_protocol=http --route http://pool.test drover/whoami";

@@ -28,6 +28,18 @@ catalogue! {
         example: "30s",
         summary: "how long a stopping task may finish open connections and requests; 10 s by default",
     };
+    DRAIN_IDLE_TIMEOUT = Label {
+        name: "drover.drain.idle_timeout",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V5,
+        change: Change::UpdatesTasks,
+        flag: None,
+        compose_key: None,
+        example: "5s",
+        summary: "the time without data after which a TCP connection does not [delay the stop](../scaling.md#draining) of \
+                  the only replica; 200 ms by default",
+    };
     FENCING_TIMEOUT = Label {
         name: "drover.fencing.timeout",
         object: Object::Service,

@@ -93,7 +93,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
     // A new extension has to be classified here.
     let ServiceExtensions {
         // These concern only the service itself.
-        task: TaskExtensions { drain_timeout: _, fencing_timeout: _ },
+        task: TaskExtensions { drain_timeout: _, drain_idle_timeout: _, fencing_timeout: _ },
         dependencies: _,
         has_volumes_per_node: _,
         autoscale: _,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use netlink::tcp::{self, SocketState, TcpSocket};
 use netlink::{Protocol, Socket};
@@ -12,17 +13,17 @@ use netlink::{Protocol, Socket};
 use crate::Error;
 use crate::namespace::{NamespaceHandle, run_inside};
 
-/// The time after which a connection without data can be idle, in milliseconds.
-const IDLE_MS: u32 = 200;
+/// The time for which the first request of a new connection is awaited.
+const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The state in which a used connection has no request in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DrainedWhen {
     /// It is closed. This is exact, but a pool keeps its connections open.
     Closed,
-    /// Its last request has a response, and no data has followed for a moment. TCP does not tell this from a response
+    /// Its last request has a response, and no data has followed for this time. TCP does not tell this from a response
     /// that pauses.
-    Idle,
+    IdleFor(Duration),
 }
 
 /// The TCP sockets of a container. Keeps the container's network namespace alive.
@@ -93,9 +94,9 @@ fn in_flight(sockets: &[TcpSocket], rule: impl Fn(IpAddr, u16) -> DrainedWhen) -
     let is_busy = |socket: &&TcpSocket| match (socket.state, rule(socket.peer_address, socket.local_port)) {
         (SocketState::Listening, _) => false,
         (SocketState::Connected, DrainedWhen::Closed) => {
-            socket.has_received_data || socket.has_sent_data || !is_idle(socket)
+            socket.has_received_data || socket.has_sent_data || !is_idle(socket, FIRST_REQUEST_TIMEOUT)
         }
-        (SocketState::Connected, DrainedWhen::Idle) => !is_idle(socket),
+        (SocketState::Connected, DrainedWhen::IdleFor(timeout)) => !is_idle(socket, timeout),
         (SocketState::Closing, _) => socket.send_queue_bytes > 1,
     };
     inbound(sockets).filter(is_busy).count()
@@ -103,11 +104,12 @@ fn in_flight(sockets: &[TcpSocket], rule: impl Fn(IpAddr, u16) -> DrainedWhen) -
 
 /// The kernel's timestamps are too coarse to order a response and a request that follows it within a few milliseconds.
 /// Such a request counts as answered once it is read.
-fn is_idle(socket: &TcpSocket) -> bool {
+fn is_idle(socket: &TcpSocket, timeout: Duration) -> bool {
     let is_unanswered =
         socket.has_received_data && (!socket.has_sent_data || socket.last_received_ms < socket.last_sent_ms);
     let has_queued_data = socket.receive_queue_bytes > 0 || socket.send_queue_bytes > 0;
-    !is_unanswered && !has_queued_data && socket.last_sent_ms.min(socket.last_received_ms) >= IDLE_MS
+    let pause = Duration::from_millis(socket.last_sent_ms.min(socket.last_received_ms).into());
+    !is_unanswered && !has_queued_data && pause >= timeout
 }
 
 #[cfg(test)]
@@ -149,9 +151,11 @@ mod tests {
             ("closed with unacknowledged FIN", TcpSocket { send_queue_bytes: 1, ..closed }, [0, 0]),
         ];
 
+        let idle_for = |ms| DrainedWhen::IdleFor(Duration::from_millis(ms));
         for (name, socket, expected) in cases {
             let count = |rule| in_flight(&[listener, socket], |_, _| rule);
-            assert_eq!([DrainedWhen::Closed, DrainedWhen::Idle].map(count), expected, "{name}");
+            assert_eq!([DrainedWhen::Closed, idle_for(200)].map(count), expected, "{name}");
         }
+        assert_eq!([9_000, 9_001].map(|ms| in_flight(&[listener, used], |_, _| idle_for(ms))), [0, 1]);
     }
 }

@@ -4,6 +4,7 @@
 //! the wait is an outage, and the idle connections of a pool would extend it to the whole timeout.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use model::{ForwardingMode, Mount, Protocol, Task, TaskId};
 use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
@@ -18,6 +19,8 @@ pub enum DrainScope {
     Used,
     /// Those that are not idle, and those of HTTP proxies, which close a connection after its last response.
     Active {
+        /// The time without data after which a connection is idle.
+        idle_timeout: Duration,
         /// The service has a route or an HTTP port, which the ingress proxy serves.
         has_http_ingress: bool,
         /// The ports to which proxies balance the requests of other containers.
@@ -42,7 +45,8 @@ impl DrainScope {
             Some(AssignmentItem::Policy(policy)) => policy.traffic.balanced_ports.clone(),
             _ => BTreeSet::new(),
         };
-        Self::Active { has_http_ingress, balanced_ports }
+        let idle_timeout = assignment.spec.service_labels.extensions().drain_idle_timeout;
+        Self::Active { idle_timeout, has_http_ingress, balanced_ports }
     }
 }
 
@@ -158,7 +162,8 @@ mod tests {
         ] {
             let scope = scope(&format!("web : {STOPPING}"), Some(item));
 
-            assert_eq!(scope, DrainScope::Active { has_http_ingress, balanced_ports });
+            let idle_timeout = Duration::from_millis(200);
+            assert_eq!(scope, DrainScope::Active { idle_timeout, has_http_ingress, balanced_ports });
         }
     }
 }

@@ -464,13 +464,15 @@ impl Networks {
 
 /// Returns the state in which the connection of a client to a port of a stopping task is drained.
 fn drained_when(scope: &DrainScope, client: IpAddr, port: u16) -> DrainedWhen {
-    let DrainScope::Active { has_http_ingress, balanced_ports } = scope else { return DrainedWhen::Closed };
+    let DrainScope::Active { idle_timeout, has_http_ingress, balanced_ports } = scope else {
+        return DrainedWhen::Closed;
+    };
     let proxies = Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX);
     let is_ingress_proxy =
         matches!(client, IpAddr::V4(address) if proxies.is_some_and(|net| net.contains(address)));
     match *has_http_ingress && is_ingress_proxy || balanced_ports.contains(&port) {
         true => DrainedWhen::Closed,
-        false => DrainedWhen::Idle,
+        false => DrainedWhen::IdleFor(*idle_timeout),
     }
 }
 

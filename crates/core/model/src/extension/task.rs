@@ -7,6 +7,8 @@ use crate::ServiceLabels;
 
 /// Long enough for most requests, and short enough to wait for.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// Short, because the service takes no new connections during this wait.
+const DRAIN_IDLE_TIMEOUT_DEFAULT: Duration = Duration::from_millis(200);
 
 /// The copy of a service's labels in a task template.
 pub type TemplateLabels = ParsedLabels<TaskExtensions>;
@@ -17,6 +19,8 @@ pub struct TaskExtensions {
     /// The longest time that a stopping task gets to finish its open connections and requests. Zero stops it as soon as
     /// it receives no new ones.
     pub drain_timeout: Duration,
+    /// The time without data after which a connection does not delay the stop of the only replica.
+    pub drain_idle_timeout: Duration,
     /// The time without a manager after which a node stops the task, if it does.
     pub fencing_timeout: Option<Duration>,
 }
@@ -29,6 +33,9 @@ impl Extensions for TaskExtensions {
             drain_timeout: reader
                 .value(&label::DRAIN_TIMEOUT, label::value::duration)
                 .unwrap_or(DRAIN_TIMEOUT_DEFAULT),
+            drain_idle_timeout: reader
+                .value(&label::DRAIN_IDLE_TIMEOUT, label::value::duration)
+                .unwrap_or(DRAIN_IDLE_TIMEOUT_DEFAULT),
             fencing_timeout: reader.parse(&label::FENCING_TIMEOUT, fencing::parse),
         }
     }

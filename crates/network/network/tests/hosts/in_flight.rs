@@ -40,12 +40,13 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     client_stream.write_all(b"ask").unwrap();
     eventually("the request arrives", || in_flight("server") == 1);
     server_stream.read_exact(&mut [0; 3]).unwrap();
+    let idle = DrainedWhen::IdleFor(std::time::Duration::from_millis(200));
     let end_of_pause = std::time::Instant::now() + std::time::Duration::from_millis(300);
     while std::time::Instant::now() < end_of_pause {
-        assert_eq!(count("server", DrainedWhen::Idle), 1, "the request has no response");
+        assert_eq!(count("server", idle), 1, "the request has no response");
     }
     server_stream.write_all(b"first part").unwrap();
-    eventually("an answered connection is idle", || count("server", DrainedWhen::Idle) == 0);
+    eventually("an answered connection is idle", || count("server", idle) == 0);
     assert_eq!(in_flight("server"), 1, "the response may go on");
     assert_eq!(
         connections_by_id.each_ref().map(|(_, sockets)| sockets.established().unwrap().len()),
