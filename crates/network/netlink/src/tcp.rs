@@ -19,6 +19,8 @@ const IPV6_ONLY: u16 = 11;
 /// The offsets of `idiag_src` and `idiag_dst`.
 const LOCAL_ADDRESS_AT: usize = 8;
 const PEER_ADDRESS_AT: usize = 24;
+/// The offset of `idiag_inode`.
+const INODE_AT: usize = 68;
 /// The offsets of `tcpi_last_data_sent` and `tcpi_last_data_recv`, in milliseconds.
 const LAST_DATA_SENT_AT: usize = 44;
 const LAST_DATA_RECEIVED_AT: usize = 52;
@@ -48,6 +50,8 @@ pub enum SocketState {
 /// A TCP socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TcpSocket {
+    /// 0 if no process has the socket.
+    pub inode: u64,
     pub state: SocketState,
     /// IPv4-mapped addresses are given as IPv4.
     pub local_address: IpAddr,
@@ -112,6 +116,7 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
     // The peer's FIN counts as one byte.
     let end = u32::from(payload.get(1) == Some(&CLOSE_WAIT));
     Some(TcpSocket {
+        inode: u32_at(payload, INODE_AT)?.into(),
         state,
         local_address: address_at(payload, LOCAL_ADDRESS_AT)?,
         local_port: u16::from_be(u16_at(payload, 4)?),

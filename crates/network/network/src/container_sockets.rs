@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +11,8 @@ use std::time::Duration;
 use netlink::tcp::{self, SocketState, TcpSocket};
 use netlink::{Protocol, Socket};
 
-use crate::Error;
 use crate::namespace::{NamespaceHandle, run_inside};
+use crate::{Error, quickack};
 
 /// The time for which the first request of a new connection is awaited.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
@@ -31,18 +32,20 @@ pub enum DrainedWhen {
 pub struct ContainerSockets {
     /// `None` if the container has no namespace.
     socket: Option<Arc<Socket>>,
+    namespace_inode: u64,
 }
 
 impl ContainerSockets {
     /// Opens a socket in the namespace at `path`.
     pub(crate) fn open(path: &Path) -> Result<ContainerSockets, Error> {
         let Some(namespace) = NamespaceHandle::open(path)? else {
-            return Ok(ContainerSockets { socket: None });
+            return Ok(ContainerSockets { socket: None, namespace_inode: 0 });
         };
         let socket = run_inside(&namespace, "open a socket in a container", || {
             Socket::open(Protocol::SockDiag).map_err(Error::kernel("open a socket in a container"))
         })?;
-        Ok(ContainerSockets { socket: Some(Arc::new(socket)) })
+        let namespace_inode = namespace.into_file().metadata().map_err(Error::file("examine", path))?.ino();
+        Ok(ContainerSockets { socket: Some(Arc::new(socket)), namespace_inode })
     }
 
     /// Returns the number of connections with a request in flight. `rule` gets the client's address and the local port.
@@ -50,7 +53,14 @@ impl ContainerSockets {
         let Some(socket) = self.socket.clone() else { return Ok(0) };
         let result = tokio::task::spawn_blocking(move || tcp::sockets(&socket)).await;
         let sockets = result.map_err(|_| Error::Thread { action: "list a container's connections" })?;
-        Ok(in_flight(&sockets.map_err(Error::kernel("list a container's connections"))?, rule))
+        let sockets = sockets.map_err(Error::kernel("list a container's connections"))?;
+        let (busy, others): (Vec<&TcpSocket>, Vec<_>) = inbound(&sockets)
+            .partition(|socket| is_busy(socket, rule(socket.peer_address, socket.local_port)));
+        let undecided = others.into_iter().filter(|socket| has_equal_timestamps(socket));
+        let (undecided, namespace) = (undecided.map(|socket| socket.inode).collect(), self.namespace_inode);
+        let unanswered =
+            tokio::task::spawn_blocking(move || quickack::enabled_sockets(namespace, &undecided)).await;
+        Ok(busy.len() + unanswered.map_err(|_| Error::Thread { action: "read a container's sockets" })?.len())
     }
 
     /// Returns the established connections of clients. Blocks while the kernel scans those of the host.
@@ -90,20 +100,25 @@ fn inbound(sockets: &[TcpSocket]) -> impl Iterator<Item = &TcpSocket> {
     })
 }
 
-fn in_flight(sockets: &[TcpSocket], rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> usize {
-    let is_busy = |socket: &&TcpSocket| match (socket.state, rule(socket.peer_address, socket.local_port)) {
+fn is_busy(socket: &TcpSocket, rule: DrainedWhen) -> bool {
+    match (socket.state, rule) {
         (SocketState::Listening, _) => false,
         (SocketState::Connected, DrainedWhen::Closed) => {
             socket.has_received_data || socket.has_sent_data || !is_idle(socket, FIRST_REQUEST_TIMEOUT)
         }
         (SocketState::Connected, DrainedWhen::IdleFor(timeout)) => !is_idle(socket, timeout),
         (SocketState::Closing, _) => socket.send_queue_bytes > 1,
-    };
-    inbound(sockets).filter(is_busy).count()
+    }
 }
 
-/// The kernel's timestamps are too coarse to order a response and a request that follows it within a few milliseconds.
-/// Such a request counts as answered once it is read.
+/// Returns `true` if the last request and the last response fall into one tick of the kernel's clock. That is so after a
+/// fast response, but also for a long query that has followed `BEGIN` at once.
+fn has_equal_timestamps(socket: &TcpSocket) -> bool {
+    socket.state == SocketState::Connected
+        && socket.has_received_data
+        && socket.last_received_ms == socket.last_sent_ms
+}
+
 fn is_idle(socket: &TcpSocket, timeout: Duration) -> bool {
     let is_unanswered =
         socket.has_received_data && (!socket.has_sent_data || socket.last_received_ms < socket.last_sent_ms);
@@ -119,6 +134,7 @@ mod tests {
     #[test]
     fn used_connections_of_clients_count_until_they_are_closed_or_idle() {
         let unused = TcpSocket {
+            inode: 1,
             state: SocketState::Connected,
             local_address: [10, 0, 0, 2].into(),
             local_port: 80,
@@ -153,9 +169,9 @@ mod tests {
 
         let idle_for = |ms| DrainedWhen::IdleFor(Duration::from_millis(ms));
         for (name, socket, expected) in cases {
-            let count = |rule| in_flight(&[listener, socket], |_, _| rule);
+            let count = |rule| inbound(&[listener, socket]).filter(|socket| is_busy(socket, rule)).count();
             assert_eq!([DrainedWhen::Closed, idle_for(200)].map(count), expected, "{name}");
         }
-        assert_eq!([9_000, 9_001].map(|ms| in_flight(&[listener, used], |_, _| idle_for(ms))), [0, 1]);
+        assert_eq!([9_000, 9_001].map(|ms| is_busy(&used, idle_for(ms))), [false, true]);
     }
 }

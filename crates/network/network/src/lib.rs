@@ -41,6 +41,7 @@ mod path_probe;
 mod plan;
 mod pool;
 mod proxy_redirect;
+mod quickack;
 mod reconcile;
 mod record;
 mod report;

@@ -2,6 +2,9 @@
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use network::DrainedWhen;
 
@@ -40,9 +43,9 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     client_stream.write_all(b"ask").unwrap();
     eventually("the request arrives", || in_flight("server") == 1);
     server_stream.read_exact(&mut [0; 3]).unwrap();
-    let idle = DrainedWhen::IdleFor(std::time::Duration::from_millis(200));
-    let end_of_pause = std::time::Instant::now() + std::time::Duration::from_millis(300);
-    while std::time::Instant::now() < end_of_pause {
+    let idle = DrainedWhen::IdleFor(Duration::from_millis(200));
+    let end_of_pause = Instant::now() + Duration::from_millis(300);
+    while Instant::now() < end_of_pause {
         assert_eq!(count("server", idle), 1, "the request has no response");
     }
     server_stream.write_all(b"first part").unwrap();
@@ -58,6 +61,47 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
     let mut late = connect();
     late.write_all(b"ask").unwrap();
     eventually("a connection that waits to be accepted is busy", || in_flight("server") == 1);
+}
+
+#[test]
+fn request_that_follows_a_response_at_once_is_in_flight_and_a_fast_response_is_not() {
+    const IDLE_TIMEOUT: Duration = Duration::from_millis(200);
+    let lab = Lab::new(1, 1500);
+    let one = lab.open(1);
+    wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();
+    let server = wait(one.attach("server", &on_overlay("net", SERVER))).unwrap();
+    let client = wait(one.attach("client", &on_overlay("net", CLIENT))).unwrap();
+    let listener = inside(&server.namespace, || TcpListener::bind("0.0.0.0:80").unwrap());
+    let sockets = wait(one.container_sockets("server")).unwrap();
+    let in_flight = || wait(sockets.in_flight(|_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT))).unwrap();
+    let client_stream = connect(&client.namespace, SocketAddr::from((SERVER, 80)), DEADLINE).unwrap();
+    let server_stream = accept(&listener);
+    // The process of the container that has the socket.
+    let mut cat = Command::new("cat");
+    cat.stdin(Stdio::piped()).stdout(OwnedFd::from(server_stream.try_clone().unwrap()));
+    let mut process = inside(&server.namespace, move || cat.spawn()).unwrap();
+    let transfer = |mut from: &TcpStream, mut to: &TcpStream| {
+        from.write_all(b"x").unwrap();
+        to.read_exact(&mut [0]).unwrap();
+    };
+    let request = || transfer(&client_stream, &server_stream);
+    let respond = || transfer(&server_stream, &client_stream);
+
+    for _ in 0..3 {
+        request();
+        respond();
+        eventually("the connection is idle", || in_flight() == 0);
+
+        request();
+        respond();
+        request();
+        eventually("the idle timeout has passed", || {
+            u128::from(sockets.established().unwrap()[0].last_received_ms) > 2 * IDLE_TIMEOUT.as_millis()
+        });
+        assert_eq!(in_flight(), 1);
+        respond();
+    }
+    process.wait().unwrap();
 }
 
 #[test]
