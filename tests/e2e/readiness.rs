@@ -19,7 +19,8 @@ exec httpd -f -p 80 -h /www"#;
 #[test]
 fn task_gets_traffic_and_replaces_another_once_it_listens() {
     let lab = start("listens", 0);
-    // Its update takes a minute, during which the rest of the test runs.
+    // These updates take a minute, during which the rest of the test runs.
+    update_program_that_locks_its_volume(&lab);
     leave_exposed_port_closed(&lab);
     let flags = "-e GATE=/go -p 8080:80 -p 8443:443 --update-order start-first --update-monitor 1ms";
     let web = create_server(&lab, "web", flags);
@@ -64,6 +65,7 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
     eventually(120, "the version with another port gets traffic", || {
         lab.drover("m1", "exec client timeout 5 wget -qO- http://exposed:3000/hostname").into_result()
     });
+    wait_for_locking_release(&lab, "2");
 }
 
 /// Starts an update of the service `exposed` from port 80, which its image exposes, to port 3000.
@@ -94,26 +96,23 @@ fn successor_waits_with_ports_in_host_mode_and_after_a_health_check_is_removed()
 
         service.wait_for_error("waits for port 80");
     }
-    successor_gets_the_lock_of_a_volume(&lab);
 }
 
-fn successor_gets_the_lock_of_a_volume(lab: &Lab) {
+fn update_program_that_locks_its_volume(lab: &Lab) {
     let flags = "--no-resolve-image -p 8082:80 --mount source=data,target=/d --network back \
-                 --update-order start-first --update-monitor 1h -e RELEASE=1";
+                 --update-order start-first -e RELEASE=1";
     let program = "until mkdir /d/lock; do sleep 0.1; done; trap \"rmdir /d/lock; exit\" TERM; \
                    echo $RELEASE >/index.html; httpd -f -h / & wait";
     Service::create(lab, "m1", "locked", &format!("{flags} busybox sh -c '{program}'"));
-    let wait_for_release = |release: &str| {
-        eventually(60, &format!("release {release} answers"), || {
-            let page = lab.drover("m1", "exec client timeout 5 wget -qO- http://locked/").into_result()?;
-            if page == release { Ok(()) } else { Err(page) }
-        })
-    };
-    wait_for_release("1");
-
+    wait_for_locking_release(lab, "1");
     lab.drover("m1", "service update --detach --env-add RELEASE=2 locked").success();
+}
 
-    wait_for_release("2");
+fn wait_for_locking_release(lab: &Lab, release: &str) {
+    eventually(60, &format!("release {release} answers"), || {
+        let page = lab.drover("m1", "exec client timeout 5 wget -qO- http://locked/").into_result()?;
+        if page == release { Ok(()) } else { Err(page) }
+    });
 }
 
 #[test]

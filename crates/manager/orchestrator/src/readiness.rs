@@ -9,11 +9,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{
-    ExpectedPorts, Listeners, Mount, PortSet, Service, ServiceId, Task, TaskState, Timestamp, UpdateOrder,
-};
+use model::{ExpectedPorts, Listeners, PortSet, Service, ServiceId, Task, TaskState, Timestamp, UpdateOrder};
 use store::{Draft, ServiceExtent, Touched, View};
 
+use crate::rollout::{self, Replacement};
 use crate::scope::Scope;
 use crate::slots::Slot;
 
@@ -98,30 +97,33 @@ fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> 
     let delay = if is_held(service, served) && closed.intersects(targets) {
         open.intersects(targets).then_some(SETTLE_TIME)?
     } else if missing.is_empty() {
-        // No replica serves once the old task has released its volume, and yet the update has to judge the new one.
-        let is_needed =
-            releases_volume_early(service) && replaces_listener(view, task, &closed.intersection(targets));
+        // No replica serves once the old task stops for a lock. The new one is no substitute until that lock is free, and
+        // the update still has to judge its target ports.
+        let waits_for_lock = |old: &Task| {
+            Replacement { old, new: task }.may_wait_for_lock(view)
+                && (old.is_stopping() || has_listened(old, &closed.intersection(targets)))
+        };
+        let is_needed = rollout::config_of(service).order == UpdateOrder::StartFirst
+            && replaced_tasks(view, task).any(waits_for_lock);
         (!is_needed).then_some(Duration::ZERO)?
     } else {
-        let is_needed = replaces_listener(view, task, &missing.intersection(targets));
+        let is_needed =
+            replaced_tasks(view, task).any(|old| has_listened(old, &missing.intersection(targets)));
         (!open.is_empty() && !is_needed).then_some(FURTHER_PORTS_TIMEOUT)?
     };
     Some((PortSet::default(), delay))
 }
 
-/// Returns `true` if another version has listened on one of the ports in the slot of the task.
-fn replaces_listener(view: &View, task: &Task, ports: &PortSet) -> bool {
+/// Returns the tasks of other versions in the slot of a task.
+fn replaced_tasks<'a>(view: &'a View, task: &'a Task) -> impl Iterator<Item = &'a Task> {
     view.tasks_of_slot(task.service, task.slot)
+        .map(|old| &**old)
         // All tasks of a global service have the number 0.
         .filter(|old| old.spec_version != task.spec_version && (task.slot != 0 || old.node == task.node))
-        .filter_map(|old| old.status.listeners.as_ref())
-        .any(|listeners| listeners.open.intersects(ports))
 }
 
-/// Returns `true` if updates of the service can stop an old task while the new one waits for its ports.
-fn releases_volume_early(service: &Service) -> bool {
-    service.spec.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst)
-        && service.spec.task.container.mounts.iter().any(Mount::is_persistent_writable_volume)
+fn has_listened(task: &Task, ports: &PortSet) -> bool {
+    task.status.listeners.as_ref().is_some_and(|listeners| listeners.open.intersects(ports))
 }
 
 /// Returns `true` if proxies hold the traffic of the service until a replica is ready.

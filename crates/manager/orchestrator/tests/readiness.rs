@@ -173,34 +173,66 @@ fn exposed_port_that_only_one_replica_of_the_new_version_opens_fails_no_update()
 }
 
 #[test]
-fn start_first_does_not_wait_for_a_task_that_may_wait_for_the_volume_of_the_old_one() {
+fn old_task_releases_its_volume_after_the_new_one_has_opened_no_port_for_a_minute() {
     const BOTH: &str = "1v1 1v2?";
-    for (old, new, node, once_it_runs, after_monitoring) in [
-        ("volume=data", "volume=data", "a", "1v2?", "1v2?"),
-        ("volume=d{{.Task.Slot}}", "volume=d{{.Task.Slot}}", "a", "1v2?", "1v2?"),
-        ("bind=/srv", "bind=/srv", "a", BOTH, BOTH),
-        ("volume=data", "volume=data", "b", BOTH, BOTH),
-        ("volume=data", "volume=other", "a", BOTH, BOTH),
-        ("volume-ro=data", "volume-ro=data", "a", BOTH, BOTH),
-        ("volume=d{{.Task.ID}}", "volume=d{{.Task.ID}}", "a", BOTH, BOTH),
+    for (old, new, node, after_a_minute) in [
+        ("volume=data", "volume=data", "a", "1v2?"),
+        ("volume=d{{.Task.Slot}}", "volume=d{{.Task.Slot}}", "a", "1v2?"),
+        ("bind=/srv", "bind=/srv", "a", BOTH),
+        ("volume=data", "volume=data", "b", BOTH),
+        ("volume=data", "volume=other", "a", BOTH),
+        ("volume-ro=data", "volume-ro=data", "a", BOTH),
+        ("volume=d{{.Task.ID}}", "volume=d{{.Task.ID}}", "a", BOTH),
     ] {
         runs(
             &format!("node a | node b | web {old} : 1→a running"),
             &[
                 (&format!("web.1 +80, service web v2 publish=80:80 order=start-first {new}"), "1v1 1v2."),
                 (&format!("web.1 @{node} starting, pass 9s"), "1v1 1v2."),
-                ("web.1 running -80", once_it_runs),
-                ("pass 5s", after_monitoring),
+                ("web.1 running -80, pass 59s", BOTH),
+                ("pass 1s", after_a_minute),
             ],
         );
     }
 }
 
 #[test]
+fn shared_volume_changes_nothing_for_a_task_that_opens_a_port() {
+    for volume in ["", " volume=data"] {
+        let (cluster, update) = (
+            format!("node a | web{volume} : 1→a running"),
+            format!("web.1 +80 +90, service web v2 publish=80:80 order=start-first{volume}"),
+        );
+        for (first, meanwhile, second, result) in [
+            ("-80 -90, pass 59s", "1v1 1v2?", "web.1 +80 +90, pass 4s", "1v1 1v2"),
+            ("+80 +90, pass 4s", "1v1 1v2", "web.1 failed", "1v1 1v2."),
+            ("+90 -80, pass 60s", "1v1 1v2?", "pass 300s", "1v1 1v2?"),
+        ] {
+            let first = format!("web.1 @a running {first}");
+            runs(&cluster, &[(&update, "1v1 1v2."), (&first, meanwhile), (second, result)]);
+        }
+    }
+}
+
+/// Otherwise the old task would wait for its idle connections, while nothing takes new ones.
+#[test]
+fn task_is_not_ready_while_the_old_one_may_still_have_the_lock() {
+    runs(
+        "node a | web volume=data : 1→a running",
+        &[
+            ("web.1 +80, service web v2 order=start-first volume=data", "1v1 1v2."),
+            ("web.1 @a running -80, pass 60s", "1v2?"),
+        ],
+    );
+}
+
+#[test]
 fn version_that_gets_the_volume_and_never_listens_fails_the_update() {
-    for (last_event, expected, outcome) in
-        [("web.1 +80, pass 5s", "1v2", "update completed"), ("pass 1s", "1v2?", "does not listen on port 80")]
-    {
+    for (last_event, expected, outcome) in [
+        ("web.1 +80, pass 5s", "1v2", "update completed"),
+        ("web.1 +90 -80", "1v2", "update completed"),
+        ("pass 1s", "1v2?", "does not listen on port 80"),
+    ] {
         let message = runs(
             "node a | web volume=data : 1→a running",
             &[
@@ -238,8 +270,7 @@ fn second_batch_with_a_shared_volume_waits_for_the_monitoring_period() {
         "node a | web x2 volume=data : 1→a running, 2→a running",
         &[
             ("service web x2 v2 volume=data order=start-first", "1v1 1v2. 2v1"),
-            ("web.1 @a running", "1v2 2v1"),
-            ("pass 4s", "1v2 2v1"),
+            ("web.1 @a running, pass 4s", "1v1 1v2 2v1"),
             ("pass 1s", "1v2 2v1 2v2."),
         ],
     );
@@ -266,7 +297,7 @@ fn update_from_zero_is_monitored() {
         ("rollback", "web.1 @a failed", "1v1.", "rolled back due to failure"),
         ("pause", "web.1 @a failed", "1v2.", "paused due to failure"),
         ("rollback", "web.1 @a running -80, pass 300s", "1v1.", "does not listen on port 80"),
-        ("rollback", "web.1 @a running +80, pass 4s", "1v2", "in progress"),
+        ("rollback", "web.1 @a running +80, pass 4s", "1v2", "update completed"),
         ("rollback", "web.1 @a running +80, pass 5s", "1v2", "update completed"),
     ] {
         let message = runs(

@@ -6,11 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{ForwardingMode, Mount, Protocol, Task, TaskId};
+use model::{ForwardingMode, Protocol, Task, TaskId};
 use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::runtime::TaskAssignment;
-use crate::task_assignment::assigned_task;
 
 /// The connections for which a stopping task waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,8 +31,7 @@ impl DrainScope {
     /// Returns the scope for a task that is withdrawn in `items`.
     pub(crate) fn of(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
         let task = &assignment.task;
-        let is_locked_out = |other| writes_to_volume(assignment) && is_local_successor(task, other, items);
-        if ready_replicas(task, items).any(|replica| !is_locked_out(replica.task)) {
+        if ready_replicas(task, items).next().is_some() {
             return Self::Used;
         }
         let mut ports = items
@@ -62,15 +60,6 @@ fn ready_replicas<'a>(
     endpoints
         .filter_map(|(_, item)| if let AssignmentItem::Endpoint(it) = item { Some(it) } else { None })
         .filter(|it| it.service == task.service && it.task != task.id && it.serving && !it.is_waiting)
-}
-
-/// Returns `true` if the successor of a task may count as ready while it waits for a lock in their volume.
-fn writes_to_volume(assignment: &TaskAssignment) -> bool {
-    assignment.spec.task.container.mounts.iter().any(Mount::is_persistent_writable_volume)
-}
-
-fn is_local_successor(task: &Task, other: TaskId, items: &AssignmentItems) -> bool {
-    assigned_task(items, other).is_some_and(|other| other.slot == task.slot)
 }
 
 #[cfg(test)]
@@ -122,7 +111,8 @@ mod tests {
             ("", ", 2→b running to-shutdown ip=back:10.0.1.3", false),
             ("", ", 1→b running ip=front:10.0.2.3", false),
             ("", " | web : 1→b running ip=back:10.0.1.3", false),
-            ("volume=data", ", 1→a running ip=back:10.0.1.3", false),
+            ("volume=data", ", 1→a starting ip=back:10.0.1.3", false),
+            ("volume=data", ", 1→a running ip=back:10.0.1.3", true),
             ("volume=data", ", 2→a running ip=back:10.0.1.3", true),
             ("volume-ro=data", ", 1→a running ip=back:10.0.1.3", true),
         ] {

@@ -1,7 +1,10 @@
 //! The time for which an old task keeps running beside its replacement.
 //!
-//! With the start-first order, it stays until the new task runs, listens, and has passed the monitoring period. But a
-//! program that locks its files listens only after its predecessor has stopped, so a shared volume ends the overlap.
+//! With the start-first order, it stays until the new task runs, listens, and has passed the monitoring period. The only
+//! exception is a new task that [may wait for its lock](Replacement::may_wait_for_lock): it listens only after the old one
+//! has stopped. So a task that serves never stops for one that has opened a port and gets no traffic.
+
+use std::time::Duration;
 
 use model::{Task, TaskState, Timestamp, UpdateConfig, UpdateOrder};
 use store::{Env, View};
@@ -10,11 +13,32 @@ use super::progress;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
 
+/// The time after which a task without an open port counts as waiting for a lock, rather than as starting slowly. The
+/// old task serves meanwhile, so a long wait only delays the update, whereas a short one interrupts the service.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Two tasks of a slot.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Replacement<'a> {
+pub(crate) struct Replacement<'a> {
     pub old: &'a Task,
     pub new: &'a Task,
+}
+
+impl Replacement<'_> {
+    /// Returns `true` if the new task has opened no port, and both can write to one volume. A bind mount does not count,
+    /// since it is often a socket or a configuration file.
+    pub fn may_wait_for_lock(self, view: &View) -> bool {
+        let Self { old, new } = self;
+        let writable = |task: &Task| {
+            let template = view.template(task.template_id());
+            let mounts = template.into_iter().flat_map(|template| &template.task.container.mounts);
+            mounts.filter(|mount| mount.is_persistent_writable_volume())
+        };
+        new.status.listeners.as_ref().is_some_and(|listeners| listeners.open.is_empty())
+            && writable(old)
+                .filter(|mount| old.node == new.node || !mount.is_local_volume())
+                .any(|mount| writable(new).any(|other| other.source == mount.source))
+    }
 }
 
 /// The rest of an overlap.
@@ -42,10 +66,11 @@ pub(super) fn remaining(
     if new.status.state != TaskState::Running {
         return Overlap::Open;
     }
-    if shares_writable_volume(service_plan.view(), replacement) {
-        return Overlap::Over;
-    }
     if let Some(deadline) = progress::listen_deadline(slot, new, now) {
+        if replacement.may_wait_for_lock(service_plan.view()) {
+            let end = progress::running_since(new).plus(LOCK_TIMEOUT);
+            return if end > now { Overlap::Until(end) } else { Overlap::Over };
+        }
         return if deadline > now { Overlap::Until(deadline) } else { Overlap::Open };
     }
     let mut trusted_at = progress::running_since(new).plus(progress::monitor(config));
@@ -56,17 +81,4 @@ pub(super) fn remaining(
         && old.spec_version != new.spec_version
         && !service_plan.evictions.contains_key(&old.id);
     if is_standby && trusted_at > now { Overlap::Until(trusted_at) } else { Overlap::Over }
-}
-
-/// Returns `true` if both tasks can write to one volume. A bind mount does not count, since it is often a socket or a
-/// configuration file.
-fn shares_writable_volume(view: &View, Replacement { old, new }: Replacement<'_>) -> bool {
-    let writable = |task: &Task| {
-        let template = view.template(task.template_id());
-        let mounts = template.into_iter().flat_map(|template| &template.task.container.mounts);
-        mounts.filter(|mount| mount.is_persistent_writable_volume())
-    };
-    writable(old)
-        .filter(|mount| old.node == new.node || !mount.is_local_volume())
-        .any(|mount| writable(new).any(|other| other.source == mount.source))
 }
