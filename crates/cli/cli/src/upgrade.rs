@@ -27,6 +27,7 @@ use plan::{NodeState, Plan, Role};
 use rollout::Rollout;
 
 const CONCURRENT_UPLOADS: usize = 4;
+const RISE_NOTICE: &str = "Once all nodes run this file, the active format rises, and none can go back. --hold-format prevents that.";
 
 /// Arguments of `upgrade`.
 #[derive(Debug, Args)]
@@ -122,6 +123,9 @@ async fn upgrade(
             Some(result.into())
         });
     }
+    if !arguments.hold_format && raises_format(&context.engine, &content).await {
+        report(context, RISE_NOTICE)?;
+    }
     report(context, &format!("Checking the file on {}", names(&order)))?;
     let staged = async {
         let binary = stage(&context.engine, lock, &plan, &order, content).await?;
@@ -158,6 +162,11 @@ async fn hold_format(context: &Context, arguments: &Arguments) -> Result<()> {
         return Ok(());
     }
     active_format::hold(context).await.map_err(|error| refusal(format!("hold the active format: {error}")))
+}
+
+async fn raises_format(engine: &EngineClient, content: &[u8]) -> bool {
+    engine.get(Route::new("/swarm")).await.is_ok_and(|swarm| active_format::would_rise(&swarm))
+        && is_own_binary(content).await
 }
 
 /// Returns `true` if the file is this program, the only one whose format version the client knows.

@@ -25,6 +25,12 @@ pub(crate) fn is_held(swarm: &Swarm) -> bool {
     model::ClusterLabels::from(swarm.spec.labels.clone()).extensions().holds_format
 }
 
+/// Returns `true` if the active format rises once all nodes run this program. Managers of format version 4 report none.
+pub(crate) fn would_rise(swarm: &Swarm) -> bool {
+    let current = model::FormatVersion::CURRENT.number();
+    !is_held(swarm) && swarm.format.as_ref().is_none_or(|status| status.active < current)
+}
+
 /// Prints the active format, after a rise that is due. It prints nothing if the manager does not report one.
 pub(crate) async fn print(context: &mut Context) -> Result<()> {
     let mut latest = None;
