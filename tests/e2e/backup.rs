@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 use crate::support::{Client, Lab, PYTHON, Service, eventually, fetch_from_replicas, format_duration};
 
-const SERVICES: usize = 1000;
 /// The lists of all objects that a restore leaves as they are.
 const LISTS: [&str; 5] = [
     "/services",
@@ -76,10 +75,19 @@ fn init(lab: &Lab, host: &str, flags: &str) -> String {
 }
 
 #[test]
+fn objects_of_each_kind_are_restored() {
+    check_restore(10);
+}
+
+#[test]
 fn thousand_services_and_all_other_objects_are_restored() {
-    let lab = Lab::start_with("restore-all", 2, 0, &["--no-init"]);
+    check_restore(1000);
+}
+
+fn check_restore(services: usize) {
+    let lab = Lab::start_with(&format!("restore-{services}"), 2, 0, &["--no-init"]);
     init(&lab, "m1", "--default-addr-pool 10.64.0.0/10 --task-history-limit 3");
-    create_objects(&lab);
+    create_objects(&lab, services);
     let before = LISTS.map(|path| list(&lab, "m1", path));
     let (tasks, nodes) = (list(&lab, "m1", "/tasks"), list(&lab, "m1", "/nodes"));
     let cluster = get(&lab, "m1", "/swarm");
@@ -88,10 +96,10 @@ fn thousand_services_and_all_other_objects_are_restored() {
 
     let start = Instant::now();
     let output = init(&lab, "m2", &format!("--restore {backup}"));
-    println!("{SERVICES} services were restored in {}", format_duration(start.elapsed()));
+    println!("{services} services were restored in {}", format_duration(start.elapsed()));
 
-    assert!(output.contains(&format!("Services:     {SERVICES}")), "{output}");
-    assert_eq!((before[0].len(), tasks.len()), (SERVICES, SERVICES));
+    assert!(output.contains(&format!("Services:     {services}")), "{output}");
+    assert_eq!((before[0].len(), tasks.len()), (services, services));
     for (path, before) in LISTS.iter().zip(&before) {
         assert_same(path, before, &list(&lab, "m2", path), &[]);
     }
@@ -113,7 +121,7 @@ fn thousand_services_and_all_other_objects_are_restored() {
 }
 
 /// Creates objects of each kind. Each service has a task, which no node can run.
-fn create_objects(lab: &Lab) {
+fn create_objects(lab: &Lab, services: usize) {
     push_image(lab, "m1");
     lab.drover("m1", &format!("user create ci --role deploy --stack shop --output {}", path(lab, "ci")))
         .success();
@@ -141,7 +149,7 @@ fn create_objects(lab: &Lab) {
     };
     std::thread::scope(|scope| {
         for first in 0..10 {
-            let numbers = (first..SERVICES).step_by(10);
+            let numbers = (first..services).step_by(10);
             let create = |number| drop(request(lab, "m1", "POST", "/services/create", &service(number)));
             scope.spawn(move || numbers.for_each(create));
         }
@@ -150,7 +158,7 @@ fn create_objects(lab: &Lab) {
     eventually(120, "all services are planned", || {
         let tasks = list(lab, "m1", "/tasks");
         let planned = tasks.values().filter(|task| task["Status"]["Err"].is_string()).count();
-        if planned == SERVICES { Ok(()) } else { Err(format!("{planned} tasks")) }
+        if planned == services { Ok(()) } else { Err(format!("{planned} tasks")) }
     });
 }
 

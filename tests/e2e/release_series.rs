@@ -1,4 +1,4 @@
-//! Twenty releases of the tutorial's application under load, of which every third fails.
+//! Releases of the tutorial's application under load, of which every third fails.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -44,8 +44,20 @@ fn defect(release: u32) -> Option<Defect> {
 }
 
 #[test]
+fn failed_migration_and_crash_lose_no_request() {
+    check_releases("release-failures", &[3, 9]);
+}
+
+#[test]
 fn twenty_releases_lose_no_request() {
-    let lab = Lab::start("release-series", 1, 1);
+    let served = check_releases("release-series", &Vec::from_iter(1..=20));
+
+    assert!(served.len() > 10, "{served:?}");
+}
+
+/// Deploys these releases after release 0, and returns those that have answered requests.
+fn check_releases(test: &str, releases: &[u32]) -> BTreeSet<u32> {
+    let lab = Lab::start(test, 1, 1);
     let dir = prepare_example(&lab);
     lab.sh("m1", "echo password | drover secret create db-password -").success();
     let deploy = |release| {
@@ -61,7 +73,8 @@ fn twenty_releases_lose_no_request() {
     let (stop, stopped) = mpsc::channel();
     let load = std::thread::spawn(move || send_requests(&hosts, &stopped));
 
-    for release in 1..=20 {
+    let mut working = 0;
+    for &release in releases {
         let output = deploy(release);
         match defect(release) {
             None => output.success(),
@@ -76,7 +89,10 @@ fn twenty_releases_lose_no_request() {
         if [9, 12, 15, 18].contains(&release) {
             lab.drover("m1", "stack rollback notes").success();
         }
-        wait_for_release(hosts[0], release - u32::from(defect(release).is_some()));
+        if defect(release).is_none() {
+            working = release;
+        }
+        wait_for_release(hosts[0], working);
     }
 
     drop(stop);
@@ -85,10 +101,11 @@ fn twenty_releases_lose_no_request() {
     assert!(errors.is_empty(), "of {} requests: {errors:?}", responses.len());
     let served: BTreeSet<u32> = responses.iter().flatten().map(|(release, _)| *release).collect();
     assert!(
-        served.len() > 10 && served.iter().all(|release| defect(*release) != Some(Defect::Migration)),
+        !served.is_empty() && served.iter().all(|release| defect(*release) != Some(Defect::Migration)),
         "{served:?}"
     );
     println!("{} requests, 0 failed", responses.len());
+    served
 }
 
 /// Writes a version whose requests fail unless its migration has run.

@@ -34,6 +34,8 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
     upgrade(&lab, &leader, &previous, "").prints(&[&format!("{leader}: back after")]);
 
     assert_eq!(hosts_running(&lab, &drover()), ["m1", "m2", "m3", "w1"]);
+    replace_by_hand(&lab, "w1", &other.path());
+    assert_eq!(hosts_running(&lab, &other.path()), ["w1"]);
     workload.assert_undisturbed(&lab);
     lab.drover("m1", "service rm web").success();
     lab.wait_until_clean();
@@ -44,6 +46,21 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
             if states.contains('Z') { Err(states) } else { Ok(()) }
         });
     }
+}
+
+#[test]
+fn features_of_the_next_format_are_refused_until_its_hold_is_released() {
+    let lab = Lab::start_with("hold-format", 1, 0, &["--no-init"]);
+    let create = "service create --detach --replicas 0 --label drover.drain.idle_timeout=5s drover/whoami";
+    lab.drover("m1", &format!("swarm init --hold-format --advertise-addr {}", lab.address("m1"))).success();
+    lab.docker("m1", "swarm update --task-history-limit 3").success();
+    lab.drover("m1", "info").prints(&["Active: 4", "Held: true"]);
+    lab.drover("m1", create).fails_with(&["requires format 5"]);
+
+    lab.drover("m1", "swarm update --hold-format=false").success();
+
+    eventually(30, "the format has risen", || lab.drover("m1", create).into_result());
+    lab.drover("m1", "info").prints(&["Active: 5", "Held: false"]);
 }
 
 #[test]
@@ -197,6 +214,15 @@ pub fn wait_until_ready(lab: &Lab, manager: &str) {
         };
         if nodes.iter().all(is_ready) { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
+}
+
+/// Does what the manual says, with a signal and `lab start` in place of systemd.
+pub fn replace_by_hand(lab: &Lab, host: &str, file: &Path) {
+    let (path, pid) = (binary(lab, host), lab.daemon_pid(host).unwrap());
+    let (file, path) = (file.display(), path.display());
+    lab.sh(host, &format!("install {file} {path}.new && mv {path}.new {path} && kill {pid}")).success();
+    wait_until_exited(lab, host);
+    lab.run_lab("start", &[host]).success();
 }
 
 pub fn wait_until_exited(lab: &Lab, host: &str) {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
 use crate::support::{Client, Lab, Service, drover, eventually};
-use crate::upgrade::{binary, hosts_running, start_lab, upgrade, wait_until_exited, wait_until_ready};
+use crate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 
 const HOSTS: [&str; 4] = ["m1", "m2", "m3", "w1"];
 
@@ -179,13 +179,4 @@ fn wait_for_format(lab: &Lab, expected: &Value) {
         let text = lab.drover("m2", "info --format '{{json .Swarm.Cluster.Format}}'").into_result()?;
         if serde_json::from_str::<Value>(&text).unwrap() == *expected { Ok(()) } else { Err(text) }
     });
-}
-
-/// Does what the manual says, with a signal and `lab start` in place of systemd.
-fn replace_by_hand(lab: &Lab, host: &str, file: &Path) {
-    let (path, pid) = (binary(lab, host), lab.daemon_pid(host).unwrap());
-    let (file, path) = (file.display(), path.display());
-    lab.sh(host, &format!("install {file} {path}.new && mv {path}.new {path} && kill {pid}")).success();
-    wait_until_exited(lab, host);
-    lab.run_lab("start", &[host]).success();
 }

@@ -10,7 +10,7 @@ const LONG: &[&str] = &[
     "tests/build_cache_property::",
     "tests/daemon_crashes::two_hundred_containers",
     "tests/postgres_faults::",
-    "tests/release_series::",
+    "tests/release_series::twenty_releases",
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
