@@ -31,7 +31,7 @@ test: root packages-test ## Run every check and test; needs root
 test-clients: root packages-test ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
 	@./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask test --clients
 
-test-release: root packages-test test-arm64 ## Run the long tests, and those with the previous release and on arm64; needs root
+test-release: root test-arm64 packages-test ## Run the long tests, and those with the previous release and on arm64; needs root
 	@./tests/previous-release.sh $(CARGO) xtask test --release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
 	@./tests/minimal-root.sh bookworm
