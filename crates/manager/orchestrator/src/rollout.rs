@@ -31,6 +31,7 @@ pub use version::{has_unfinished_update, start_version};
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     let config = config_of(&service_plan.service);
     finish(service_plan, &config);
+    restore_old_version(service_plan);
     if !is_in_progress(service_plan) {
         update_skipped_slots(service_plan, config.order);
         return;
@@ -122,6 +123,27 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
 pub(crate) fn keeps_old_version(service: &Service) -> bool {
     service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused)
         && config_of(service).order == UpdateOrder::StartFirst
+}
+
+/// Restarts the old version in the slots of a paused update whose only task has not begun to listen. The old task has
+/// stopped early there: for a lock, or to make room.
+fn restore_old_version(service_plan: &mut ServicePlan<'_, '_>) {
+    let ServicePlan { service, slots, env, .. } = &*service_plan;
+    if !keeps_old_version(service) || service.previous.is_none() {
+        return;
+    }
+    let is_unserved = |slot: &Slot| {
+        let is_waiting = |task: &Arc<Task>| {
+            task.spec_version == service.spec_version
+                && progress::listen_deadline(slot, task, env.now).is_some()
+        };
+        slot.desired_tasks().next().is_some() && slot.desired_tasks().all(is_waiting)
+    };
+    let unserved: Vec<SlotKey> =
+        slots.iter().filter(|(_, slot)| is_unserved(slot)).map(|(key, _)| key).collect();
+    for key in unserved {
+        update_slot(service_plan, key, UpdateOrder::StopFirst);
+    }
 }
 
 /// Returns `true` if a new update has to start. A resumed one does even if it has reached all slots.

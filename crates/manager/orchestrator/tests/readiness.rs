@@ -231,7 +231,7 @@ fn version_that_gets_the_volume_and_never_listens_fails_the_update() {
     for (last_event, expected, outcome) in [
         ("web.1 +80, pass 5s", "1v2", "update completed"),
         ("web.1 +90 -80", "1v2", "update completed"),
-        ("pass 1s", "1v2?", "does not listen on port 80"),
+        ("pass 1s", "1v1.", "does not listen on port 80"),
     ] {
         let message = runs(
             "node a | web volume=data : 1→a running",
@@ -244,6 +244,23 @@ fn version_that_gets_the_volume_and_never_listens_fails_the_update() {
 
         assert!(message.contains(outcome), "{message}");
     }
+}
+
+#[test]
+fn paused_update_leaves_no_slot_to_a_task_that_does_not_listen() {
+    let update =
+        "web.1 +80, web.2 +80, service web x2 v2 publish=80:80 order=start-first parallel=2 volume=data";
+    runs(
+        "node a | web x2 volume=data : 1→a running, 2→a running",
+        &[
+            (update, "1v1 1v2. 2v1 2v2."),
+            ("web.1 @a running -80, pass 30s", "1v1 1v2? 2v1 2v2."),
+            ("web.2 @a running -80, pass 30s", "1v2? 2v1 2v2?"),
+            ("web.2 failed", "1v1. 2v1 2v2."),
+            ("pass 5s", "1v1. 2v1 2v2."),
+            ("web.2 @a running -80, pass 999s", "1v1. 2v1 2v2?"),
+        ],
+    );
 }
 
 #[test]
@@ -297,7 +314,7 @@ fn update_from_zero_is_monitored() {
         ("rollback", "web.1 @a failed", "1v1.", "rolled back due to failure"),
         ("pause", "web.1 @a failed", "1v2.", "paused due to failure"),
         ("rollback", "web.1 @a running -80, pass 300s", "1v1.", "does not listen on port 80"),
-        ("rollback", "web.1 @a running +80, pass 4s", "1v2", "update completed"),
+        ("rollback", "web.1 @a running +80, pass 4s", "1v2", "in progress"),
         ("rollback", "web.1 @a running +80, pass 5s", "1v2", "update completed"),
     ] {
         let message = runs(

@@ -2,7 +2,7 @@
 //!
 //! With the start-first order, it stays until the new task runs, listens, and has passed the monitoring period. The only
 //! exception is a new task that [may wait for its lock](Replacement::may_wait_for_lock): it listens only after the old one
-//! has stopped. So a task that serves never stops for one that has opened a port and gets no traffic.
+//! has stopped. If it does not listen then either, the update fails, and the old version returns.
 
 use std::time::Duration;
 
@@ -25,8 +25,8 @@ pub(crate) struct Replacement<'a> {
 }
 
 impl Replacement<'_> {
-    /// Returns `true` if the new task has opened no port, and both can write to one volume. A bind mount does not count,
-    /// since it is often a socket or a configuration file.
+    /// Returns `true` if the new task has opened no port to other hosts, and both can write to one volume. A bind mount
+    /// does not count, since it is often a socket or a configuration file.
     pub fn may_wait_for_lock(self, view: &View) -> bool {
         let Self { old, new } = self;
         let writable = |task: &Task| {
@@ -67,7 +67,9 @@ pub(super) fn remaining(
         return Overlap::Open;
     }
     if let Some(deadline) = progress::listen_deadline(slot, new, now) {
-        if replacement.may_wait_for_lock(service_plan.view()) {
+        let is_paused =
+            service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+        if !is_paused && replacement.may_wait_for_lock(service_plan.view()) {
             let end = progress::running_since(new).plus(LOCK_TIMEOUT);
             return if end > now { Overlap::Until(end) } else { Overlap::Over };
         }
