@@ -96,6 +96,8 @@ link_program() {
     libraries=$(printf '%s:' "$ROOT"/{usr/,}lib/*-linux-gnu*{,/systemd,/pulseaudio} "$ROOT/usr/lib")
     libraries=${libraries%:}
     case $name in
+    # It starts the browser beside it. In /usr/bin that is a script, which works only if it is installed.
+    chromedriver) [ ! -e "$ROOT/usr/bin/chromium" ] || ln -sf ../lib/chromium/chromium "$ROOT/usr/bin/chromium" ;;
     rsyslogd) before=(env RSYSLOG_MODDIR="$(echo "$ROOT"/usr/lib/*/rsyslog)/") ;;
     # It takes its functions from ../share if there also is ../etc.
     fish) ln -s ../etc "$ROOT/usr/etc" ;;
