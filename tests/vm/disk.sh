@@ -34,7 +34,8 @@ for program in dockerd docker-proxy containerd containerd-shim-runc-v2 runc; do 
 cp -a "$dir"/docker/usr/lib/*/xtables "$dir/programs/dockerd/"
 
 echo vm >"$root/etc/hostname"
-printf '%s\n' '/dev/vda / ext4 defaults 0 0' '/dev/vdb /mnt ext4 ro 0 0' >"$root/etc/fstab"
+# On a busy host, udev needs longer to announce the disk than systemd waits by default.
+printf '%s\n' '/dev/vda / ext4 defaults 0 0' '/dev/vdb /mnt ext4 ro,x-systemd.device-timeout=20min 0 0' >"$root/etc/fstab"
 # The machine has no network.
 : >"$root/etc/resolv.conf"
 cat >"$root/etc/systemd/system/checks.service" <<'UNIT'
@@ -50,6 +51,15 @@ Environment=HOME=/root
 
 [Install]
 WantedBy=multi-user.target
+UNIT
+# Nobody answers the prompt of the emergency mode.
+cat >"$root/etc/systemd/system/emergency.service" <<'UNIT'
+[Unit]
+DefaultDependencies=no
+
+[Service]
+ExecStart=/bin/sh -c 'echo "vm: the boot has failed"; journalctl --boot --priority warning --no-pager; systemctl poweroff --force --force'
+StandardOutput=file:/dev/ttyS0
 UNIT
 chroot "$root" systemctl --quiet enable checks.service
 chroot "$root" systemctl --quiet mask serial-getty@ttyS0.service getty-static.service getty@tty1.service
