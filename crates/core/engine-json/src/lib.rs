@@ -37,6 +37,7 @@ mod network;
 mod network_create;
 mod network_use;
 mod node;
+mod node_drain;
 mod omitempty;
 mod progress;
 mod rebalance;
@@ -96,6 +97,7 @@ pub use node::{
     EngineDescription, ManagerStatus, Node, NodeDescription, NodeResources, NodeSpec, NodeStatus, Plugin,
     TlsInfo, read_availability,
 };
+pub use node_drain::{DrainForecast, DrainProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use rebalance::{Rebalance, TaskMove};
 pub use resources::{

@@ -454,6 +454,9 @@ catalogue! {
     TRUSTED_PROXY_HEADER = cluster_setting!("drover.trusted_proxy_header", "--trusted-proxy-header", V4,
         Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
         "the header in which they do so");
+    HEALTH_PORT = cluster_setting!("drover.health_port", "--health-port", V5,
+        Type::Text("a port from 1024"), "8099",
+        "the TCP port on which each node answers [health checks](../load-balancers.md#health-checks)");
     OPTION_SET = Label {
         name: "drover.options.NAME.OPTION",
         object: Object::Cluster,

@@ -12,6 +12,7 @@ mod error;
 mod htpasswd;
 mod labels;
 mod middleware;
+mod node_health;
 mod options;
 mod pattern;
 mod policy;
@@ -33,6 +34,7 @@ pub use middleware::{
     AddressRange, AuthServer, BasicAuth, Cors, ForwardAuth, Header, HeaderName, Middleware, RateLimit,
     Redirect, Reference, Rewrite, is_connection_header,
 };
+pub use node_health::NodeHealth;
 pub use options::{OptionError, list_separator, parse_option_set};
 pub use pattern::{Budget, BudgetExceeded, Pattern, Substitution};
 pub use policy::{MIDDLEWARES_MAX, Policy};

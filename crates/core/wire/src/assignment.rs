@@ -188,6 +188,8 @@ pub struct AssignedNode {
     pub bound_volumes: model::Labels,
     /// Only for the node itself.
     pub trusted_proxies: route::TrustedProxies,
+    /// Only for the node itself.
+    pub health: route::NodeHealth,
     pub data_path: AssignedDataPath,
 }
 
@@ -454,6 +456,7 @@ mod tests {
                     manager_address: None,
                     bound_volumes: Default::default(),
                     trusted_proxies: Default::default(),
+                    health: Default::default(),
                     data_path: Default::default(),
                 }),
                 items(&[(8080, 80)])[&ItemKey::Port(8080, Protocol::Udp)].clone(),

@@ -217,7 +217,7 @@ impl NetworkChange {
     }
 }
 
-/// Returns `true` if containers on the node are reachable in the same way as before, and it trusts the same proxies.
+/// Returns `true` if containers on the node are reachable in the same way as before, and its proxy has the same settings.
 fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
     let AssignedNode {
         id: _,
@@ -226,11 +226,13 @@ fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
         manager_address: _,
         bound_volumes: _,
         trusted_proxies,
+        health,
         data_path,
     } = new;
     old.address == *address
         && old.number == *number
         && old.trusted_proxies == *trusted_proxies
+        && old.health == *health
         && old.data_path.tunnel == data_path.tunnel
         && old.data_path.path_mtu == data_path.path_mtu
 }
@@ -337,6 +339,7 @@ mod tests {
             manager_address,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            health: Default::default(),
             data_path: Default::default(),
         })
     }

@@ -103,6 +103,7 @@ mod tests {
             manager_address: None,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            health: Default::default(),
             data_path: Default::default(),
         };
         let endpoint = |task: u8| AssignedEndpoint {

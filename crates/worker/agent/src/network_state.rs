@@ -47,6 +47,7 @@ pub struct Routing {
     pub services: Vec<(Arc<AssignedRoutes>, Vec<Backend>)>,
     pub certificates: Vec<Arc<AssignedCertificate>>,
     pub trusted_proxies: route::TrustedProxies,
+    pub health: route::NodeHealth,
 }
 
 /// An overlay network that the node participates in.
@@ -349,7 +350,8 @@ fn routing(
     node: Option<&AssignedNode>,
 ) -> Routing {
     let trusted_proxies = node.map(|node| node.trusted_proxies.clone()).unwrap_or_default();
-    let mut routing = Routing { trusted_proxies, ..Routing::default() };
+    let health = node.map(|node| node.health).unwrap_or_default();
+    let mut routing = Routing { trusted_proxies, health, ..Routing::default() };
     for item in items.values() {
         if let AssignmentItem::Routes(routes) = item {
             let endpoints = serving.get(&routes.service).into_iter().flatten();
@@ -417,6 +419,7 @@ mod tests {
             manager_address: None,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            health: Default::default(),
             data_path: Default::default(),
         })
     }

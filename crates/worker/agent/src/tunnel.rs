@@ -81,6 +81,7 @@ mod tests {
                 manager_address: None,
                 bound_volumes: Default::default(),
                 trusted_proxies: Default::default(),
+                health: Default::default(),
                 data_path,
             })
         };

@@ -284,8 +284,16 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
 
 impl From<&AssignedNode> for pb::AssignedNode {
     fn from(node: &AssignedNode) -> Self {
-        let AssignedNode { id, address, number, manager_address, bound_volumes, trusted_proxies, data_path } =
-            node;
+        let AssignedNode {
+            id,
+            address,
+            number,
+            manager_address,
+            bound_volumes,
+            trusted_proxies,
+            health,
+            data_path,
+        } = node;
         Self {
             id: Some((*id).into()),
             address: address.map(|address| address.to_string()).unwrap_or_default(),
@@ -294,6 +302,9 @@ impl From<&AssignedNode> for pb::AssignedNode {
             bound_volumes: bound_volumes.clone(),
             trusted_proxies: trusted_proxies.ranges.iter().map(ToString::to_string).collect(),
             proxies_use_forwarded: trusted_proxies.header == ProxyHeader::Forwarded,
+            health_port: health.port.map(u32::from),
+            is_drained: health.is_drained,
+            ends_keep_alive: health.ends_keep_alive,
             data_path: (*data_path != Default::default()).then(|| data_path.into()),
         }
     }
@@ -311,6 +322,9 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             bound_volumes,
             trusted_proxies,
             proxies_use_forwarded,
+            health_port,
+            is_drained,
+            ends_keep_alive,
             data_path,
         } = node;
         let address = match address.as_str() {
@@ -323,6 +337,9 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
         let range = |text: &String| {
             text.parse().map_err(|_| Error::field("trusted_proxies", format!("{text:?} is no range")))
         };
+        let port = health_port.map(|port| {
+            u16::try_from(port).map_err(|_| Error::field("health_port", format!("{port} is no port")))
+        });
         let trusted_proxies = TrustedProxies {
             ranges: trusted_proxies.iter().map(range).collect::<Result<_, _>>()?,
             header: if proxies_use_forwarded { ProxyHeader::Forwarded } else { ProxyHeader::XForwardedFor },
@@ -334,6 +351,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             manager_address,
             bound_volumes,
             trusted_proxies,
+            health: route::NodeHealth { port: port.transpose()?, is_drained, ends_keep_alive },
             data_path: convert_optional(data_path, "data_path")?.unwrap_or_default(),
         })
     }

@@ -41,19 +41,23 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
     let node = (node_id(), maybe(any::<u32>().prop_map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)))));
     let trusted = route::TrustedProxies::parse("10.0.0.0/8,::1").unwrap();
     let trusted = route::TrustedProxies { header: route::ProxyHeader::Forwarded, ..trusted };
-    let node =
-        (node, any::<Option<u32>>(), maybe(text()), labels(), maybe(Just(trusted)), encryption::data_path())
-            .prop_map(|((id, address), number, manager_address, bound_volumes, trusted, data_path)| {
-                assignment::AssignedNode {
-                    id,
-                    address,
-                    number,
-                    manager_address,
-                    bound_volumes,
-                    trusted_proxies: trusted.unwrap_or_default(),
-                    data_path,
-                }
-            });
+    let health = any::<(Option<u16>, bool, bool)>().prop_map(|(port, is_drained, ends_keep_alive)| {
+        route::NodeHealth { port, is_drained, ends_keep_alive }
+    });
+    let proxy = (maybe(Just(trusted)), health);
+    let node = (node, any::<Option<u32>>(), maybe(text()), labels(), proxy, encryption::data_path())
+        .prop_map(|((id, address), number, manager_address, bound_volumes, (trusted, health), data_path)| {
+            assignment::AssignedNode {
+                id,
+                address,
+                number,
+                manager_address,
+                bound_volumes,
+                trusted_proxies: trusted.unwrap_or_default(),
+                health,
+                data_path,
+            }
+        });
     prop_oneof![
         task().prop_map(|task| AssignmentItem::Task(task.into())),
         spec().prop_map(|spec| AssignmentItem::TaskTemplate(spec.into())),

@@ -1,0 +1,42 @@
+//! The drain of a node before maintenance; an extension to Docker's API.
+
+use serde::{Deserialize, Serialize};
+
+/// The effects of a drain, and of a reboot after it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DrainForecast {
+    /// What becomes unavailable.
+    pub warnings: Vec<String>,
+    /// What happens to the other services with tasks on the node.
+    pub changes: Vec<String>,
+}
+
+/// The progress of a drain.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DrainProgress {
+    /// The availability of the node.
+    pub availability: String,
+    /// The state of the node.
+    pub state: String,
+    /// What has to happen before the host can be rebooted.
+    pub waiting: Vec<String>,
+    /// The result of the health checks of load balancers: `passing`, `failing`, or empty if no port answers them.
+    pub health_check: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_fields_are_written() {
+        let text = serde_json::to_string(&(DrainForecast::default(), DrainProgress::default())).unwrap();
+
+        assert_eq!(
+            text,
+            r#"[{"Warnings":[],"Changes":[]},{"Availability":"","State":"","Waiting":[],"HealthCheck":""}]"#
+        );
+    }
+}
