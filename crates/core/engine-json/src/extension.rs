@@ -3,15 +3,18 @@
 //! * [`WatchEvent`]: the cluster state and its changes, of `/drover/watch`.
 //! * [`UsageReport`]: current and past resource usage, of `/drover/usage`.
 //! * [`LoadReport`]: the load of autoscaled services on a node, of `/drover/load`.
+//! * [`ArchivedLog`]: the log of an ended task on its node, of `/drover/archived-logs`.
 //! * [`RunningBinary`], [`StagedBinary`]: the binaries of a node during an upgrade.
 //!
-//! It has no logic but merging the usage reports of several nodes.
+//! It has no logic but filtering these logs, and merging the usage reports of several nodes.
 
+mod archived_log;
 mod load;
 mod upgrade;
 mod usage;
 mod watch;
 
+pub use archived_log::{ArchiveFilter, ArchivedLog};
 pub use load::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources, ProxyLoad, TaskLoad};
 pub use upgrade::{RunningBinary, StagedBinary};
 pub use usage::{
