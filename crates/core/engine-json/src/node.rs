@@ -209,7 +209,7 @@ impl From<&model::TlsInfo> for TlsInfo {
 }
 
 impl From<&model::NodeStatus> for NodeStatus {
-    fn from(model::NodeStatus { state, message, address }: &model::NodeStatus) -> Self {
+    fn from(model::NodeStatus { state, message, address, restart_deadline: _ }: &model::NodeStatus) -> Self {
         Self {
             state: state.as_str().into(),
             message: message.clone(),

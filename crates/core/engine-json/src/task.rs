@@ -64,6 +64,9 @@ pub struct TaskStatus {
     /// The ports that a running task has to listen on before it gets traffic; an extension of Drover.
     #[serde(skip_serializing_if = "empty")]
     pub awaited_ports: Vec<u16>,
+    /// The cause of its end; an extension of Drover.
+    #[serde(skip_serializing_if = "empty")]
+    pub cause: String,
 }
 
 /// The container of a task.
@@ -143,7 +146,8 @@ impl TaskStatus {
     }
 
     fn from_task(task: &model::Task) -> Self {
-        let model::TaskStatus { state, at, message, err, container, ports, listeners: _ } = &task.status;
+        let model::TaskStatus { state, at, message, err, cause: _, container, ports, listeners: _ } =
+            &task.status;
         let container = container.map(|model::ContainerStatus { pid, exit_code }| ContainerStatus {
             container_id: container_id(task.id),
             pid,
@@ -157,6 +161,7 @@ impl TaskStatus {
                 false => message.to_string(),
             },
             err: err.to_string(),
+            cause: task.end_cause().map(|cause| cause.as_str().to_owned()).unwrap_or_default(),
             awaited_ports: task.awaited_ports().iter().filter(|_| task.is_awaiting_ports()).collect(),
             container_status: container,
             port_status: PortStatus { ports: ports.iter().map(PortConfig::from).collect() },

@@ -43,6 +43,7 @@ mod secret;
 mod service;
 mod status_text;
 mod task;
+mod task_end;
 mod task_state;
 mod task_template;
 mod unsupported;
@@ -100,15 +101,15 @@ pub use mount::{BindOptions, Mount, MountKind, TmpfsOptions, VolumeOptions};
 pub use name::check_name;
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
 pub use node::{
-    Availability, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Platform,
-    Plugin, PortFailure, Role, TlsInfo,
+    Availability, DrainMode, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus,
+    Platform, Plugin, PortFailure, Role, TlsInfo,
 };
 pub use pending_update::{BlockReason, Blocker, PendingUpdate};
 pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
-pub use restart::{RestartCondition, RestartPolicy, Restarts};
+pub use restart::{NodeFailures, RestartCondition, RestartPolicy, Restarts};
 pub use revision::{Revision, RevisionAction, RevisionId, RevisionOutcome, UsedImage};
 pub use route::LabelFormat;
 pub use run::{Run, RunNumber, RunState, RunTotals, ScheduleStatus, SkipReason, StopReason};
@@ -117,6 +118,7 @@ pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
 pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
 pub use status_text::StatusText;
 pub use task::{ContainerStatus, Task, TaskAddress, TaskStatus};
+pub use task_end::{EndCause, StopCause, StopRequest};
 pub use task_state::TaskState;
 pub use task_template::{RegistryAuth, SpecVersion, TaskTemplate, TaskTemplateId};
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};

@@ -20,6 +20,8 @@ pub struct Node {
     /// The version of this object that was current when `spec` was written: whoever has read a later version has read
     /// this spec. Written as `spec`.
     pub spec_based_on: Version,
+    /// How tasks leave the node while it is drained. Written by: `control`.
+    pub drain_mode: DrainMode,
     /// The role granted by the node's certificate. It follows the desired role of the spec, since a manager must
     /// first leave the Raft group. Written by: `control`, when the node is admitted, then `leader`.
     pub role: Role,
@@ -103,6 +105,16 @@ pub struct NodeSpec {
     pub availability: Availability,
 }
 
+/// How tasks leave a drained node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DrainMode {
+    /// Tasks move in the order of their updates, and jobs are stopped, as in Swarm.
+    #[default]
+    Immediate,
+    /// Stateless replicas stop after their replacements have started, jobs run to their end, and global services stop last.
+    Graceful,
+}
+
 /// The role of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
@@ -152,6 +164,8 @@ pub struct NodeStatus {
     pub message: String,
     /// The address at which other nodes reach the node's containers.
     pub address: Option<IpAddr>,
+    /// The time by which a daemon that has announced its restart is expected back.
+    pub restart_deadline: Option<Timestamp>,
 }
 
 /// The liveness of a node.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::Task;
+use crate::{NodeId, Task, TaskState, Timestamp};
 
 /// The conditions under which an ended task is replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,10 +57,37 @@ impl Restarts {
     /// Returns the restarts of the task that replaces this one.
     pub fn after(task: &Task) -> Self {
         let Self { total, consecutive } = task.restarts;
-        if !task.status.state.is_unrequested_end() {
+        if !task.has_ended_unexpectedly() {
             return Self { total, consecutive: 0 };
         }
         let earlier = if task.final_uptime() < Self::STABLE_UPTIME { consecutive } else { 0 };
         Self { total: total.saturating_add(1), consecutive: earlier.saturating_add(1) }
+    }
+}
+
+/// The failures of one version in a slot on one node. Each task passes them on, as it does its [`Restarts`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeFailures {
+    pub node: NodeId,
+    pub count: u32,
+    pub last_at: Timestamp,
+}
+
+impl NodeFailures {
+    /// The number of nodes in a task, which bounds its size.
+    const NODES_MAX: usize = 8;
+
+    /// Returns the failures up to and including that of this task, latest first. A task that has completed, or has run for
+    /// [`Restarts::STABLE_UPTIME`], clears the earlier ones.
+    pub fn after(task: &Task) -> Box<[Self]> {
+        let has_succeeded =
+            task.status.state == TaskState::Complete || task.final_uptime() >= Restarts::STABLE_UPTIME;
+        let earlier = if has_succeeded { &[] } else { &*task.node_failures };
+        let Some(node) = task.node.filter(|_| task.has_failed()) else { return earlier.into() };
+        let count =
+            earlier.iter().find(|failures| failures.node == node).map_or(0, |failures| failures.count);
+        let own = Self { node, count: count.saturating_add(1), last_at: task.status.at };
+        let others = earlier.iter().copied().filter(|failures| failures.node != node);
+        std::iter::once(own).chain(others).take(Self::NODES_MAX).collect()
     }
 }

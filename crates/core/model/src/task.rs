@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::{
-    ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeId, PublishedPort, Restarts, RunNumber,
-    ServiceId, SpecVersion, StatusText, TaskId, TaskState, TaskTemplateId, TaskVolume, Timestamp,
+    EndCause, ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeFailures, NodeId,
+    PublishedPort, Restarts, RunNumber, ServiceId, SpecVersion, StatusText, StopRequest, TaskId, TaskState,
+    TaskTemplateId, TaskVolume, Timestamp,
 };
 
 /// A replica of a service. It refers to its spec by version instead of containing a copy.
@@ -45,6 +46,12 @@ pub struct Task {
     pub expected_ports: Option<Arc<ExpectedPorts>>,
     /// The restarts that have led to this task. Written by: `orchestrator`.
     pub restarts: Restarts,
+    /// The nodes on which the tasks before this one have failed. Written by: `orchestrator`.
+    pub node_failures: Box<[NodeFailures]>,
+    /// Set if the task belongs to a job. Written by: `orchestrator`.
+    pub is_job: bool,
+    /// Absent unless managers have stopped the task before its end. Written as `desired_state`.
+    pub stop_request: Option<StopRequest>,
 }
 
 impl Task {
@@ -118,6 +125,8 @@ pub struct TaskStatus {
     pub message: StatusText,
     /// The reason why the task waits or failed; empty otherwise.
     pub err: StatusText,
+    /// The cause of an end that managers have not requested. Read it through [`Task::end_cause`].
+    pub cause: Option<EndCause>,
     /// Absent until the container is created.
     pub container: Option<ContainerStatus>,
     /// The ports published in host mode, as allocated by the node.
@@ -135,6 +144,7 @@ impl TaskStatus {
             at,
             message,
             err: StatusText::default(),
+            cause: None,
             container: None,
             ports: Box::default(),
             listeners: None,

@@ -3,7 +3,7 @@
 //! Templates are objects of their own, to which tasks refer: 10,000 replicas do not contain 10,000 copies, and an
 //! update writes one object.
 
-use crate::{EndpointSpec, Meta, ServiceId, TaskSpec, TemplateLabels};
+use crate::{EndpointSpec, Meta, Mount, MountKind, ServiceId, TaskSpec, TemplateLabels};
 
 /// The version of a service's task template, counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -41,6 +41,17 @@ pub struct TaskTemplate {
     pub endpoint: EndpointSpec,
     /// The registry credentials for the image. Written by: `control`, which may renew them for future tasks.
     pub registry_auth: Option<RegistryAuth>,
+}
+
+impl TaskTemplate {
+    /// Returns `true` if two tasks of a slot may run at once: they write to no volume or bind mount, and have no fencing.
+    pub fn is_stateless(&self) -> bool {
+        let has_data = |mount: &Mount| {
+            mount.is_persistent_writable_volume()
+                || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
+        };
+        crate::fencing_delay(self).is_none() && !self.task.container.mounts.iter().any(has_data)
+    }
 }
 
 /// Registry credentials, encoded as clients send them. They are never printed, and no node writes them to disk

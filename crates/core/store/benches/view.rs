@@ -55,6 +55,9 @@ fn task(n: u64) -> Task {
         run: None,
         expected_ports: None,
         restarts: model::Restarts::default(),
+        node_failures: Box::default(),
+        is_job: false,
+        stop_request: None,
     }
 }
 

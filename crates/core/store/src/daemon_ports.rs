@@ -27,7 +27,9 @@ impl View {
 
     /// Returns the ports that no service may publish, each with a node that uses it, or `None` if all nodes do.
     pub fn reserved_ports(&self) -> BTreeMap<(Protocol, u16), Option<NodeId>> {
-        let of_all = DaemonPorts::default().reserved.into_iter().map(|port| (Protocol::Tcp, port));
+        let health = self.cluster().and_then(|cluster| cluster.spec.labels.extensions().health_port);
+        let of_all =
+            DaemonPorts::default().reserved.into_iter().chain(health).map(|port| (Protocol::Tcp, port));
         let data_path = self.cluster().into_iter().flat_map(|cluster| {
             [
                 Some(cluster.data_path_port),

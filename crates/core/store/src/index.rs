@@ -55,14 +55,19 @@ pub(crate) struct IndexedTask {
 impl IndexedTask {
     pub(crate) fn of(task: &Task) -> Self {
         let is_load = load::is_counted(task);
-        let has_failed = matches!(task.status.state, TaskState::Failed | TaskState::Rejected);
+        let inherited = task.node_failures.first().filter(|_| task.is_live());
+        let failed_at = match task.node {
+            Some(_) if task.has_failed() => Some(task.status.at),
+            Some(_) => inherited.map(|failures| failures.last_at),
+            None => inherited.map(|_| Timestamp(i64::MAX)),
+        };
         Self {
             id: task.id,
             service: task.service,
             node: task.node,
             is_load,
             is_active: is_load && task.status.state >= TaskState::Assigned,
-            failure: task.node.filter(|_| has_failed).map(|_| (task.template_id(), task.status.at)),
+            failure: failed_at.map(|time| (task.template_id(), time)),
         }
     }
 }
@@ -157,7 +162,6 @@ impl Indexes {
         self.manifest_references.remove(&(reference.repository.clone(), reference.id));
     }
 
-    /// Returns the tasks of a spec that failed on a node, from this time on.
     pub(crate) fn failures(&self, spec: TaskTemplateId, since: Timestamp) -> impl Iterator<Item = TaskId> {
         let all =
             (spec, since, TaskId::from_bits(0))..=(spec, Timestamp(i64::MAX), TaskId::from_bits(u128::MAX));

@@ -20,6 +20,7 @@ pub(crate) enum Attribute {
     Manager,
     Down,
     NotReady,
+    Restarting,
     Number(u32),
     HostNetwork(Subnet),
     /// A port beside those that every daemon reserves.
@@ -51,6 +52,7 @@ fn entries(node: &Node) -> BTreeSet<(Attribute, NodeId)> {
     attributes.extend([node.role, node.spec.role].contains(&Role::Manager).then_some(Attribute::Manager));
     attributes.extend((node.status.state == NodeState::Down).then_some(Attribute::Down));
     attributes.extend((node.status.state != NodeState::Ready).then_some(Attribute::NotReady));
+    attributes.extend(node.status.restart_deadline.map(|_| Attribute::Restarting));
     attributes.extend(node.number.map(Attribute::Number));
     attributes
         .extend(reserved.difference(&DaemonPorts::default().reserved).copied().map(Attribute::ReservedPort));
@@ -73,6 +75,11 @@ impl View {
     /// Returns the nodes in any state but `Ready`, ordered by id.
     pub fn unready_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes_with(Attribute::NotReady)
+    }
+
+    /// Returns the nodes whose daemons have announced a restart, ordered by id.
+    pub fn restarting_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes_with(Attribute::Restarting)
     }
 
     /// Returns the numbers of nodes, ordered.

@@ -47,9 +47,15 @@ pub(crate) fn node(id: u128) -> Node {
             availability: Availability::Active,
         },
         spec_based_on: Version(0),
+        drain_mode: model::DrainMode::Immediate,
         role: Role::Worker,
         description: None,
-        status: NodeStatus { state: NodeState::Ready, message: String::new(), address: None },
+        status: NodeStatus {
+            state: NodeState::Ready,
+            message: String::new(),
+            address: None,
+            restart_deadline: None,
+        },
         number: None,
     }
 }
@@ -125,6 +131,9 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         run: None,
         expected_ports: None,
         restarts: model::Restarts::default(),
+        node_failures: Box::default(),
+        is_job: false,
+        stop_request: None,
     }
 }
 

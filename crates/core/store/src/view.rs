@@ -315,7 +315,8 @@ impl View {
         self.indexes.tasks_by_node.nodes_of(id)
     }
 
-    /// Returns the tasks of a spec that failed on a node or were rejected by it, from this time on, oldest first.
+    /// Returns the tasks of a spec that have failed on a node from this time on, or replace such a task. A replacement
+    /// without a node is included whatever the time.
     pub fn failures(&self, spec: TaskTemplateId, since: Timestamp) -> impl Iterator<Item = &Arc<Task>> {
         self.indexes.failures(spec, since).filter_map(|id| self.task(id))
     }

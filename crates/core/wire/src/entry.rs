@@ -132,6 +132,7 @@ mod tests {
             state: 1,
             message: String::new(),
             address: vec![1, 2, 3].into(),
+            restart_deadline: None,
         });
 
         assert_eq!(invalid_duration.unwrap_err().to_string(), "nanoseconds: 1000000000 is a second or more");

@@ -150,17 +150,18 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
         (any::<u32>(), any::<i32>()).prop_map(|(pid, exit_code)| ContainerStatus { pid, exit_code });
     let text = || prop_oneof![Just("started".to_owned()), text()];
     let listeners = (port_set(), port_set()).prop_map(|(open, closed)| model::Listeners { open, closed });
-    (task_state(), time(), text(), text(), maybe(container), vec(port(), 0..3), maybe(listeners)).prop_map(
-        |(state, at, message, err, container, ports, listeners)| TaskStatus {
+    let cause = maybe(select(model::EndCause::ALL.to_vec()));
+    (task_state(), time(), text(), text(), cause, maybe(container), vec(port(), 0..3), maybe(listeners))
+        .prop_map(|(state, at, message, err, cause, container, ports, listeners)| TaskStatus {
             state,
             at,
             message: message.into(),
             err: err.into(),
+            cause,
             container,
             ports: ports.into(),
             listeners: listeners.map(Into::into),
-        },
-    )
+        })
 }
 
 pub(crate) fn task() -> BoxedStrategy<Task> {
@@ -196,6 +197,15 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 run,
                 expected_ports: ports.map(Into::into),
                 restarts: model::Restarts { total: slot, consecutive: slot / 2 },
+                node_failures: node
+                    .map(|node| model::NodeFailures { node, count: slot, last_at: meta.created_at })
+                    .into_iter()
+                    .collect(),
+                is_job: run.is_some(),
+                stop_request: running_since.map(|time| model::StopRequest {
+                    cause: model::StopCause::Cluster,
+                    is_provisional: time.0 % 2 == 0,
+                }),
             }
         })
         .boxed()

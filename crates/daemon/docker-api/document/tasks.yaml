@@ -132,6 +132,10 @@ components:
           description: The container, once there is one.
         PortStatus: {$ref: '#/components/schemas/PortStatus', description: Host-mode ports.}
         AwaitedPorts: {type: array, items: {type: integer}, description: The ports that a running task has to listen on before it gets traffic. Docker lacks this field.}
+        Cause:
+          type: string
+          enum: [exit, out-of-memory, unhealthy, image-unavailable, not-executable, unknown-user, missing-bind-source, host-port-in-use, start-failed, user, cluster, fenced, host-shutdown]
+          description: The cause of the end of the task. Docker lacks this field.
 
     ContainerStatus:
       type: object

@@ -11,7 +11,7 @@ use agent::{
 };
 use identity::{GrpcStream, Tls};
 use membership::{BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, WorkerEnvironment};
-use model::{FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
+use model::{EndCause, FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
 use problem_monitor::ProblemState;
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
@@ -36,6 +36,7 @@ struct State {
     jobs: BTreeSet<TaskId>,
     /// The identity with which the latest worker was started.
     tls: Option<Tls>,
+    rejected_service: Option<&'static str>,
     tunnel: Option<TunnelHandle>,
     /// The problems on the latest daemon.
     problems: Arc<ProblemState>,
@@ -68,10 +69,29 @@ impl FakeRuntime {
         self.state().tls.clone()
     }
 
-    /// Ends the process of a container.
+    /// Lets the program of a container exit.
     pub fn exit(&self, task: TaskId, code: i32) -> Exit {
-        let exit = Exit { code, out_of_memory: false };
-        self.state().containers.entry(task).and_modify(|phase| *phase = ContainerPhase::Exited(exit));
+        self.end(task, Exit { code, cause: Some(EndCause::Exit) })
+    }
+
+    /// Stops all containers as the shutdown of a host does. Their programs exit with 0.
+    pub fn shut_down(&self) {
+        for task in self.running_tasks() {
+            self.end(task, Exit { code: 0, cause: Some(EndCause::HostShutdown) });
+        }
+    }
+
+    /// Makes the tasks of this service fail on this host.
+    pub fn reject(&self, service: &'static str) {
+        self.state().rejected_service = Some(service);
+    }
+
+    fn end(&self, task: TaskId, exit: Exit) -> Exit {
+        match self.state().containers.get_mut(&task) {
+            Some(ContainerPhase::Exited(earlier)) => return *earlier,
+            Some(phase) => *phase = ContainerPhase::Exited(exit),
+            None => {}
+        }
         volume::with(|volumes| volumes.exit(self.host, task));
         self.exited.notify_waiters();
         exit
@@ -101,6 +121,9 @@ pub async fn delay(millis_max: u64) {
 impl agent::Runtime for FakeRuntime {
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         delay(50).await;
+        if self.state().rejected_service == Some(&assignment.spec.service_name) {
+            return Err(RuntimeError::with_cause(EndCause::MissingBindSource, "this host lacks a path"));
+        }
         volume::with(|volumes| volumes.prepare(self.host, assignment))?;
         if assignment.task.run.is_some() || assignment.spec.service_name == volume::workload::JOB {
             self.state().jobs.insert(assignment.task.id);
@@ -158,7 +181,7 @@ impl agent::Runtime for FakeRuntime {
             && self.running_tasks().contains(&assignment.task.id)
             && rand::rng().random_ratio(1, 3);
         delay(if is_slow { grace_period.as_millis() as u64 } else { 50 }).await;
-        Ok(self.exit(assignment.task.id, 143))
+        Ok(self.end(assignment.task.id, Exit { code: 143, cause: Some(EndCause::User) }))
     }
 
     async fn release(&self, _task: TaskId) {}

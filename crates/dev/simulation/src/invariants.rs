@@ -96,8 +96,9 @@ fn check_view(history: &mut History, view: View) {
     history.views.insert(index, view);
 }
 
-/// Checks that a slot has at most one live task, or two with `start-first` or in a move.
+/// Checks that a slot has at most one live task, or two with `start-first`, in a move or in a graceful drain.
 fn check_slots(view: &View) {
+    let has_drained_node = view.nodes().any(|node| node.drain_mode == model::DrainMode::Graceful);
     for service in view.services() {
         let is_start_first =
             service.spec.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst);
@@ -109,7 +110,9 @@ fn check_slots(view: &View) {
             assert!(
                 *count
                     <= 1 + u32::from(
-                        is_start_first || service.moves().iter().any(|task_move| task_move.slot == task.slot)
+                        is_start_first
+                            || has_drained_node
+                            || service.moves().iter().any(|task_move| task_move.slot == task.slot)
                     ),
                 "{count} tasks live in slot {} of {}",
                 task.slot,

@@ -18,6 +18,7 @@ mod history;
 mod host;
 mod interpose;
 mod invariants;
+mod maintenance;
 mod mutants;
 mod network;
 mod operator;
@@ -105,6 +106,8 @@ enum Workload {
     Schedules,
     /// Joins, reads, writes, updates and a failover on links with 300 ms in each direction, jitter and loss
     Wan,
+    /// Drains, reboots and silent nodes, one per three operations, while a job runs
+    Maintenance,
 }
 
 impl Workload {
@@ -123,6 +126,7 @@ impl Workload {
             Self::Controllers => "controllers",
             Self::Schedules => "schedules",
             Self::Wan => "wan",
+            Self::Maintenance => "maintenance",
         }
     }
 }

@@ -47,6 +47,14 @@ const CONTROLLERS: [(&str, &str); 7] = [
 const SCHEDULES: [(&str, &str); 1] =
     [("missed-runs-not-listed", "due times without a leader leave no record")];
 
+const MAINTENANCE: [(&str, &str); 5] = [
+    ("shutdown-completes-task", "an exit with 0 on the stop signal of a reboot completes a task"),
+    ("maintenance-uses-attempt", "a drain or a reboot counts as a restart attempt"),
+    ("job-repeated-at-once", "a job is repeated as soon as its node is down"),
+    ("returned-task-stopped", "a task is stopped when its node returns, although nothing has replaced it"),
+    ("node-failures-forgotten", "the scheduler ignores the failures of a replica on a node"),
+];
+
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +72,7 @@ pub fn all() -> Vec<Mutant> {
     let services = CLUSTER.iter().map(of(Model::Cluster, Workload::Services));
     let volumes = VOLUMES.iter().map(of(Model::Cluster, Workload::Volumes));
     let schedules = SCHEDULES.iter().map(of(Model::Cluster, Workload::Schedules));
+    let maintenance = MAINTENANCE.iter().map(of(Model::Cluster, Workload::Maintenance));
     let wan = WAN.iter().map(of(Model::Cluster, Workload::Wan));
     let omitted = membership::CONTROLLERS
         .iter()
@@ -74,5 +83,12 @@ pub fn all() -> Vec<Mutant> {
         model: Model::Cluster,
         workload: Workload::Controllers,
     });
-    storage.chain(services).chain(volumes).chain(schedules).chain(wan).chain(controllers).collect()
+    storage
+        .chain(services)
+        .chain(volumes)
+        .chain(schedules)
+        .chain(maintenance)
+        .chain(wan)
+        .chain(controllers)
+        .collect()
 }

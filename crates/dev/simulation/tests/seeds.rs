@@ -52,6 +52,11 @@ fn due_times_run_once_or_are_listed_while_leaders_are_killed() {
 }
 
 #[test]
+fn maintenance_uses_no_attempt_repeats_no_job_and_keeps_unreplaced_tasks() {
+    assert_seeds_pass(2, &["--model=cluster", "--workload=maintenance"]);
+}
+
+#[test]
 fn distant_nodes_have_no_failed_operation_false_election_or_false_failure() {
     assert_seeds_pass(1, &["--model=cluster", "--workload=wan"]);
 }
@@ -80,11 +85,16 @@ mod long_runs {
     }
 
     #[test]
+    fn maintenance_keeps_its_invariants_in_fifty_seeds() {
+        assert_seeds_pass(50, &["--model=cluster", "--workload=maintenance"]);
+    }
+
+    #[test]
     fn every_mutant_is_detected() {
         let output = simulate(&["--mutants"]);
 
         println!("{output}");
-        assert!(output.matches(" seed ").count() >= 44, "{output}");
+        assert!(output.matches(" seed ").count() >= 49, "{output}");
         for controller in membership::CONTROLLERS {
             assert!(
                 output.contains(&format!("\n{} ", controller.name)),

@@ -11,7 +11,11 @@ pub fn check_monotonic_states(before: &View, view: &View) {
     for task in view.tasks() {
         let Some(old) = before.task(task.id) else { continue };
         assert!(old.status.state <= task.status.state, "the state of {} shrinks", task.id);
-        assert!(old.desired_state <= task.desired_state, "what is desired of {} shrinks", task.id);
+        assert!(
+            old.desired_state <= task.desired_state || old.has_provisional_stop(),
+            "what is desired of {} shrinks",
+            task.id
+        );
         assert!(old.node.is_none() || old.node == task.node, "{} moves", task.id);
     }
 }

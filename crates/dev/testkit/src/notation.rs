@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! cluster history=2 pool=10.0.0.0/16 prefix=24
-//! node a cpu=4 mem=2gb gpu=2 drain down manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
+//! node a cpu=4 mem=2gb gpu=2 drain graceful down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
 //! net back subnet=10.0.5.0/24 vni=4097 last=10.0.5.9 internal driver=bridge ask=10.9.0.0/24 range=10.9.0.8/29
 //! net open attachable guest=10.0.6.2→a         a standalone container, attached on node a
 //! ingress subnet=10.0.0.0/24 vni=4096
@@ -24,9 +24,9 @@
 //! ```
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
-//! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, `restarts=3`, and `err=words_with_underscores`.
+//! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, `restarts=3`, `cause=unhealthy`, and `err=words_with_underscores`.
 
-mod value;
+pub(crate) mod value;
 pub(crate) mod volume;
 
 use std::net::Ipv4Addr;
@@ -170,9 +170,15 @@ pub fn node(words: &str) -> Node {
             availability: Availability::Active,
         },
         spec_based_on: Version(0),
+        drain_mode: DrainMode::Immediate,
         role: Role::Worker,
         description: None,
-        status: NodeStatus { state: NodeState::Ready, message: String::new(), address: None },
+        status: NodeStatus {
+            state: NodeState::Ready,
+            message: String::new(),
+            address: None,
+            restart_deadline: None,
+        },
         number: None,
     };
     let mut blank = false;
@@ -203,6 +209,8 @@ pub fn node(words: &str) -> Node {
             }),
             ("route", text) => description.host_networks.push(subnet(text)),
             ("drain", _) => node.spec.availability = Availability::Drain,
+            ("graceful", _) => node.drain_mode = DrainMode::Graceful,
+            ("restarting", _) => node.status.restart_deadline = Some(NOW.plus(seconds("60s"))),
             ("pause", _) => node.spec.availability = Availability::Pause,
             ("down", _) => node.status.state = NodeState::Down,
             ("unknown", _) => node.status.state = NodeState::Unknown,
@@ -489,6 +497,9 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
         run: None,
         expected_ports: None,
         restarts: Restarts::default(),
+        node_failures: Box::default(),
+        is_job: service.spec.mode.is_job(),
+        stop_request: None,
     };
     let (mut addresses, mut generic) = (Vec::new(), Vec::new());
     for word in words {
@@ -497,6 +508,7 @@ fn task(text: &str, service: &Service, id: TaskId) -> Task {
             ("restarts", count) => {
                 task.restarts = Restarts { total: number(count), consecutive: number(count) }
             }
+            ("cause", name) => task.status.cause = Some(value::end_cause(name)),
             ("err", text) => task.status.err = text.replace('_', " ").into(),
             ("gpu", name) => generic.push(gpu(name)),
             ("ip", address) => {

@@ -16,6 +16,7 @@ use crate::{describe, notation};
 /// web.1 running              the newest task of the slot reports this state; with →a the newest one on node a
 /// web.1 @a starting          the task is also assigned to node a
 /// web.1 running +80 -443     the task listens on port 80, and not on its known port 443
+/// web.1 failed cause=user    the task also reports the cause of its end
 /// node a down                the node is replaced by the one in the notation
 /// service web x3 v2          the service is updated; its endpoint is kept and its update status is cleared
 /// remove web | remove node a
@@ -93,10 +94,14 @@ fn report_state(cluster: &mut TestCluster, label: &str, words: &str) {
                     .filter_map(|word| word.strip_prefix(sign)?.parse::<u16>().ok())
                     .collect()
             };
-            if words.contains(['+', '-']) {
+            if words.split_whitespace().any(|word| word.starts_with(['+', '-'])) {
                 status.listeners = Some(model::Listeners { open: ports('+'), closed: ports('-') }.into());
             }
             for word in words.split_whitespace().filter(|word| !word.starts_with(['+', '-'])) {
+                if let Some(name) = word.strip_prefix("cause=") {
+                    status.cause = Some(notation::value::end_cause(name));
+                    continue;
+                }
                 match word.strip_prefix('@') {
                     Some(node) => task.node = Some(NodeId::from_bits(notation::id_bits(node))),
                     None => status.state.advance_to(state_of(word)),

@@ -140,7 +140,7 @@ fn restarts(differences: &[Difference], after: &View) -> Vec<ServiceId> {
     let ended = |difference: &Difference| {
         let Difference::Changed { before, after: Object::Task(task) } = difference else { return None };
         let Object::Task(former) = before else { return None };
-        let has_ended = task.status.state.is_unrequested_end() && !former.status.state.is_unrequested_end();
+        let has_ended = task.has_ended_unexpectedly() && !former.has_ended_unexpectedly();
         let is_job = || after.service(task.service).is_none_or(|service| service.spec.mode.is_job());
         (has_ended && !former.desired_state.is_stop() && !is_job()).then_some(task.service)
     };

@@ -108,9 +108,15 @@ pub(crate) fn admitted_node(id: NodeId, role: Role, availability: Availability) 
         meta: Meta::default(),
         spec: NodeSpec { name: String::new(), labels: Default::default(), role, availability },
         spec_based_on: Version(0),
+        drain_mode: model::DrainMode::Immediate,
         role,
         description: None,
-        status: NodeStatus { state: NodeState::Unknown, message: String::new(), address: None },
+        status: NodeStatus {
+            state: NodeState::Unknown,
+            message: String::new(),
+            address: None,
+            restart_deadline: None,
+        },
         number: None,
     }
 }
@@ -161,6 +167,7 @@ impl Control {
         crate::acme_secret::check_settings(&view, &spec.labels)?;
         next.spec = spec;
         data_path::update_settings(&view, cluster, &mut next)?;
+        crate::reserved_ports::check_health_port(&view, &cluster.spec, &next.spec)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
         crate::format::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
         traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels);

@@ -7,7 +7,6 @@
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
 //! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
 //! * [`ambiguous_name_warnings`]: returns the DNS names that services of several stacks have.
-//! * [`FailureCause`]: why a task has ended, and the next step.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
 //!
 //! It changes nothing, and uses only the cluster state.
@@ -35,7 +34,7 @@ use store::View;
 pub use ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use capacity::{PlacementLimit, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
-pub use failure::FailureCause;
+pub(crate) use failure::advice;
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
 pub use volume::{DuplicateVolume, duplicate_volumes};

@@ -67,7 +67,7 @@ fn startup_phase_of_each_task_is_reported() {
 fn repeatedly_failing_task_reports_its_failure_count_and_next_attempt() {
     says(
         "node a | web delay=30s : 1→a failed to-shutdown 20s made=60s err=exit_code_1, \
-         1→a rejected to-shutdown 10s made=40s err=no_such_image restarts=63, 1→a ready to-ready made=10s 9s",
+         1→a rejected to-shutdown 10s made=40s err=no_such_image cause=image-unavailable restarts=63, 1→a ready to-ready made=10s 9s",
         &[
             "0 of 1",
             "web.1 rejected: 64 times, last on a: no such image",
@@ -79,8 +79,8 @@ fn repeatedly_failing_task_reports_its_failure_count_and_next_attempt() {
 #[test]
 fn task_rejected_during_its_restart_delay_reports_the_next_attempt() {
     says(
-        "node a | web delay=30s : 1→a rejected to-shutdown 20s made=40s err=no_such_image, \
-         1→a rejected to-ready 9s made=10s err=no_such_image",
+        "node a | web delay=30s : 1→a rejected to-shutdown 20s made=40s err=no_such_image cause=image-unavailable, \
+         1→a rejected to-ready 9s made=10s err=no_such_image cause=image-unavailable",
         &["0 of 1", "web.1 rejected: 2 times, last on a: no such image; the next try is in 21 s"],
     );
 }

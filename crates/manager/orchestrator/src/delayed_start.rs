@@ -29,7 +29,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
             &task,
         ));
         if start <= service_plan.env.now {
-            service_plan.advance(&task, service_plan.started_state());
+            service_plan.start(&task);
         } else {
             service_plan.wake_slot_at(key, start);
         }
@@ -63,7 +63,7 @@ pub(crate) fn delay_end(view: &View, slot: &Slot, task: &Task) -> Timestamp {
 /// eviction start immediately.
 pub(crate) fn restart_delay(view: &View, old: &Task, task: &Task) -> Duration {
     let is_restart = old.spec_version == task.spec_version
-        && old.status.state.is_unrequested_end()
+        && old.has_ended_unexpectedly()
         && node_loss::loss_of(view, old).is_none();
     match is_restart {
         true => restart::policy_of(view, old).delay.unwrap_or(RestartPolicy::DELAY_DEFAULT),
@@ -78,20 +78,11 @@ fn old_task_deadline(view: &View, slot: &Slot, task: &Task) -> Timestamp {
     if stopping.all(|old| is_stopped(view, old)) { created_at } else { created_at.plus(OLD_TASK_TIMEOUT) }
 }
 
-/// Returns `true` while a task of another version may still run. A job waits for that, so that two migrations do not overlap.
-pub(crate) fn is_other_version_stopping(service_plan: &ServicePlan<'_, '_>) -> bool {
-    let (view, service) = (service_plan.view(), &service_plan.service);
-    view.tasks_of_service(service.id).any(|task| {
-        task.spec_version != service.spec_version && task.may_be_running() && !is_stopped(view, task)
-    })
-}
-
 /// Returns `true` if the task is not running and never will, as far as can be known.
 fn is_stopped(view: &View, task: &Task) -> bool {
-    let is_lost = || node_loss::loss_of(view, task) == Some(node_loss::NodeLoss::Gone);
     // A task of a global service has its node before it is assigned, and that node never reports its end.
     let is_unassigned = task.node.is_none() || task.status.state < TaskState::Assigned;
-    task.status.state.is_terminal() || is_unassigned || is_lost()
+    task.status.state.is_terminal() || is_unassigned || node_loss::is_lost(view, task)
 }
 
 fn delayed_tasks(slots: &Slots) -> Vec<Arc<Task>> {

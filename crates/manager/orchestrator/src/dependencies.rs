@@ -17,6 +17,7 @@ use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::rollout;
 use graph::Edge;
+pub(crate) use state::has_failed;
 
 /// The time for which a first start waits for a dependency that does not exist. The services of a stack are created one
 /// after the other. A dependency that was removed will never appear, and whoever removed it does not need it.
@@ -60,6 +61,14 @@ pub(crate) fn affected_waiting_services(view: &View, services: &BTreeSet<Service
             || graph::edges(view, service.id, service.requested_spec()).iter().any(is_affected)
     });
     affected.map(|service| service.id).collect()
+}
+
+/// Returns `true` if a first start or an update waits for the completion of this job.
+pub(crate) fn is_awaited(view: &View, job: ServiceId) -> bool {
+    view.services_awaiting_dependencies().any(|service| {
+        let edges = graph::edges(view, service.id, service.requested_spec());
+        edges.iter().any(|edge| edge.leads_to(job) && edge.dependency.condition == Condition::Completed)
+    })
 }
 
 /// Returns the dependencies that the first start of a service waits for.

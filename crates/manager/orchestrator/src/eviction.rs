@@ -11,12 +11,12 @@ use store::View;
 use crate::node_loss::{self, NodeLoss};
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey, Slots};
-use crate::{readiness, restart, rollout};
+use crate::{graceful_drain, readiness, restart, rollout};
 
 /// The time that a moved task has for each step until it runs. After it, the next task moves regardless.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time after which a moved task is considered unschedulable.
-const SCHEDULING_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const SCHEDULING_TIMEOUT: Duration = Duration::from_secs(5);
 /// The fraction of a service's tasks that may move at a time, unless its update settings allow more. It is small
 /// enough for the other tasks to carry the load.
 const MOVING_FRACTION: usize = 10;
@@ -63,8 +63,7 @@ pub(crate) fn find_evictions(
     live.filter_map(|task| Some((task.id, reason(task)?))).collect()
 }
 
-/// Moves as many of the evicted tasks as allowed now. Tasks of jobs move immediately, since no clients depend on
-/// them.
+/// Moves as many of the evicted tasks as allowed now.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if service_plan.evictions.is_empty() {
         return;
@@ -84,8 +83,14 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     for (reason, key) in left {
         let slot = service_plan.slots.get(key).expect("the slot was taken from these");
         let Some(task) = rollout::most_advanced(slot.desired_tasks()).cloned() else { continue };
-        if !restart::can_restart(service_plan.view(), slot, &task) {
-            service_plan.advance(&task, TaskState::Shutdown);
+        let view = service_plan.view();
+        let starts_first = graceful_drain::starts_first(view, &task);
+        // The last task is another one if a replacement has failed beside this one.
+        let last = slot.tasks().iter().find(|last| last.spec_version == task.spec_version).unwrap_or(&task);
+        if !restart::can_restart(view, slot, last) {
+            if !starts_first || last.id == task.id {
+                service_plan.stop(&task);
+            }
             continue;
         }
         let is_free = free > 0 || task.status.state < TaskState::Running;
@@ -103,11 +108,16 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         if may_move {
             // A task that is already moving was counted before.
             free = free.saturating_sub(usize::from(moving_task(slot).is_none()));
-            rollout::update_slot(service_plan, key, order);
+            rollout::update_slot(
+                service_plan,
+                key,
+                if starts_first { UpdateOrder::StartFirst } else { order },
+            );
         } else if let Some(time) = budget.next_at {
             service_plan.wake_at(time);
         }
     }
+    graceful_drain::stop_replaced(service_plan);
 }
 
 /// Shuts down tasks on overcommitted nodes if their slots have another task.
@@ -117,7 +127,7 @@ fn shut_down_redundant(service_plan: &mut ServicePlan<'_, '_>) {
     let excess_tasks: Vec<Arc<Task>> =
         slots.flat_map(|(_, slot)| slot.desired_tasks()).filter(|task| is_excess(task)).cloned().collect();
     for task in excess_tasks {
-        service_plan.advance(&task, TaskState::Shutdown);
+        service_plan.stop(&task);
     }
 }
 
@@ -132,9 +142,6 @@ struct MoveBudget {
 
 impl MoveBudget {
     fn from_plan(service_plan: &ServicePlan<'_, '_>) -> Self {
-        if service_plan.service.spec.mode.is_job() {
-            return Self { free: usize::MAX, is_stuck: false, next_at: None };
-        }
         let now = service_plan.env.now;
         let (mut moving_count, mut is_stuck, mut next_at) = (0, false, None::<Timestamp>);
         for (_, slot) in service_plan.slots.iter() {

@@ -10,7 +10,7 @@ use store::{Draft, Env, View};
 
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
-use crate::{delayed_start, restart, rollout};
+use crate::{delayed_start, graceful_drain, restart, rollout};
 
 /// Plans a global service.
 ///
@@ -58,14 +58,14 @@ pub(crate) fn nodes_of_run(view: &View, service: &Service, run: &Run) -> BTreeSe
 }
 
 /// Selects the nodes of a global service.
-pub(crate) struct NodeSelector {
+struct NodeSelector {
     constraints: Vec<Constraint>,
     /// The start of a job, which only runs on nodes that existed at that time, as in Swarm.
     started_at: Option<Timestamp>,
 }
 
 impl NodeSelector {
-    pub(crate) fn new(view: &View, service: &Service) -> Self {
+    fn new(view: &View, service: &Service) -> Self {
         let placement = service.spec.task.placement.as_ref();
         let constraints = placement.map(|placement| placement.constraints.as_slice()).unwrap_or_default();
         let spec = view.template(service.template_id()).filter(|_| service.spec.mode.is_job());
@@ -100,7 +100,7 @@ impl NodeSelector {
 
 /// Shuts down tasks that must not stay on their nodes, and excludes nodes that accept no tasks from the rest of the
 /// plan.
-pub(crate) fn exclude_nodes(
+fn exclude_nodes(
     service_plan: &mut ServicePlan<'_, '_>,
     selector: &NodeSelector,
     excess_tasks: &BTreeSet<TaskId>,
@@ -112,7 +112,9 @@ pub(crate) fn exclude_nodes(
         match node {
             None => service_plan.remove(key),
             Some(node) if !selector.can_keep_task(&node) => {
-                shut_down(service_plan, key, |_| true);
+                if !graceful_drain::keeps_global_tasks(service_plan, &node) {
+                    shut_down(service_plan, key, |_| true);
+                }
                 service_plan.slots.exclude(key);
             }
             Some(node) => {
@@ -129,11 +131,11 @@ pub(crate) fn exclude_nodes(
 fn shut_down(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, is_selected: impl Fn(&Task) -> bool) {
     let desired_tasks = service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
     let selected: Vec<Arc<Task>> = desired_tasks.filter(|task| is_selected(task)).cloned().collect();
-    selected.iter().for_each(|task| service_plan.advance(task, TaskState::Shutdown));
+    selected.iter().for_each(|task| service_plan.stop(task));
 }
 
 /// Creates a task on each selected node without one.
-pub(crate) fn create_missing(service_plan: &mut ServicePlan<'_, '_>, selector: &NodeSelector) {
+fn create_missing(service_plan: &mut ServicePlan<'_, '_>, selector: &NodeSelector) {
     let nodes = service_plan.view().nodes().filter(|node| selector.can_add_task(node));
     let empty: Vec<NodeId> = nodes
         .filter(|node| {
@@ -149,13 +151,12 @@ pub(crate) fn create_missing(service_plan: &mut ServicePlan<'_, '_>, selector: &
         let key = SlotKey::Node(id);
         let stops = |slot: &Slot| slot.tasks().iter().any(|task| !task.status.state.is_terminal());
         let has_stopping_task = service_plan.slots.get(key).is_some_and(stops);
-        service_plan
-            .create(key, if has_stopping_task { TaskState::Ready } else { service_plan.started_state() });
+        service_plan.create(key, if has_stopping_task { TaskState::Ready } else { TaskState::Running });
     }
 }
 
-/// Returns `true` if the slot has no desired task, and no ended task of the current version that must not be
-/// restarted.
+/// Returns `true` if the slot has no desired task, none that may return, and no ended task of the current version that
+/// must not be restarted.
 fn is_empty(view: &View, service: &Service, slot: Option<&Slot>) -> bool {
     let Some(slot) = slot else { return true };
     let is_done = |newest: &Arc<Task>| {
@@ -163,5 +164,7 @@ fn is_empty(view: &View, service: &Service, slot: Option<&Slot>) -> bool {
             && newest.status.state.is_unrequested_end()
             && !restart::can_restart(view, slot, newest)
     };
-    slot.desired_tasks().next().is_none() && !slot.newest().is_some_and(is_done)
+    slot.desired_tasks().next().is_none()
+        && !slot.newest().is_some_and(is_done)
+        && !slot.tasks().iter().any(|task| task.has_provisional_stop())
 }

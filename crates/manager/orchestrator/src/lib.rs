@@ -11,20 +11,20 @@
 //! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
 //! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
 
-mod cancelled_job;
 mod delayed_start;
 mod dependencies;
 mod eviction;
 mod global;
-mod global_job;
+mod graceful_drain;
 mod incremental;
+mod job;
 mod node_loss;
+mod node_return;
 mod overcommit;
 mod readiness;
 mod reaper;
 mod rebalance;
 mod replicated;
-mod replicated_job;
 mod restart;
 pub mod revision;
 mod rollout;
@@ -37,7 +37,7 @@ mod template_labels;
 
 use std::collections::BTreeSet;
 
-use model::{Mode, ServiceId, TaskId, TaskState};
+use model::{Mode, ServiceId, StopCause, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
 pub use crate::delayed_start::delayed_starts;
@@ -92,6 +92,7 @@ fn plan_service(
     env: &mut Env<'_>,
 ) {
     scheduled_job::drop_obsolete_status(draft, id);
+    node_return::plan(draft, id, scope, env);
     match draft.view().service(id).cloned() {
         Some(service) if incremental::plan(draft, &service, scope, env) => {}
         Some(service) => {
@@ -102,11 +103,7 @@ fn plan_service(
                 Mode::ReplicatedJob { .. } | Mode::GlobalJob if service.spec.schedule().is_some() => {
                     scheduled_job::plan(draft, &service, excess_tasks, env);
                 }
-                Mode::ReplicatedJob { max_concurrent, total_completions } => {
-                    let counts = (max_concurrent, total_completions);
-                    replicated_job::plan(draft, service, counts, excess_tasks, env);
-                }
-                Mode::GlobalJob => global_job::plan(draft, service, excess_tasks, env),
+                Mode::ReplicatedJob { .. } | Mode::GlobalJob => job::plan(draft, service, excess_tasks, env),
             }
         }
         None => remove_tasks(draft, id, scope),
@@ -121,7 +118,7 @@ fn remove_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     let tasks: Vec<_> = scope.tasks(draft.view(), id).cloned().collect();
     for task in tasks.into_iter().filter(|task| task.desired_state < TaskState::Remove) {
         let mut task = (*task).clone();
-        task.desired_state.advance_to(TaskState::Remove);
+        task.request_stop(TaskState::Remove, StopCause::User);
         draft.put(task);
     }
 }

@@ -31,6 +31,11 @@ pub(crate) fn loss_of(view: &View, task: &Task) -> Option<NodeLoss> {
     }
 }
 
+/// Returns `true` if the final state of the task cannot be determined.
+pub(crate) fn is_lost(view: &View, task: &Task) -> bool {
+    loss_of(view, task) == Some(NodeLoss::Gone)
+}
+
 /// Marks the stopping tasks of removed nodes as orphaned. The removal does that itself, except for tasks that were
 /// assigned while it was in flight.
 pub(crate) fn orphan_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Timestamp) {

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{RestartCondition, RestartPolicy, Task, TaskState};
+use model::{RestartCondition, RestartPolicy, StopCause, Task, TaskState};
 use store::View;
 
-use crate::node_loss::{self, NodeLoss};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
-use crate::{cancelled_job, delayed_start, rollout};
+use crate::{delayed_start, job, node_loss, rollout};
 
 /// Shuts down tasks that have ended or whose node is lost, and creates replacements in the same slots if the restart
 /// policy allows it.
@@ -39,13 +38,16 @@ fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     });
     let retries = slots.flat_map(Slot::desired_tasks).filter(|task| task.spec_version == version);
     for task in retries.cloned().collect::<Vec<_>>() {
-        service_plan.advance(&task, TaskState::Shutdown);
+        service_plan.stop(&task);
     }
 }
 
-/// Returns `true` if the restart policy of the task's spec allows another attempt.
+/// Returns `true` if the restart policy of the task's spec allows another task. Only an end for a cause of the task's own
+/// needs an attempt.
 pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
-    if view.service(task.service).is_some_and(|service| cancelled_job::is_cancelled(view, service)) {
+    if task.is_stopped_for(StopCause::Abandoned)
+        || view.service(task.service).is_some_and(|service| job::is_cancelled(view, service))
+    {
         return false;
     }
     let policy = policy_of(view, task);
@@ -54,7 +56,9 @@ pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
         RestartCondition::OnFailure if task.status.state == TaskState::Complete => return false,
         RestartCondition::OnFailure | RestartCondition::Any => {}
     }
-    policy.max_attempts == 0 || restart_count(view, slot, task, &policy) < policy.max_attempts
+    policy.max_attempts == 0
+        || !uses_attempt(task)
+        || restart_count(view, slot, task, &policy) < policy.max_attempts
 }
 
 /// Returns the earlier tasks that [`can_restart`] needs to find that the attempts of this one are used up.
@@ -64,7 +68,22 @@ pub(crate) fn counted_attempts<'a>(
     task: &'a Task,
 ) -> impl Iterator<Item = &'a Arc<Task>> {
     let limit = usize::try_from(policy_of(view, task).max_attempts).unwrap_or(usize::MAX);
-    slot.before(task.id).iter().take_while(|other| other.spec_version == task.spec_version).take(limit)
+    attempts(slot, task).take(limit).flat_map(|(restart, old)| [restart, old])
+}
+
+fn uses_attempt(task: &Task) -> bool {
+    task.has_ended_by_itself() || mutant::is_active("maintenance-uses-attempt")
+}
+
+/// Returns the restarts of a version or a run that have led to this task and count as attempts, newest first. Each comes
+/// with the task that it has replaced.
+fn attempts<'a>(slot: &'a Slot, task: &'a Task) -> impl Iterator<Item = (&'a Arc<Task>, &'a Arc<Task>)> {
+    let restarts = slot.tasks().iter().skip_while(|other| other.id != task.id).zip(slot.before(task.id));
+    restarts
+        .take_while(|(_, old)| {
+            old.run == task.run && (task.run.is_some() || old.spec_version == task.spec_version)
+        })
+        .filter(|(_, old)| uses_attempt(old))
 }
 
 /// Returns the restart policy of the task's spec.
@@ -72,27 +91,31 @@ pub(crate) fn policy_of(view: &View, task: &Task) -> RestartPolicy {
     let policy =
         view.template(task.template_id()).and_then(|spec| spec.task.restart.clone()).unwrap_or_default();
     let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
+    // The run of a scheduled job outlasts updates, and ends after a stated number of attempts.
+    let policy = match view.service(task.service).filter(|_| task.run.is_some()) {
+        Some(job) => RestartPolicy { window: None, ..job.spec.task.restart.clone().unwrap_or_default() },
+        None => policy,
+    };
     match policy.condition {
+        // Clients send `on-failure` by default.
+        _ if task.run.is_some() && policy.max_attempts == 0 => {
+            RestartPolicy { condition: RestartCondition::None, ..policy }
+        }
         // A completed job is not restarted.
         RestartCondition::Any if is_job => RestartPolicy { condition: RestartCondition::OnFailure, ..policy },
         RestartCondition::Any | RestartCondition::OnFailure | RestartCondition::None => policy,
     }
 }
 
-/// Returns `true` if the final state of the task cannot be determined.
-fn is_lost(view: &View, task: &Task) -> bool {
-    node_loss::loss_of(view, task) == Some(NodeLoss::Gone)
-}
-
 /// Returns `true` if the task has ended or its node is lost.
 pub(crate) fn needs_replacement(view: &View, task: &Task) -> bool {
-    task.status.state.is_terminal() || is_lost(view, task)
+    task.status.state.is_terminal() || node_loss::is_lost(view, task)
 }
 
 fn replace(service_plan: &mut ServicePlan<'_, '_>, task: &Task) {
     let key = service_plan.slots.key_of(task);
     let slot = service_plan.slots.get(key).expect("the task is in this slot");
-    let is_lost = is_lost(service_plan.view(), task);
+    let is_lost = node_loss::is_lost(service_plan.view(), task);
     if !is_lost && task.desired_state == TaskState::Ready {
         // The task ended during its own delay. Waiting for the end of that delay prevents a busy loop of immediate
         // rejections.
@@ -105,10 +128,10 @@ fn replace(service_plan: &mut ServicePlan<'_, '_>, task: &Task) {
     let is_due =
         needs_slot_replacement(service_plan, slot, task) && can_restart(service_plan.view(), slot, task);
     if !(is_lost && mutant::is_active("lost-task-not-stopped")) {
-        service_plan.advance(task, TaskState::Shutdown);
+        service_plan.stop(task);
     }
     if is_due {
-        service_plan.create(key, if is_lost { service_plan.started_state() } else { TaskState::Ready });
+        service_plan.create(key, if is_lost { TaskState::Running } else { TaskState::Ready });
     }
 }
 
@@ -128,16 +151,10 @@ fn needs_slot_replacement(service_plan: &ServicePlan<'_, '_>, slot: &Slot, task:
 /// Restart delays are not part of the window. Otherwise a window that is shorter than the delays of all attempts could
 /// never contain them, and a task that always fails would restart forever.
 fn restart_count(view: &View, slot: &Slot, task: &Task, policy: &RestartPolicy) -> u64 {
-    let earlier = slot.before(task.id).iter().map(|task| &**task);
-    let chain: Vec<&Task> = std::iter::once(task)
-        .chain(earlier)
-        .take_while(|other| other.spec_version == task.spec_version)
-        .collect();
     // A task can be rejected before its own delay is over.
     let end = task.status.at.max(delayed_start::delay_end(view, slot, task));
     let mut delays = Duration::ZERO;
-    // The first task of a version is not a restart.
-    let restarts = chain.iter().zip(&chain[1..]).filter(|(restart, old)| {
+    let restarts = attempts(slot, task).filter(|(restart, old)| {
         delays = delays.saturating_add(delayed_start::restart_delay(view, old, restart));
         let age = end.duration_since(restart.meta.created_at).saturating_sub(delays);
         policy.finite_window().is_none_or(|window| age < window)

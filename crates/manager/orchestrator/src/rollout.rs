@@ -224,7 +224,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         service_plan.wake_at(time);
     }
     for task in outdated {
-        service_plan.advance(&task, TaskState::Shutdown);
+        service_plan.stop(&task);
     }
 }
 
@@ -243,7 +243,7 @@ pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, 
         UpdateOrder::StartFirst => (most_advanced(old.iter()).map(|task| task.id), TaskState::Running),
     };
     for task in old.iter().filter(|task| Some(task.id) != kept_task) {
-        service_plan.advance(task, TaskState::Shutdown);
+        service_plan.stop(task);
     }
     service_plan.create(key, desired);
 }
@@ -290,7 +290,7 @@ fn monitor_earlier_tasks(service_plan: &mut ServicePlan<'_, '_>, config: &Update
         }
         return true;
     }
-    let failed = newest().find(|task| matches!(task.status.state, TaskState::Failed | TaskState::Rejected));
+    let failed = newest().find(|task| task.has_failed());
     let (Some(task), Some(status)) = (failed, service_plan.service.update_status.clone()) else {
         return false;
     };

@@ -3,7 +3,6 @@
 //! A run is stored in its service, in the same plan as its first tasks. If two leaders plan the same due time, the
 //! second plan is based on an outdated version of the service, and is rejected.
 
-mod attempts;
 mod due_times;
 mod history;
 mod run;
@@ -12,24 +11,29 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    JobSchedule, OverlapPolicy, Run, RunState, ScheduleStatus, Service, ServiceId, SkipReason, StopReason,
-    Task, TaskId, TaskState, Timestamp,
+    JobSchedule, OverlapPolicy, Run, RunState, ScheduleStatus, Service, ServiceId, SkipReason, StopCause,
+    StopReason, Task, TaskId, TaskState, Timestamp,
 };
-use store::{Draft, Env, ServiceExtent, Touched, View};
+use store::{Draft, Env, ServiceExtent, Touched};
 
-use crate::node_loss::{self, NodeLoss};
+use crate::job::attempts;
 
 /// The planning state of one scheduled job.
 struct JobPlan<'a, 'e> {
     draft: &'a mut Draft,
-    service: &'a Service,
+    service: &'a Arc<Service>,
     schedule: &'a JobSchedule,
     excess_tasks: &'a BTreeSet<TaskId>,
     env: &'a mut Env<'e>,
 }
 
 /// Plans a service with a schedule. An update neither starts nor stops a run.
-pub(crate) fn plan(draft: &mut Draft, service: &Service, excess_tasks: &BTreeSet<TaskId>, env: &mut Env<'_>) {
+pub(crate) fn plan(
+    draft: &mut Draft,
+    service: &Arc<Service>,
+    excess_tasks: &BTreeSet<TaskId>,
+    env: &mut Env<'_>,
+) {
     let Some(schedule) = service.spec.schedule() else { return };
     let mut job = JobPlan { draft, service, schedule, excess_tasks, env };
     let mut status = service.schedule_status.clone().unwrap_or_default();
@@ -46,7 +50,7 @@ pub(crate) fn plan(draft: &mut Draft, service: &Service, excess_tasks: &BTreeSet
     history::remove_unlisted_tasks(&mut job, &status);
 
     if service.schedule_status.as_ref() != Some(&status) {
-        draft.put(Service { schedule_status: Some(status), ..service.clone() });
+        draft.put(Service { schedule_status: Some(status), ..Service::clone(service) });
     }
 }
 
@@ -91,10 +95,9 @@ impl JobPlan<'_, '_> {
     }
 
     /// A task outside of the active run can be one from before the schedule, or one whose node has returned.
-    fn can_start_run(&self) -> bool {
-        let view = self.draft.view();
-        !self.service.is_awaiting_dependencies
-            && view.tasks_of_service(self.service.id).all(|task| is_stopped(view, task))
+    fn can_start_run(&mut self) -> bool {
+        let tasks: Vec<_> = self.draft.view().tasks_of_service(self.service.id).cloned().collect();
+        !self.service.is_awaiting_dependencies && attempts::have_stopped(self.draft, &tasks, self.env.now)
     }
 
     fn is_late(&mut self, run: &Run) -> bool {
@@ -122,27 +125,12 @@ impl JobPlan<'_, '_> {
         self.tasks().filter(|task| task.run == Some(run.number)).cloned().collect()
     }
 
-    /// Advances the desired state of a task.
-    fn advance(&mut self, task: &Task, desired_state: TaskState) {
+    /// Advances the desired state of a task to `Shutdown` or `Remove`.
+    fn stop(&mut self, task: &Task, desired_state: TaskState) {
         if task.desired_state < desired_state {
-            self.draft.put(Task { desired_state, ..task.clone() });
+            let mut task = task.clone();
+            task.request_stop(desired_state, StopCause::Cluster);
+            self.draft.put(task);
         }
     }
-}
-
-/// Returns `true` if the task has ended, or has to stop and no reachable node has it.
-fn is_stopped(view: &View, task: &Task) -> bool {
-    let is_absent = || task.status.state < TaskState::Assigned || is_lost(view, task);
-    task.status.state.is_terminal() || task.desired_state.is_stop() && is_absent()
-}
-
-fn is_lost(view: &View, task: &Task) -> bool {
-    node_loss::loss_of(view, task) == Some(NodeLoss::Gone)
-}
-
-/// Returns `true` if the task waits for the permission to start, so that its command has certainly not run.
-fn is_unstarted(task: &Task) -> bool {
-    // A prepared container is lost when its host restarts.
-    let has_lost_container = task.status.state == TaskState::Failed && task.status.container.is_some();
-    task.desired_state == TaskState::Ready && (!task.status.state.is_terminal() || has_lost_container)
 }

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{
-    ExpectedPorts, Meta, Restarts, Service, SpecVersion, Task, TaskId, TaskState, TaskStatus, Timestamp,
-    UpdateState, Version,
+    ExpectedPorts, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause, Task, TaskId,
+    TaskState, TaskStatus, Timestamp, UpdateState, Version,
 };
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::eviction::Evictions;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
-use crate::{readiness, rollout};
+use crate::{node_loss, node_return, readiness, rollout};
 
 /// The planning state of one service. Changes are written to the draft and applied to the slots.
 #[derive(Debug)]
@@ -21,6 +21,8 @@ pub(crate) struct ServicePlan<'w, 'e> {
     pub(crate) draft: &'w mut Draft,
     pub(crate) service: Arc<Service>,
     pub(crate) slots: Slots,
+    /// The run of a scheduled job to which the slots belong.
+    pub(crate) run: Option<RunNumber>,
     /// The tasks that must not stay on their nodes.
     pub(crate) evictions: Evictions,
     pub(crate) env: &'w mut Env<'e>,
@@ -42,21 +44,56 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         env: &'w mut Env<'e>,
     ) -> Self {
         let slots = Slots::of(draft.view(), &service, scope);
-        Self { draft, service, slots, evictions: Evictions::new(), env, expected_ports: OnceCell::new() }
+        Self {
+            draft,
+            service,
+            slots,
+            run: None,
+            evictions: Evictions::new(),
+            env,
+            expected_ports: OnceCell::new(),
+        }
+    }
+
+    /// Starts with the tasks of one run of a scheduled job.
+    pub(crate) fn of_run(
+        draft: &'w mut Draft,
+        service: Arc<Service>,
+        run: RunNumber,
+        env: &'w mut Env<'e>,
+    ) -> Self {
+        let (slots, run) = (Slots::of_run(draft.view(), &service, run), Some(run));
+        Self { draft, service, slots, run, evictions: Evictions::new(), env, expected_ports: OnceCell::new() }
     }
 
     pub(crate) fn view(&self) -> &View {
         self.draft.view()
     }
 
-    /// Returns the desired state of tasks that may start.
-    pub(crate) fn started_state(&self) -> TaskState {
-        if self.service.spec.mode.is_job() { TaskState::Complete } else { TaskState::Running }
+    /// Lets a prepared task start.
+    pub(crate) fn start(&mut self, task: &Task) {
+        let desired = if self.service.spec.mode.is_job() { TaskState::Complete } else { TaskState::Running };
+        self.slots.edit(self.draft, task, |task| task.desired_state.advance_to(desired));
     }
 
-    /// Advances the desired state of a task.
-    pub(crate) fn advance(&mut self, task: &Task, desired: TaskState) {
-        self.slots.advance(self.draft, task, desired);
+    /// Shuts a task down: for an update if it has another version and could stay, and otherwise for the cluster.
+    pub(crate) fn stop(&mut self, task: &Task) {
+        let is_updated = task.spec_version != self.service.spec_version
+            && !self.evictions.contains_key(&task.id)
+            && node_loss::loss_of(self.view(), task).is_none();
+        self.stop_for(task, if is_updated { StopCause::User } else { StopCause::Cluster });
+    }
+
+    /// Shuts a task down, provisionally if it [may return](node_return) with its node.
+    pub(crate) fn stop_for(&mut self, task: &Task, cause: StopCause) {
+        let is_provisional = node_return::may_return(self.view(), task);
+        let is_job = self.service.spec.mode.is_job();
+        self.slots.edit(self.draft, task, |task| {
+            // Tasks of format version 4 lack the field.
+            task.is_job = is_job;
+            task.request_stop(TaskState::Shutdown, cause);
+            task.stop_request.iter_mut().for_each(|request| request.is_provisional = is_provisional);
+        });
     }
 
     /// Schedules another pass over the service at this time.
@@ -94,6 +131,11 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let task = Task {
             spec_version,
             restarts: predecessor.map(|task| Restarts::after(task)).unwrap_or_default(),
+            node_failures: predecessor
+                .or_else(|| self.task_of_last_run(key))
+                .map(|task| NodeFailures::after(task))
+                .unwrap_or_default(),
+            run: self.run,
             desired_state: desired,
             expected_ports: self
                 .expected_ports
@@ -102,6 +144,15 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             ..new_task(&self.service, key, self.env)
         };
         self.slots.add(self.draft, task);
+    }
+
+    /// Returns the newest task that an earlier run of the current version had in this slot.
+    fn task_of_last_run(&self, key: SlotKey) -> Option<&Arc<Task>> {
+        let (Some(_), SlotKey::Slot(number)) = (self.run, key) else { return None };
+        let tasks = self.view().tasks_of_slot(self.service.id, number);
+        tasks
+            .filter(|task| task.spec_version == self.service.spec_version)
+            .max_by_key(|task| task.meta.created_at)
     }
 
     /// Returns the version for a new task, which is the current one. But a replicated service must still be able to grow
@@ -150,7 +201,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
 }
 
 /// Returns a task of the current version, which is to be prepared.
-pub(crate) fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Task {
+fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Task {
     let now = env.now;
     let (slot, node) = match key {
         SlotKey::Slot(slot) => (slot, None),
@@ -172,5 +223,8 @@ pub(crate) fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Ta
         run: None,
         expected_ports: None,
         restarts: Restarts::default(),
+        node_failures: Box::default(),
+        is_job: service.spec.mode.is_job(),
+        stop_request: None,
     }
 }

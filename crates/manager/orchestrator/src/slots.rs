@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{NodeId, Service, SpecVersion, Task, TaskId, TaskState, Timestamp};
+use model::{NodeId, RunNumber, Service, SpecVersion, StopCause, Task, TaskId, TaskState, Timestamp};
 use store::{Draft, View};
 
 use crate::scope::Scope;
@@ -33,8 +33,17 @@ pub(crate) struct Slot {
 
 impl Slots {
     pub(crate) fn of(view: &View, service: &Service, scope: Scope<'_>) -> Self {
+        Self::from_tasks(service, scope.tasks(view, service.id))
+    }
+
+    /// Returns the slots with the tasks of one run of a scheduled job.
+    pub(crate) fn of_run(view: &View, service: &Service, run: RunNumber) -> Self {
+        Self::from_tasks(service, view.tasks_of_service(service.id).filter(|task| task.run == Some(run)))
+    }
+
+    fn from_tasks<'a>(service: &Service, tasks: impl Iterator<Item = &'a Arc<Task>>) -> Self {
         let mut slots = Self { has_slot_numbers: service.spec.mode.has_slots(), slots: BTreeMap::new() };
-        for task in scope.tasks(view, service.id).filter(|task| task.desired_state < TaskState::Remove) {
+        for task in tasks.filter(|task| task.desired_state < TaskState::Remove) {
             slots.slots.entry(slots.key_of(task)).or_default().newest_first.push(Arc::clone(task));
         }
         for slot in slots.slots.values_mut() {
@@ -63,13 +72,13 @@ impl Slots {
         self.slots.get(&key)
     }
 
-    /// Advances the desired state of a task.
-    pub(crate) fn advance(&mut self, draft: &mut Draft, task: &Task, desired: TaskState) {
+    /// Changes a task.
+    pub(crate) fn edit(&mut self, draft: &mut Draft, task: &Task, edit: impl FnOnce(&mut Task)) {
         let Some(slot) = self.slots.get_mut(&self.key_of(task)) else { return };
         let Some(existing) = slot.newest_first.iter_mut().find(|existing| existing.id == task.id) else {
             return;
         };
-        Arc::make_mut(existing).desired_state.advance_to(desired);
+        edit(Arc::make_mut(existing));
         draft.put(Arc::clone(existing));
     }
 
@@ -89,13 +98,20 @@ impl Slots {
     /// Marks all tasks of a slot for removal.
     pub(crate) fn remove(&mut self, draft: &mut Draft, key: SlotKey) {
         let Some(slot) = self.slots.remove(&key) else { return };
-        mark_for_removal(draft, slot.newest_first);
+        mark_for_removal(draft, slot.newest_first, StopCause::User);
     }
 
     /// Marks one task for removal, which takes it out of the history of its slot.
     pub(crate) fn remove_task(&mut self, draft: &mut Draft, task: &Task) {
         let Some(slot) = self.slots.get_mut(&self.key_of(task)) else { return };
-        mark_for_removal(draft, slot.newest_first.extract_if(.., |other| other.id == task.id));
+        mark_for_removal(
+            draft,
+            slot.newest_first.extract_if(.., |other| other.id == task.id),
+            StopCause::Cluster,
+        );
+        if slot.newest_first.is_empty() {
+            self.slots.remove(&self.key_of(task));
+        }
     }
 
     /// Sets the node of a slot's newest task, which the scheduler has to confirm, and returns the id of the task.
@@ -109,15 +125,19 @@ impl Slots {
     /// Marks all tasks of other versions for removal.
     pub(crate) fn remove_others(&mut self, draft: &mut Draft, version: SpecVersion) {
         self.slots.retain(|_, slot| {
-            mark_for_removal(draft, slot.newest_first.extract_if(.., |task| task.spec_version != version));
+            mark_for_removal(
+                draft,
+                slot.newest_first.extract_if(.., |task| task.spec_version != version),
+                StopCause::User,
+            );
             !slot.newest_first.is_empty()
         });
     }
 }
 
-fn mark_for_removal(draft: &mut Draft, tasks: impl IntoIterator<Item = Arc<Task>>) {
+fn mark_for_removal(draft: &mut Draft, tasks: impl IntoIterator<Item = Arc<Task>>, cause: StopCause) {
     for mut task in tasks {
-        Arc::make_mut(&mut task).desired_state.advance_to(TaskState::Remove);
+        Arc::make_mut(&mut task).request_stop(TaskState::Remove, cause);
         draft.put(task);
     }
 }
@@ -134,6 +154,11 @@ impl Slot {
     /// Returns the tasks that should run, including those that ended and were not handled yet.
     pub(crate) fn desired_tasks(&self) -> impl Iterator<Item = &Arc<Task>> {
         self.newest_first.iter().filter(|task| !task.desired_state.is_stop() && !task.is_completed())
+    }
+
+    /// Returns `true` if the program of a task has exited with 0.
+    pub(crate) fn has_completed(&self) -> bool {
+        self.newest_first.iter().any(|task| task.status.state == TaskState::Complete)
     }
 
     /// Returns the previous tasks of the slot, newest first.

@@ -1,9 +1,11 @@
 //! The present and past tasks of a service by node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{NodeId, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateOrder, UpdateState};
+use model::{
+    NodeFailures, NodeId, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateOrder, UpdateState,
+};
 use store::View;
 
 /// The time for which a failure affects the ranking of its node, as in Swarm.
@@ -29,12 +31,12 @@ pub(crate) struct ServiceHistory(Vec<(NodeId, NodeHistory)>);
 impl ServiceHistory {
     /// Collects the nodes with tasks of the spec's service, or with failures of this version.
     pub(crate) fn new(view: &View, spec: TaskTemplateId, now: Timestamp) -> Self {
-        let mut failures: BTreeMap<NodeId, u32> = BTreeMap::new();
-        let window_start = now.0.saturating_sub_unsigned(FAILURE_WINDOW.as_nanos() as u64);
-        for node in view.failures(spec, Timestamp(window_start)).filter_map(|task| task.node) {
-            *failures.entry(node).or_default() += 1;
-        }
+        let mut failures = recent_failures(view, spec, now);
         failures.retain(|_, count| *count >= FAILURES_MIN);
+        // A restarting daemon would start its tasks late.
+        for node in view.restarting_nodes() {
+            failures.entry(node.id).or_insert(1);
+        }
         let active = view.nodes_of_service(spec.service);
         let mut nodes: Vec<(NodeId, NodeHistory)> = active
             .map(|(node, active)| {
@@ -81,6 +83,28 @@ impl ServiceHistory {
         let mut nodes = nodes;
         nodes.all(|node| known_nodes.by_ref().find(|known_node| *known_node >= node) == Some(node))
     }
+}
+
+/// Returns the failures of a spec by node. The newest task of a slot knows those of all before it.
+fn recent_failures(view: &View, spec: TaskTemplateId, now: Timestamp) -> BTreeMap<NodeId, u32> {
+    let window_start = Timestamp(now.0.saturating_sub_unsigned(FAILURE_WINDOW.as_nanos() as u64));
+    let slots: BTreeSet<u32> = view.failures(spec, window_start).map(|task| task.slot).collect();
+    let newest = slots.into_iter().filter_map(|slot| {
+        let tasks = view.tasks_of_slot(spec.service, slot).filter(|task| task.spec_version == spec.version);
+        tasks.max_by_key(|task| (task.meta.created_at, task.is_live()))
+    });
+    let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
+    for task in newest.filter(|_| !mutant::is_active("node-failures-forgotten")) {
+        // A replica that fails only after minutes would otherwise alternate between two such nodes.
+        let is_failing = task.node.is_none() && task.restarts.consecutive > 0;
+        for NodeFailures { node, count, last_at } in NodeFailures::after(task) {
+            if is_failing || last_at >= window_start {
+                let total = counts.entry(node).or_default();
+                *total = total.saturating_add(count);
+            }
+        }
+    }
+    counts
 }
 
 /// Returns the old tasks beside which a start-first update has created new ones.

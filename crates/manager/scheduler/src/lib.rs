@@ -21,15 +21,17 @@ mod named_resources;
 mod node_set;
 mod pass;
 mod preemption;
+mod provisional_stop;
 mod refusal;
 mod request;
 mod spread;
 mod surplus;
 mod volume;
 
-use model::TaskState;
+use model::{StopCause, TaskState};
 use store::{Draft, Env, Touched};
 
+pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, refusals};
 pub use crate::surplus::{is_available, surplus_tasks};
 pub use crate::volume::{bound_volume_names, reconcile_bindings};
@@ -47,7 +49,7 @@ pub fn plan(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
         // A task that is shut down no longer counts for the limit of replicas per node, so another round follows.
         let changes: Vec<_> = victims.into_iter().map(|victim| (victim, TaskState::Shutdown)).collect();
         draft.change_tasks(changes, |task, desired| {
-            task.desired_state.advance_to(desired);
+            task.request_stop(desired, StopCause::User);
         });
     }
 }

@@ -10,11 +10,11 @@ use model::{
 use store::{Draft, TaskKey, Touched, View};
 
 use crate::disk_pressure::Replacements;
-use crate::fencing;
 use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
 use crate::node_set::NodeSet;
 use crate::volume::{Bindings, Location, Replica, bound_volume_names, is_single_replica};
+use crate::{fencing, provisional_stop};
 
 /// The message of a task to which a node was assigned, as in Swarm.
 const ASSIGNED_MESSAGE: &str = "scheduler assigned task to node";
@@ -44,6 +44,10 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
                     pass.wait(&[task], &predecessor.reason.as_str().into());
                     wakeups.extend(predecessor.deadline);
                 }
+                // A task of this pass was created after that decision, and most tasks are such.
+                None if task.meta.created_at < now && provisional_stop::awaits_decision(view, task) => {
+                    pass.wait(&[task], &"waits for the report of a node that has returned".into());
+                }
                 None => free.push(*task),
             }
         }
@@ -53,6 +57,7 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     }
     pass.explain_unassigned();
     let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
+    let has_assigned = decisions.iter().any(|(_, decision)| matches!(decision, Decision::Assign { .. }));
     bindings.write(draft);
     wakeups.into_iter().for_each(|time| draft.wake_at(time, Touched::empty()));
     draft.change_tasks(decisions, |task, decision| match decision {
@@ -67,6 +72,9 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
         }
         Decision::Wait(reason) => task.status.err = reason,
     });
+    if has_assigned {
+        provisional_stop::confirm_replaced(draft);
+    }
 }
 
 /// Returns the tasks to schedule by their specs, oldest first. The first user of a volume chooses its node, and that

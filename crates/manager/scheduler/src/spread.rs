@@ -17,6 +17,8 @@ pub(crate) enum DecisionTree<'a> {
     Leaf(RankedNodes<'a>),
     /// Spreads tasks evenly over subtrees, which differ in the value of a label.
     Split(Subtrees<'a>),
+    /// Takes the first subtree that accepts a task.
+    Fallback(Vec<DecisionTree<'a>>),
 }
 
 /// Nodes of which the best one gets the next task: the one with the fewest recent failures, then with the fewest
@@ -62,7 +64,13 @@ impl<'a> DecisionTree<'a> {
         let labels = spread_labels(preferences);
         if !labels.is_empty() {
             node_set.add_all_members();
-            return split_by_labels(node_set, node_set.members().to_vec(), &labels);
+            // A preference must not keep a replica on a node where it fails.
+            let (working, failing): (Vec<usize>, Vec<usize>) =
+                node_set.members().iter().partition(|index| node_set.candidate(**index).failures == 0);
+            return Self::Fallback(vec![
+                split_by_labels(node_set, working, &labels),
+                Self::Leaf(RankedNodes::new(node_set, &failing)),
+            ]);
         }
         let mut nodes = RankedNodes::new(node_set, node_set.members());
         for (rank, new_nodes) in node_set.ranks() {
@@ -77,6 +85,7 @@ impl<'a> DecisionTree<'a> {
         match self {
             Self::Leaf(nodes) => nodes.assign(node_set, group),
             Self::Split(split) => split.assign(node_set, group),
+            Self::Fallback(trees) => trees.iter_mut().find_map(|tree| tree.assign(node_set, group)),
         }
     }
 }

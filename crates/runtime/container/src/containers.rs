@@ -281,7 +281,7 @@ impl Containers {
             if let Some(dir) = in_memory_dir {
                 discard_files(&dir);
             }
-            determine_exit(&paths, &cgroup);
+            determine_exit(&paths, &cgroup, None);
             if let Err(error) = Cgroups::find(&cgroup).and_then(|cgroups| cgroups.destroy(KILL_TIMEOUT)) {
                 tracing::warn!(%error, "remove the cgroups of {}", paths.dir.display());
             }
@@ -393,7 +393,8 @@ fn phase_from_reply(reply: Message, cgroup: &Path) -> Phase {
 
 async fn determine_exit_async(paths: &ContainerPaths, cgroup: &Path) -> Exit {
     let (paths, cgroup) = (paths.clone(), cgroup.to_owned());
-    spawn_blocking(move || determine_exit(&paths, &cgroup))
+    // A shim that has ended without a status, and unseen by a daemon, has ended with its host.
+    spawn_blocking(move || determine_exit(&paths, &cgroup, Some(shim::ExitInitiator::Host)))
         .await
         .expect("reading the exit status does not panic")
 }

@@ -44,10 +44,10 @@ pub use in_memory_file::{InMemoryFile, Secrets};
 pub use log::LogQuery;
 pub use options::{RuntimeOptions, has_only_cgroup_v2};
 pub use shim::{
-    BlockDeviceLimit, BlockLimitKind, CgroupNamespace, Device, ExecStatus, Exit, InlineFile, IpcNamespace,
-    LogLine, LogOptions, LogStream, MASKED_PATHS, Mount, MountKind, MountRestriction, ParseSignalError,
-    Phase, PidNamespace, Process, Propagation, READ_ONLY_PATHS, Resources, Seccomp, Signal, Spec, Started,
-    Status, Streams, Submounts, TerminalSize, Ulimit, UtsNamespace, init_main, is_init, open_layers,
-    shim_main,
+    BlockDeviceLimit, BlockLimitKind, CgroupNamespace, Device, ExecStatus, Exit, ExitInitiator, InlineFile,
+    IpcNamespace, LogLine, LogOptions, LogStream, MASKED_PATHS, Mount, MountKind, MountRestriction,
+    ParseSignalError, Phase, PidNamespace, Process, Propagation, READ_ONLY_PATHS, Resources, Seccomp, Signal,
+    Spec, Started, Status, Streams, Submounts, TerminalSize, Ulimit, UtsNamespace, init_main, is_init,
+    open_layers, shim_main,
 };
 pub use stats::{BlockEntry, BlockIo, Cpu, Memory, Network, Pids, Stats, Traffic};

@@ -187,7 +187,9 @@ impl ShimMonitor {
                 write_missing_exit(&paths, &exit);
                 None
             }
-            Phase::Created | Phase::Running(_) | Phase::Paused(_) => Some(determine_exit(&paths, &cgroup)),
+            Phase::Created | Phase::Running(_) | Phase::Paused(_) => {
+                Some(determine_exit(&paths, &cgroup, None))
+            }
         });
         if let Some(exit) = task.await.expect("reading the exit status does not panic") {
             phase.send_replace(Phase::Exited(exit));
@@ -200,8 +202,13 @@ impl ShimMonitor {
     }
 }
 
-/// Returns the exit status of a container without a shim, after killing processes that are left.
-pub(crate) fn determine_exit(paths: &ContainerPaths, cgroup: &std::path::Path) -> Exit {
+/// Returns the exit status of a container without a shim, after killing processes that are left. `initiator` applies
+/// if the shim has written no status.
+pub(crate) fn determine_exit(
+    paths: &ContainerPaths,
+    cgroup: &std::path::Path,
+    initiator: Option<shim::ExitInitiator>,
+) -> Exit {
     if let Some(exit) = paths.read_exit() {
         return exit;
     }
@@ -212,7 +219,8 @@ pub(crate) fn determine_exit(paths: &ContainerPaths, cgroup: &std::path::Path) -
     // Connections to a stale socket would be refused anyway.
     let _ = fs::remove_file(&paths.socket);
     let error = Some("its shim was killed, and the container with it".to_owned());
-    let exit = Exit { code: SIGKILL_CODE, oom_killed: false, finished_at: SystemTime::now(), error };
+    let exit =
+        Exit { code: SIGKILL_CODE, oom_killed: false, finished_at: SystemTime::now(), error, initiator };
     write_missing_exit(paths, &exit);
     exit
 }

@@ -3,6 +3,7 @@
 use std::{fmt, io};
 
 use format::error_chain;
+use model::EndCause;
 
 /// The kind of an error, from which callers derive the HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,11 +30,12 @@ pub enum ErrorKind {
 pub struct Error {
     kind: ErrorKind,
     text: String,
+    start_failure: Option<EndCause>,
 }
 
 impl Error {
     pub fn new(kind: ErrorKind, text: impl Into<String>) -> Error {
-        Error { kind, text: text.into() }
+        Error { kind, text: text.into(), start_failure: None }
     }
 
     pub fn not_found(text: impl Into<String>) -> Error {
@@ -59,11 +61,16 @@ impl Error {
 
     /// Prepends the operation that failed to the message.
     pub fn context(self, operation: impl fmt::Display) -> Error {
-        Error { kind: self.kind, text: format!("{operation}: {}", self.text) }
+        Error { text: format!("{operation}: {}", self.text), ..self }
     }
 
     pub fn kind(&self) -> ErrorKind {
         self.kind
+    }
+
+    /// Returns the cause for which a container could not be created or started, if it is one of the known ones.
+    pub fn start_failure(&self) -> Option<EndCause> {
+        self.start_failure
     }
 
     pub fn message(&self) -> &str {
@@ -93,7 +100,13 @@ impl From<container::Error> for Error {
             container::Error::Io { source, .. } if is_no_space(source) => ErrorKind::NoSpace,
             _ => ErrorKind::Internal,
         };
-        Error::new(kind, error_chain(&error))
+        let start_failure = match &error {
+            container::Error::BindSource { .. } => Some(EndCause::MissingBindSource),
+            container::Error::Command { .. } => Some(EndCause::NotExecutable),
+            container::Error::User { .. } => Some(EndCause::UnknownUser),
+            _ => None,
+        };
+        Error { kind, text: error_chain(&error), start_failure }
     }
 }
 

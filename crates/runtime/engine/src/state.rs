@@ -144,7 +144,13 @@ mod tests {
     fn inspect_state_is_derived_from_record_lifecycle_and_phase() {
         let record = Record::sample("aa11", "web");
         let started = Started { pid: 7, at: SystemTime::UNIX_EPOCH };
-        let exit = Exit { code: 137, oom_killed: true, finished_at: SystemTime::UNIX_EPOCH, error: None };
+        let exit = Exit {
+            code: 137,
+            oom_killed: true,
+            finished_at: SystemTime::UNIX_EPOCH,
+            error: None,
+            initiator: None,
+        };
         let failed = Record {
             failure: Some(StartFailure { code: 127, text: "gone".into(), at: Time::default() }),
             ..record.clone()

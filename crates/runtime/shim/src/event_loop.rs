@@ -22,7 +22,9 @@ use crate::protocol::{Failure, Message, Request, setup_failure};
 use crate::setup_channel::SetupMonitor;
 use crate::signal_watch::{SignalWatch, reap_children};
 use crate::stdio_relay::{StdinClose, StdioRelay, StreamEventSource};
-use crate::{Exit, PidNamespace, Process, Signal, Started, Streams, TerminalSize, diagnostic, kernel};
+use crate::{
+    Exit, ExitInitiator, PidNamespace, Process, Signal, Started, Streams, TerminalSize, diagnostic, kernel,
+};
 
 /// The time that processes have to exit after SIGKILL.
 pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -38,6 +40,8 @@ struct Shim {
     process: Pidfd,
     started: Option<Started>,
     start_failure: Option<Failure>,
+    /// The first to have asked the container to stop.
+    stopped_by: Option<ExitInitiator>,
     /// The channel to the init process until the start.
     monitor: Option<SetupMonitor>,
     /// The daemon exited before it knew of this container.
@@ -67,6 +71,7 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         process,
         started: None,
         start_failure: None,
+        stopped_by: None,
         monitor: Some(monitor),
         is_abandoned: false,
         listener,
@@ -192,6 +197,7 @@ impl Shim {
         if self.kill_at.is_some() {
             return;
         }
+        self.stopped_by.get_or_insert(ExitInitiator::Host);
         let spec = &self.launch.spec;
         let signal = self.started.map_or(Signal::KILL, |_| spec.stop_signal.unwrap_or(Signal::TERM));
         if let Err(error) = self.process.signal(signal.number()).and_then(|()| self.cgroups.thaw()) {
@@ -253,9 +259,7 @@ impl Shim {
         Some(match request {
             Request::Hello => self.started.map_or(Message::Done, Message::Started),
             Request::Start => self.start(),
-            Request::Signal(signal) => {
-                done(self.process.signal(signal.number()).map_err(|_| Failure::NotRunning))
-            }
+            Request::Signal(signal) => done(self.signal(signal)),
             Request::WatchLog(watch) => {
                 self.clients[index].1.watches_log = watch;
                 Message::Done
@@ -270,6 +274,14 @@ impl Shim {
             Request::ExecSignal { id, signal } => done(self.execs.signal(&id, signal.number())),
             Request::Execs => Message::Execs(self.execs.list()),
         })
+    }
+
+    fn signal(&mut self, signal: Signal) -> Result<(), Failure> {
+        self.process.signal(signal.number()).map_err(|_| Failure::NotRunning)?;
+        if [Signal::TERM, Signal::KILL].contains(&signal) || self.launch.spec.stop_signal == Some(signal) {
+            self.stopped_by.get_or_insert(ExitInitiator::Daemon);
+        }
+        Ok(())
     }
 
     /// Resumes the created init process, and waits until it has executed the program.
@@ -400,7 +412,8 @@ impl Shim {
             }
             Some(Failure::NotRunning | Failure::NoExec | Failure::ExecExists) | None => (code, None),
         };
-        Exit { code, oom_killed, finished_at: SystemTime::now(), error }
+        let initiator = Some(self.stopped_by.unwrap_or(ExitInitiator::Program));
+        Exit { code, oom_killed, finished_at: SystemTime::now(), error, initiator }
     }
 }
 

@@ -78,5 +78,5 @@ pub use spec::{
     CgroupNamespace, Device, InlineFile, IpcNamespace, MASKED_PATHS, Mount, MountKind, MountRestriction,
     PidNamespace, Propagation, READ_ONLY_PATHS, Spec, Submounts, Ulimit, UtsNamespace,
 };
-pub use status::{Exit, Phase, Started, Status};
+pub use status::{Exit, ExitInitiator, Phase, Started, Status};
 pub use stopped_rootfs::with_stopped_rootfs;

@@ -234,8 +234,13 @@ mod tests {
     fn exit_status_uses_the_reserved_space() {
         let dir = tempfile::tempdir().unwrap();
         let paths = ContainerPaths { dir: dir.path().to_owned(), socket: PathBuf::new() };
-        let exit =
-            Exit { code: 7, oom_killed: false, finished_at: std::time::SystemTime::UNIX_EPOCH, error: None };
+        let exit = Exit {
+            code: 7,
+            oom_killed: false,
+            finished_at: std::time::SystemTime::UNIX_EPOCH,
+            error: None,
+            initiator: None,
+        };
 
         paths.reserve_exit_space().unwrap();
         let reserved = fs::metadata(paths.exit_reservation()).unwrap().len();

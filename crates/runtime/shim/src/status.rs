@@ -15,6 +15,19 @@ pub struct Exit {
     pub finished_at: SystemTime,
     /// The cause, if the exit code alone does not explain it.
     pub error: Option<String>,
+    /// Absent if it is unknown, as with a shim below format version 5.
+    #[serde(default)]
+    pub initiator: Option<ExitInitiator>,
+}
+
+/// What has ended a container. Its exit code does not tell, since many programs exit with 0 on their stop signal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExitInitiator {
+    Program,
+    /// The daemon has sent it the stop signal, SIGTERM or SIGKILL.
+    Daemon,
+    /// The host was shut down, or has lost its power.
+    Host,
 }
 
 /// The start of a container.

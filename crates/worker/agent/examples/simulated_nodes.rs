@@ -248,7 +248,7 @@ impl Runtime for SimulatedHost {
     async fn drain(&self, _assignment: &TaskAssignment, _scope: &agent::DrainScope) {}
 
     async fn stop(&self, assignment: &TaskAssignment) -> std::result::Result<Exit, RuntimeError> {
-        let exit = Exit { code: 0, out_of_memory: false };
+        let exit = Exit { code: 0, cause: None };
         self.containers().insert(assignment.task.id, ContainerPhase::Exited(exit));
         self.ended.notify_waiters();
         Ok(exit)

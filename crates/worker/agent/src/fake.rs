@@ -73,7 +73,10 @@ impl FakeRuntime {
     /// Ends a container if it is running.
     pub fn exit(&self, task: TaskId, code: i32, out_of_memory: bool) {
         if let Some(phase @ ContainerPhase::Running(_)) = self.state().containers.get_mut(&task) {
-            *phase = ContainerPhase::Exited(Exit { code, out_of_memory });
+            *phase = ContainerPhase::Exited(Exit {
+                code,
+                cause: Some(if out_of_memory { model::EndCause::OutOfMemory } else { model::EndCause::Exit }),
+            });
         }
         self.changes.send_replace(());
     }
@@ -184,10 +187,8 @@ impl Runtime for FakeRuntime {
         scripted_error(&state.script.stop_fails)?;
         let exit = match state.containers.get(&task) {
             Some(ContainerPhase::Exited(exit)) => *exit,
-            Some(ContainerPhase::Created | ContainerPhase::Running(_)) => {
-                Exit { code: 143, out_of_memory: false }
-            }
-            None => return Ok(Exit { code: 0, out_of_memory: false }),
+            Some(ContainerPhase::Created | ContainerPhase::Running(_)) => Exit { code: 143, cause: None },
+            None => return Ok(Exit { code: 0, cause: None }),
         };
         state.containers.insert(task, ContainerPhase::Exited(exit));
         Ok(exit)

@@ -14,6 +14,7 @@ mod backoff;
 mod config;
 mod connections;
 mod drain;
+mod exit;
 #[cfg(test)]
 mod fake;
 mod journal;

@@ -1,6 +1,6 @@
 //! Recovery of task statuses from the containers that exist on the host when the agent starts.
 
-use model::{ContainerStatus, TaskState, TaskStatus, Timestamp};
+use model::{ContainerStatus, EndCause, TaskState, TaskStatus, Timestamp};
 
 use crate::runtime::{ContainerPhase, TaskContainer};
 
@@ -49,6 +49,7 @@ fn fail(status: &mut TaskStatus, err: &str, now: Timestamp) {
     status.state = TaskState::Failed;
     status.at = now;
     status.err = err.into();
+    status.cause = Some(EndCause::HostShutdown);
 }
 
 #[cfg(test)]
@@ -66,7 +67,7 @@ mod tests {
 
     #[test]
     fn task_status_is_recovered_from_the_container_phase() {
-        let exited = ContainerPhase::Exited(Exit { code: 3, out_of_memory: false });
+        let exited = ContainerPhase::Exited(Exit { code: 3, cause: None });
         let cases = [
             // Known state, pid, container found, expected state, whether it is reported.
             (Assigned, None, None, Assigned, false),

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    ContainerSpec, ContainerStatus, Listeners, PortSet, PredefinedNetwork, TaskId, TaskState, TaskStatus,
-    Timestamp,
+    ContainerSpec, ContainerStatus, EndCause, Listeners, PortSet, PredefinedNetwork, TaskId, TaskState,
+    TaskStatus, Timestamp,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::backoff;
 use crate::drain::DrainScope;
+use crate::exit::{self, Outcome};
 use crate::lease::Lease;
 use crate::network_reconciler::NetworkSnapshot;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
@@ -129,7 +130,7 @@ impl Runner {
         self.report(TaskState::Preparing, "preparing", "");
         let permits = match self.wait_for_admission(AdmissionStep::Prepare).await {
             Some(Ok(permits)) => permits,
-            Some(Err(error)) => return self.report(TaskState::Rejected, "preparing", &error.message),
+            Some(Err(error)) => return self.reject(&error),
             None => return,
         };
         let runtime = self.runtime.clone();
@@ -151,7 +152,7 @@ impl Runner {
             }
             Err(error) => {
                 self.release().await;
-                self.report(TaskState::Rejected, "preparing", &error.message);
+                self.reject(&error);
             }
         }
     }
@@ -250,7 +251,13 @@ impl Runner {
 
     async fn failed_to_start(&mut self, error: &Error) {
         self.release().await;
+        self.status.cause = error.cause.or(Some(EndCause::StartFailed));
         self.report(TaskState::Failed, "starting", &error.message);
+    }
+
+    fn reject(&mut self, error: &Error) {
+        self.status.cause = error.cause.or(Some(EndCause::StartFailed));
+        self.report(TaskState::Rejected, "preparing", &error.message);
     }
 
     async fn wait_for_exit(&mut self) {
@@ -288,6 +295,10 @@ impl Runner {
         let stopped = self.stop_container().await;
         self.release().await;
         match stopped {
+            // The job had ended before the request arrived. It would run again if its result were lost.
+            Ok(exit) if assignment.task.is_job && exit.cause == Some(EndCause::Exit) => {
+                self.report_exit(Ok(exit))
+            }
             Ok(exit) => {
                 if let Some(container) = &mut self.status.container {
                     container.pid = 0;
@@ -295,7 +306,10 @@ impl Runner {
                 }
                 self.report(TaskState::Shutdown, "shutdown", "");
             }
-            Err(error) => self.report(TaskState::Failed, "shutdown", &error.message),
+            Err(error) => {
+                self.status.cause = Some(EndCause::Cluster);
+                self.report(TaskState::Failed, "shutdown", &error.message);
+            }
         }
     }
 
@@ -334,18 +348,9 @@ impl Runner {
             container.pid = 0;
             container.exit_code = exit.code;
         }
-        match exit {
-            Ok(Exit { code: 0, .. }) => self.report(TaskState::Complete, "finished", ""),
-            Ok(Exit { code, out_of_memory: false }) => {
-                self.report(TaskState::Failed, "started", &format!("task: non-zero exit ({code})"));
-            }
-            Ok(Exit { code, out_of_memory: true }) => self.report(
-                TaskState::Failed,
-                "started",
-                &format!("task: non-zero exit ({code}): it used more memory than its limit"),
-            ),
-            Err(error) => self.report(TaskState::Failed, "started", &error.message),
-        }
+        let Outcome { state, cause, err } = exit::outcome(exit);
+        self.status.cause = Some(cause);
+        self.report(state, if state == TaskState::Complete { "finished" } else { "started" }, &err);
     }
 
     async fn record_failure(&self) {
@@ -416,7 +421,10 @@ async fn wait_for_listener(
 async fn wait_for_expiry(lease: Option<&Lease>) -> Error {
     Lease::expired(lease).await;
     let seconds = lease.map_or(0, |lease| lease.timeout().as_secs());
-    Error::new(format!("fenced: its node had no contact with the managers for {seconds} s"))
+    Error::with_cause(
+        EndCause::Fenced,
+        format!("fenced: its node had no contact with the managers for {seconds} s"),
+    )
 }
 
 /// Waits until the task should stop or its assignment is withdrawn.

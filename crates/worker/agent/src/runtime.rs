@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
 use model::{
-    Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate, Timestamp,
+    EndCause, Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate,
+    Timestamp,
 };
 use tokio::sync::watch;
 
@@ -148,8 +149,8 @@ pub struct StartedContainer {
 pub struct Exit {
     /// The exit status; 128 plus the signal number if the process was killed by a signal.
     pub code: i32,
-    /// Set if the container was killed for lack of memory (OOM).
-    pub out_of_memory: bool,
+    /// Absent if the runtime cannot tell whether the program was asked to stop. A stop by the agent is one by a `User`.
+    pub cause: Option<EndCause>,
 }
 
 /// An existing container of a task.
@@ -214,11 +215,18 @@ pub type LogStream = Pin<Box<dyn Stream<Item = Result<LogLine, Error>> + Send>>;
 pub struct Error {
     /// Includes the causes.
     pub message: String,
+    /// The cause of a task's end by this error, if it is more than a failed step.
+    pub cause: Option<EndCause>,
 }
 
 impl Error {
     /// Creates an error with this message.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into() }
+        Self { message: message.into(), cause: None }
+    }
+
+    /// Creates an error that ends a task for this cause.
+    pub fn with_cause(cause: EndCause, message: impl Into<String>) -> Self {
+        Self { message: message.into(), cause: Some(cause) }
     }
 }

@@ -84,7 +84,7 @@ fn config(assignment: &TaskAssignment, host: &HostProperties, node: NodeId) -> C
         .concat(),
         entrypoint: words(&spec.command),
         cmd: words(&spec.args),
-        healthcheck: spec.healthcheck.clone().map(engine_json::Healthcheck::from),
+        healthcheck: healthcheck(assignment).map(engine_json::Healthcheck::from),
         image: spec.image.clone(),
         working_dir: spec.dir.clone(),
         labels: labels(assignment, node),
@@ -92,6 +92,15 @@ fn config(assignment: &TaskAssignment, host: &HostProperties, node: NodeId) -> C
         stop_timeout: spec.stop_grace_period.map(|grace| grace.as_secs_f64().ceil() as i64),
         ..Config::default()
     }
+}
+
+/// A job ignores a check that it only inherits: that of an application's image asks a server which the job does not run.
+fn healthcheck(assignment: &TaskAssignment) -> Option<model::Healthcheck> {
+    let (own, inherited) = (&assignment.spec.task.container.healthcheck, model::Healthcheck::default());
+    if assignment.task.is_job && own.as_ref().is_none_or(|check| *check == inherited) {
+        return Some(model::Healthcheck { test: vec!["NONE".to_owned()], ..inherited });
+    }
+    own.clone()
 }
 
 /// Returns the environment variables that identify a task.

@@ -12,6 +12,7 @@ pub mod clock;
 mod container_spec;
 mod dns_server;
 pub mod embedded_image;
+mod end_cause;
 mod evidence;
 mod expansion;
 pub mod host;
@@ -42,7 +43,7 @@ use async_trait::async_trait;
 use engine::{ContainerId, Engine, Health, HealthStatus};
 use engine_json::RegistryAuth;
 use image::{Auth, ImageStore, ProgressReporter, Reference};
-use model::{MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId};
+use model::{EndCause, MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId};
 use network::{Attachment, HostPort, OverlayAddress, mac_of};
 use tokio::sync::watch;
 
@@ -104,7 +105,7 @@ impl agent::Runtime for Runtime {
             attached,
         });
         let created = match task {
-            Ok(task) => self.engine.create_task(task).await.map_err(|error| runtime_error(&error)),
+            Ok(task) => self.engine.create_task(task).await.map_err(|error| end_cause::engine_error(&error)),
             Err(error) => Err(runtime_error(&error)),
         };
         if created.is_err() {
@@ -115,7 +116,7 @@ impl agent::Runtime for Runtime {
 
     async fn start(&self, task: TaskId) -> Result<StartedContainer, RuntimeError> {
         let id = container_id(task);
-        let started = self.engine.start_task(&id).await.map_err(|error| runtime_error(&error))?;
+        let started = self.engine.start_task(&id).await.map_err(|error| end_cause::engine_error(&error))?;
         let attached = self.networks.attached(&id);
         let ports =
             attached.map(|attached| attached.host_ports.iter().map(published).collect()).unwrap_or_default();
@@ -141,7 +142,7 @@ impl agent::Runtime for Runtime {
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
         tokio::select! {
-            exit = self.wait_for_exit(task) => convert_exit(exit?),
+            exit = self.wait_for_exit(task) => end_cause::exit_or_error(exit?),
             Err(error) = self.wait_for_health(task, &[]) => Err(error),
         }
     }
@@ -158,12 +159,12 @@ impl agent::Runtime for Runtime {
     async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, RuntimeError> {
         let id = container_id(assignment.task.id);
         if self.engine.containers().status(&id).is_err() {
-            return Ok(Exit { code: 0, out_of_memory: false });
+            return Ok(Exit { code: 0, cause: None });
         }
         let spec = &assignment.spec.task.container;
         let grace = spec.stop_grace_period.unwrap_or(model::ContainerSpec::STOP_GRACE_DEFAULT);
         let exit = self.engine.stop_task(&id, grace).await.map_err(|error| runtime_error(&error))?;
-        Ok(Exit { code: exit.code, out_of_memory: exit.oom_killed })
+        Ok(end_cause::exit(&exit))
     }
 
     async fn release(&self, task: TaskId) {
@@ -190,9 +191,7 @@ impl agent::Runtime for Runtime {
                 container::Phase::Running(started) | container::Phase::Paused(started) => {
                     ContainerPhase::Running(u32::try_from(started.pid).unwrap_or(0))
                 }
-                container::Phase::Exited(exit) => {
-                    ContainerPhase::Exited(Exit { code: exit.code, out_of_memory: exit.oom_killed })
-                }
+                container::Phase::Exited(exit) => ContainerPhase::Exited(end_cause::exit(&exit)),
             };
             Some(TaskContainer { task, phase })
         });
@@ -289,7 +288,7 @@ impl Runtime {
         let is_failing = health.wait_for(is_decided).await.map(|health| health.is_failing());
         match is_failing {
             Ok(false) => Ok(()),
-            Ok(true) => Err(RuntimeError::new("dockerexec: unhealthy container")),
+            Ok(true) => Err(RuntimeError::with_cause(EndCause::Unhealthy, "dockerexec: unhealthy container")),
             // Without further health updates, the container exits, which is handled elsewhere.
             Err(_) => std::future::pending().await,
         }
@@ -316,8 +315,9 @@ impl Runtime {
         {
             return Ok(image);
         }
-        let reference =
-            reference.map_err(|error| RuntimeError::new(format!("invalid image {name:?}: {error}")))?;
+        let reference = reference.map_err(|error| {
+            RuntimeError::with_cause(EndCause::ImageUnavailable, format!("invalid image {name:?}: {error}"))
+        })?;
         if let Some(digest) = reference.digest() {
             // An image that never was in a registry is pinned to its own id.
             if let Ok(image) = self.images.inspect(&digest.to_string()) {
@@ -345,12 +345,15 @@ impl Runtime {
         pulled.map_err(|error| {
             let message = format!("No such image: {name}: {}", error.error_chain());
             let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));
-            RuntimeError::new(match self.images.find(&tagged) {
-                Some(_) => {
-                    format!("{message}; {tagged} is another image here: load the same one on every node")
-                }
-                None => message,
-            })
+            RuntimeError::with_cause(
+                EndCause::ImageUnavailable,
+                match self.images.find(&tagged) {
+                    Some(_) => {
+                        format!("{message}; {tagged} is another image here: load the same one on every node")
+                    }
+                    None => message,
+                },
+            )
         })
     }
 
@@ -424,7 +427,10 @@ impl Runtime {
         let resolver = has_resolver.then(|| dns_server::parse_resolver(&dns.nameservers));
         let attachment = Attachment { overlays, egress: !isolated, host_ports };
         let stack = assignment.spec.service_labels.get(model::STACK_LABEL).map(String::as_str);
-        self.networks.attach(id, &attachment, resolver, stack).await.map_err(|error| runtime_error(&error))
+        self.networks
+            .attach(id, &attachment, resolver, stack)
+            .await
+            .map_err(|error| end_cause::network_error(&error))
     }
 }
 
@@ -478,16 +484,6 @@ fn published(port: &HostPort) -> PublishedPort {
         published: port.published,
         mode: PublishMode::Host,
         host_ips: Vec::from_iter((!port.host_ip.is_unspecified()).then_some(port.host_ip)),
-    }
-}
-
-/// Converts an exit. If the container exited before its program was executed, the error has the reason, which the
-/// exit code lacks.
-fn convert_exit(exit: container::Exit) -> Result<Exit, RuntimeError> {
-    match exit.error {
-        Some(reason) if exit.code == 0 => Err(RuntimeError::new(reason)),
-        Some(reason) => Err(RuntimeError::new(format!("task: non-zero exit ({}): {reason}", exit.code))),
-        None => Ok(Exit { code: exit.code, out_of_memory: exit.oom_killed }),
     }
 }
 

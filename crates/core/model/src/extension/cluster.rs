@@ -31,6 +31,8 @@ pub struct ClusterExtensions {
     pub tunnel_port: Option<u16>,
     /// Set if the active format must not rise. An invalid value holds it too, since a rise cannot be undone.
     pub holds_format: bool,
+    /// The TCP port on which each node answers the health checks of load balancers.
+    pub health_port: Option<u16>,
 }
 
 impl Extensions for ClusterExtensions {
@@ -38,6 +40,7 @@ impl Extensions for ClusterExtensions {
 
     fn read(reader: &mut Reader<'_>) -> Self {
         Self {
+            health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),

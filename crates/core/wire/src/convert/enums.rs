@@ -30,6 +30,10 @@ enums! {
     Availability { Active, Pause, Drain }
     BlockReason { NotStarted, NotHealthy, NotCompleted, NotUpdated, Failed, Paused, RolledBack, Missing }
     EncryptionPhase { Prepared, Probing, Sending, Enforced }
+    EndCause {
+        Exit, OutOfMemory, Unhealthy, ImageUnavailable, NotExecutable, UnknownUser, MissingBindSource,
+        HostPortInUse, StartFailed, User, Cluster, Fenced, HostShutdown,
+    }
     EndpointMode { Vip, Dnsrr }
     FailureAction { Pause, Continue, Rollback }
     NodeState { Unknown, Down, Ready, Disconnected }
@@ -40,6 +44,7 @@ enums! {
     RevisionOutcome { Pending, Succeeded, Failed, Superseded }
     Role { Worker, Manager }
     SecretKind { Secret, Config }
+    StopCause { User, Cluster, Withdrawn, Abandoned }
     TunnelImplementation { Kernel, UserSpace }
     UserRole { View, Deploy, Admin }
     UpdateOrder { StopFirst, StartFirst }

@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use model::{
-    EngineDescription, Node, NodeDescription, NodeSpec, NodeStatus, PortFailure, Timestamp, TlsInfo, Version,
+    DrainMode, EngineDescription, Node, NodeDescription, NodeSpec, NodeStatus, PortFailure, Timestamp,
+    TlsInfo, Version,
 };
 
 use crate::field::{
@@ -14,12 +15,13 @@ use crate::{Error, pb};
 
 impl From<&Node> for pb::Node {
     fn from(node: &Node) -> Self {
-        let Node { id, meta, spec, spec_based_on, role, description, status, number } = node;
+        let Node { id, meta, spec, spec_based_on, drain_mode, role, description, status, number } = node;
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
             spec: Some(spec.into()),
             spec_based_on: spec_based_on.0,
+            is_drain_graceful: *drain_mode == DrainMode::Graceful,
             role: pb::Role::from(*role).into(),
             description: description.as_deref().map(Into::into),
             status: Some(status.into()),
@@ -32,12 +34,14 @@ impl TryFrom<pb::Node> for Node {
     type Error = Error;
 
     fn try_from(node: pb::Node) -> Result<Self, Error> {
-        let pb::Node { id, meta, spec, spec_based_on, role, description, status, number } = node;
+        let pb::Node { id, meta, spec, spec_based_on, is_drain_graceful, role, description, status, number } =
+            node;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
             spec: convert_required(spec, "spec")?,
             spec_based_on: Version(spec_based_on),
+            drain_mode: if is_drain_graceful { DrainMode::Graceful } else { DrainMode::Immediate },
             role: convert_enum(role, "role")?,
             description: convert_optional(description, "description")?.map(Box::new),
             status: convert_required(status, "status")?,
@@ -74,13 +78,18 @@ impl TryFrom<pb::NodeSpec> for NodeSpec {
 
 impl From<&NodeStatus> for pb::NodeStatus {
     fn from(status: &NodeStatus) -> Self {
-        let NodeStatus { state, message, address } = status;
+        let NodeStatus { state, message, address, restart_deadline } = status;
         let address = match address {
             None => Bytes::new(),
             Some(IpAddr::V4(address)) => Bytes::copy_from_slice(&address.octets()),
             Some(IpAddr::V6(address)) => Bytes::copy_from_slice(&address.octets()),
         };
-        Self { state: pb::NodeState::from(*state).into(), message: message.clone(), address }
+        Self {
+            state: pb::NodeState::from(*state).into(),
+            message: message.clone(),
+            address,
+            restart_deadline: restart_deadline.map(|time| time.0),
+        }
     }
 }
 
@@ -88,7 +97,7 @@ impl TryFrom<pb::NodeStatus> for NodeStatus {
     type Error = Error;
 
     fn try_from(status: pb::NodeStatus) -> Result<Self, Error> {
-        let pb::NodeStatus { state, message, address } = status;
+        let pb::NodeStatus { state, message, address, restart_deadline } = status;
         let address = if address.is_empty() {
             None
         } else if let Ok(octets) = <[u8; 4]>::try_from(address.as_ref()) {
@@ -98,7 +107,12 @@ impl TryFrom<pb::NodeStatus> for NodeStatus {
         } else {
             return Err(Error::field("address", format!("{} bytes are not an address", address.len())));
         };
-        Ok(Self { state: convert_enum(state, "state")?, message, address })
+        Ok(Self {
+            state: convert_enum(state, "state")?,
+            message,
+            address,
+            restart_deadline: restart_deadline.map(Timestamp),
+        })
     }
 }
 

@@ -4,10 +4,11 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
-    ExpectedPorts, Listeners, PortSet, RunNumber, SpecVersion, Task, TaskAddress, TaskStatus, Timestamp,
+    EndCause, ExpectedPorts, Listeners, NodeFailures, PortSet, RunNumber, SpecVersion, StopCause,
+    StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
 };
 
-use crate::field::{convert_enum, convert_list, convert_optional, convert_required, to_messages};
+use crate::field::{Choice, convert_enum, convert_list, convert_optional, convert_required, to_messages};
 use crate::{Error, pb};
 
 impl From<&Task> for pb::Task {
@@ -28,6 +29,9 @@ impl From<&Task> for pb::Task {
             run,
             expected_ports,
             restarts,
+            node_failures,
+            is_job,
+            stop_request,
         } = task;
         Self {
             id: Some((*id).into()),
@@ -46,6 +50,10 @@ impl From<&Task> for pb::Task {
             ports: expected_ports.as_deref().map(Into::into),
             restarts: restarts.total,
             consecutive_restarts: restarts.consecutive,
+            node_failures: to_messages(node_failures),
+            is_job: *is_job,
+            stop_cause: stop_request.map_or(0, |request| pb::StopCause::from(request.cause).into()),
+            is_stop_provisional: stop_request.is_some_and(|request| request.is_provisional),
         }
     }
 }
@@ -71,6 +79,10 @@ impl TryFrom<pb::Task> for Task {
             ports,
             restarts,
             consecutive_restarts,
+            node_failures,
+            is_job,
+            stop_cause,
+            is_stop_provisional,
         } = task;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -88,7 +100,27 @@ impl TryFrom<pb::Task> for Task {
             run: RunNumber::new(run),
             expected_ports: ports.map(|ports| Arc::new(ports.into())),
             restarts: model::Restarts { total: restarts, consecutive: consecutive_restarts },
+            node_failures: convert_list(node_failures, "node_failures")?.into(),
+            is_job,
+            stop_request: StopCause::from_number(stop_cause)
+                .map(|cause| StopRequest { cause, is_provisional: is_stop_provisional }),
         })
+    }
+}
+
+impl From<&NodeFailures> for pb::NodeFailures {
+    fn from(failures: &NodeFailures) -> Self {
+        let NodeFailures { node, count, last_at } = failures;
+        Self { node: Some((*node).into()), count: *count, last_at: last_at.0 }
+    }
+}
+
+impl TryFrom<pb::NodeFailures> for NodeFailures {
+    type Error = Error;
+
+    fn try_from(failures: pb::NodeFailures) -> Result<Self, Error> {
+        let pb::NodeFailures { node, count, last_at } = failures;
+        Ok(Self { node: convert_required(node, "node")?, count, last_at: Timestamp(last_at) })
     }
 }
 
@@ -110,12 +142,13 @@ impl TryFrom<pb::TaskAddress> for TaskAddress {
 
 impl From<&TaskStatus> for pb::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
-        let TaskStatus { state, at, message, err, container, ports, listeners } = status;
+        let TaskStatus { state, at, message, err, cause, container, ports, listeners } = status;
         Self {
             state: pb::TaskState::from(*state).into(),
             at: at.0,
             message: message.to_string(),
             err: err.to_string(),
+            cause: cause.map_or(0, |cause| pb::EndCause::from(cause).into()),
             container: container.as_ref().map(Into::into),
             ports: to_messages(ports),
             listeners: listeners.as_deref().map(Into::into),
@@ -127,12 +160,13 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     type Error = Error;
 
     fn try_from(status: pb::TaskStatus) -> Result<Self, Error> {
-        let pb::TaskStatus { state, at, message, err, container, ports, listeners } = status;
+        let pb::TaskStatus { state, at, message, err, cause, container, ports, listeners } = status;
         Ok(Self {
             state: convert_enum(state, "state")?,
             at: Timestamp(at),
             message: message.into(),
             err: err.into(),
+            cause: EndCause::from_number(cause),
             container: convert_optional(container, "container")?,
             ports: convert_list(ports, "ports")?.into(),
             listeners: listeners.map(|listeners| Arc::new(listeners.into())),

@@ -7,14 +7,18 @@ pub(super) fn node() -> BoxedStrategy<Node> {
         maybe(prop_oneof![any::<[u8; 4]>().prop_map(IpAddr::from), any::<[u8; 16]>().prop_map(IpAddr::from)]);
     let state = select(vec![NodeState::Unknown, NodeState::Down, NodeState::Ready, NodeState::Disconnected]);
     let status =
-        (state, text(), address).prop_map(|(state, message, address)| NodeStatus { state, message, address });
-    let spec = (node_spec(), version());
+        (state, text(), address, maybe(time())).prop_map(|(state, message, address, restart_deadline)| {
+            NodeStatus { state, message, address, restart_deadline }
+        });
+    let spec =
+        (node_spec(), version(), select(vec![model::DrainMode::Immediate, model::DrainMode::Graceful]));
     (node_id(), meta(), spec, role(), maybe(description()), status, any::<Option<u32>>())
-        .prop_map(|(id, meta, (spec, spec_based_on), role, description, status, number)| Node {
+        .prop_map(|(id, meta, (spec, spec_based_on, drain_mode), role, description, status, number)| Node {
             id,
             meta,
             spec,
             spec_based_on,
+            drain_mode,
             role,
             description: description.map(Box::new),
             status,

@@ -39,3 +39,7 @@ pub(super) fn number<T: std::str::FromStr>(text: &str) -> T {
 pub(super) fn split_pair(word: &str) -> (&str, &str) {
     word.split_once('=').unwrap_or((word, ""))
 }
+
+pub(crate) fn end_cause(name: &str) -> model::EndCause {
+    model::EndCause::ALL.into_iter().find(|cause| cause.as_str() == name).expect(name)
+}

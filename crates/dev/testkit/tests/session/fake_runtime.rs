@@ -73,7 +73,7 @@ impl Runtime for FakeRuntime {
     async fn drain(&self, _assignment: &TaskAssignment, _scope: &agent::DrainScope) {}
 
     async fn stop(&self, order: &TaskAssignment) -> Result<Exit, RuntimeError> {
-        let exit = Exit { code: 143, out_of_memory: false };
+        let exit = Exit { code: 143, cause: None };
         self.containers().insert(order.task.id, ContainerPhase::Exited(exit));
         self.changed.notify_waiters();
         Ok(exit)

@@ -137,7 +137,12 @@ fn check_allocated_resources(view: &View, node: &Node) {
         *of_service.entry(task.service).or_default() += u64::from(task.is_live());
         let max = spec.task.placement.as_ref().map_or(0, |placement| placement.max_replicas);
         assert!(max == 0 || of_service[&task.service] <= max, "too many of one service on one node");
-        assert!(node.status.state != NodeState::Down || !task.is_live(), "a task is to live on a lost node");
+        assert!(
+            node.status.state != NodeState::Down
+                || !task.is_live()
+                || task.desired_state == TaskState::Complete,
+            "a task is to live on a lost node"
+        );
     }
     let is_schedulable =
         node.spec.availability == Availability::Active && node.status.state != NodeState::Down;

@@ -37,6 +37,9 @@ fn new_task(number: u64) -> Task {
         run: None,
         expected_ports: None,
         restarts: model::Restarts::default(),
+        node_failures: Box::default(),
+        is_job: false,
+        stop_request: None,
     }
 }
 

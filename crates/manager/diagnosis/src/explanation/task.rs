@@ -11,7 +11,7 @@ use model::{
 };
 use store::View;
 
-use crate::explanation::{FailureCause, Finding, NodeFinding, finding, waiting};
+use crate::explanation::{Finding, NodeFinding, advice, finding, waiting};
 
 /// The time for which failures are reported after the task runs again. It equals the time for which they affect the
 /// scheduling.
@@ -146,7 +146,8 @@ impl<'a> TaskInspector<'a> {
     fn failures(&self, tasks: &[&Arc<Task>], has_running_task: bool) -> Option<Finding> {
         let has_failed = |task: &&&Arc<Task>| {
             task.spec_version == self.service.spec_version
-                && matches!(task.status.state, TaskState::Failed | TaskState::Rejected)
+                && task.has_ended_unexpectedly()
+                && task.status.state != TaskState::Complete
         };
         let failed: Vec<&Arc<Task>> = tasks.iter().filter(has_failed).copied().collect();
         let last = failed.first()?;
@@ -160,7 +161,7 @@ impl<'a> TaskInspector<'a> {
         let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
         let cause = if last.status.err.is_empty() { &last.status.message } else { &last.status.err };
         let (state, help) =
-            (last.status.state.as_str(), FailureCause::of(last).advice(&self.service.spec.name, &node));
+            (last.status.state.as_str(), advice(last.end_cause()?, &self.service.spec.name, &node));
         let next = self.delayed_starts.get(&last.id).filter(|next| **next > self.now);
         let next = next
             .map(|next| format!("; the next try is in {} s", next.duration_since(self.now).as_secs() + 1));

@@ -1,7 +1,7 @@
 //! The cause, evidence and remedy for a task that has failed.
 
-use crate::explanation::FailureCause;
-use model::{MountKind, Task, TaskSpec, TaskState};
+use crate::explanation::advice;
+use model::{EndCause, MountKind, Task, TaskSpec, TaskState};
 use problem::node_report::Reports;
 use problem::node_report::task::{FailedCheck, LastOutput};
 use problem::{Detected, Remedy, command_line};
@@ -16,15 +16,15 @@ pub(crate) struct Failure<'a> {
     replicas: &'a Replicas<'a>,
     task: &'a Task,
     spec: &'a TaskSpec,
-    cause: FailureCause,
+    cause: EndCause,
 }
 
 impl<'a> Failure<'a> {
     pub fn new(replicas: &'a Replicas<'a>, task: &'a Task) -> Self {
-        Self::with_cause(replicas, task, FailureCause::of(task))
+        Self::with_cause(replicas, task, task.end_cause().unwrap_or(EndCause::Exit))
     }
 
-    pub fn with_cause(replicas: &'a Replicas<'a>, task: &'a Task, cause: FailureCause) -> Self {
+    pub fn with_cause(replicas: &'a Replicas<'a>, task: &'a Task, cause: EndCause) -> Self {
         let template = replicas.view.template(task.template_id());
         let spec = template.map_or(&replicas.service.spec.task, |template| &template.task);
         Self { replicas, task, spec, cause }
@@ -35,24 +35,27 @@ impl<'a> Failure<'a> {
         let status = &self.task.status;
         let killed = if status.state.is_terminal() { "it" } else { "one of its processes" };
         match (self.cause, self.memory_limit()) {
-            (FailureCause::Exit, _) => match status.container.map_or(0, |container| container.exit_code) {
+            (EndCause::Exit, _) => match status.container.map_or(0, |container| container.exit_code) {
                 0 if status.state != TaskState::Complete => format!("its program failed: {}", status.err),
                 code => format!("its program exited with status {code}"),
             },
-            (FailureCause::OutOfMemory, Some(limit)) => {
+            (EndCause::OutOfMemory, Some(limit)) => {
                 format!("{killed} was killed at its memory limit of {} MiB (OOM)", limit.div_ceil(MEBIBYTE))
             }
-            (FailureCause::OutOfMemory, None) => {
+            (EndCause::OutOfMemory, None) => {
                 format!("{killed} was killed because its node ran out of memory (OOM)")
             }
-            (FailureCause::Unhealthy, _) => "its health check failed".to_owned(),
-            (FailureCause::Image, _) => "its image cannot be pulled".to_owned(),
-            (FailureCause::Program, _) => "its program cannot be executed".to_owned(),
-            (FailureCause::User, _) => "its user or group does not exist in the image".to_owned(),
-            (FailureCause::BindSource, _) => "the source of a bind mount does not exist".to_owned(),
-            (FailureCause::HostPort, _) => "a port that it publishes with mode=host is taken".to_owned(),
-            (FailureCause::Fenced, _) => "it was stopped by fencing".to_owned(),
-            (FailureCause::Start, _) => "its container cannot be started".to_owned(),
+            (EndCause::Unhealthy, _) => "its health check failed".to_owned(),
+            (EndCause::ImageUnavailable, _) => "its image cannot be pulled".to_owned(),
+            (EndCause::NotExecutable, _) => "its program cannot be executed".to_owned(),
+            (EndCause::UnknownUser, _) => "its user or group does not exist in the image".to_owned(),
+            (EndCause::MissingBindSource, _) => "the source of a bind mount does not exist".to_owned(),
+            (EndCause::HostPortInUse, _) => "a port that it publishes with mode=host is taken".to_owned(),
+            (EndCause::User, _) => "it was stopped by a user".to_owned(),
+            (EndCause::Cluster, _) => "it was stopped by the cluster".to_owned(),
+            (EndCause::HostShutdown, _) => "its host was shut down".to_owned(),
+            (EndCause::Fenced, _) => "it was stopped by fencing".to_owned(),
+            (EndCause::StartFailed, _) => "its container cannot be started".to_owned(),
         }
     }
 
@@ -61,8 +64,8 @@ impl<'a> Failure<'a> {
         if let Some(wait) = replicas.wait_for_update(self.task) {
             return wait;
         }
-        let advice = self.cause.advice(replicas.name(), &node);
-        if self.cause == FailureCause::OutOfMemory {
+        let advice = advice(self.cause, replicas.name(), &node);
+        if self.cause == EndCause::OutOfMemory {
             return self.memory_remedy();
         }
         if replicas.has_finished(self.task) {
@@ -77,7 +80,7 @@ impl<'a> Failure<'a> {
                 REPLACES_TASKS,
             );
         }
-        if self.cause == FailureCause::Exit && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
+        if self.cause == EndCause::Exit && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
             return Remedy::new(
                 "check its command, its environment and the meaning of this status, since its log is empty",
                 REPLACES_TASKS,
@@ -90,7 +93,7 @@ impl<'a> Failure<'a> {
             )
             .command(["mkdir", "-p", "--", path])
             .on_node(node),
-            None if self.cause == FailureCause::HostPort => {
+            None if self.cause == EndCause::HostPortInUse => {
                 Remedy::new(advice, "clients of the other program lose it")
             }
             None => Remedy::new(advice, REPLACES_TASKS),
@@ -106,7 +109,7 @@ impl<'a> Failure<'a> {
         let Some(LastOutput { log, failed_check }) = self.last_output(reports) else { return problem };
         problem = problem.output(log);
         match failed_check {
-            Some(check) if self.cause == FailureCause::Unhealthy => self.add_check(problem, check),
+            Some(check) if self.cause == EndCause::Unhealthy => self.add_check(problem, check),
             _ => problem,
         }
     }
@@ -164,15 +167,18 @@ impl<'a> Failure<'a> {
 }
 
 /// Returns the kind of the problem of a service whose tasks are restarted for this cause.
-pub(crate) fn kind_of(cause: FailureCause) -> &'static str {
-    use FailureCause::{
-        BindSource, Exit, Fenced, HostPort, Image, OutOfMemory, Program, Start, Unhealthy, User,
-    };
+pub(crate) fn kind_of(cause: EndCause) -> &'static str {
     match cause {
-        Exit | Fenced => kind::CRASH_LOOP,
-        OutOfMemory => kind::OUT_OF_MEMORY,
-        Unhealthy => kind::UNHEALTHY,
-        Image => kind::IMAGE_UNAVAILABLE,
-        Program | User | BindSource | HostPort | Start => kind::START_FAILED,
+        EndCause::Exit | EndCause::User | EndCause::Cluster | EndCause::Fenced | EndCause::HostShutdown => {
+            kind::CRASH_LOOP
+        }
+        EndCause::OutOfMemory => kind::OUT_OF_MEMORY,
+        EndCause::Unhealthy => kind::UNHEALTHY,
+        EndCause::ImageUnavailable => kind::IMAGE_UNAVAILABLE,
+        EndCause::NotExecutable
+        | EndCause::UnknownUser
+        | EndCause::MissingBindSource
+        | EndCause::HostPortInUse
+        | EndCause::StartFailed => kind::START_FAILED,
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::explanation::FailureCause;
-use model::{Restarts, Task, TaskState, Timestamp};
+use crate::explanation::advice;
+use model::{EndCause, Restarts, Task, TaskState, Timestamp};
 use problem::node_report::Reports;
 use problem::{Detected, Remedy};
 
@@ -48,7 +48,7 @@ fn inspect<'a>(
     now: Timestamp,
 ) -> Option<(&'static str, FailingSlot<'a>)> {
     let current = tasks[0];
-    let has_ended = |task: &&Task| task.status.state.is_unrequested_end();
+    let has_ended = |task: &&Task| task.has_ended_unexpectedly();
     let is_complete = |task: &&Task| task.status.state == TaskState::Complete;
     if replicas.service.spec.mode.is_job() && tasks.iter().any(is_complete) {
         return None;
@@ -56,7 +56,7 @@ fn inspect<'a>(
     if current.desired_state.is_stop() {
         let slot = FailingSlot { current, failed: Some(current).filter(has_ended) };
         // The nodes of a global service get a new task regardless of the restart policy, unless the last one has failed.
-        let is_final = slot.failed.is_some() || replicas.service.spec.mode.has_slots();
+        let is_final = current.status.state.is_unrequested_end() || replicas.service.spec.mode.has_slots();
         return (is_final && !replicas.has_finished(current)).then_some((kind::NOT_RESTARTED, slot));
     }
     if is_refused(current) || current.restarts.consecutive == 0 && !has_ended(&current) {
@@ -64,7 +64,7 @@ fn inspect<'a>(
     }
     let failed =
         tasks.iter().copied().filter(has_ended).find(|task| task.spec_version == current.spec_version);
-    let kind = failed.map_or(kind::CRASH_LOOP, |task| kind_of(FailureCause::of(task)));
+    let kind = failed.and_then(Task::end_cause).map_or(kind::CRASH_LOOP, kind_of);
     let slot = FailingSlot { current, failed };
     let is_harmless =
         failed.is_some_and(|task| is_periodic(replicas, task)) || has_recovered(&slot, kind, now);
@@ -107,7 +107,7 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
         ),
         (None, false) => (
             "its tasks end again and again".to_owned(),
-            Remedy::new(FailureCause::Exit.advice(replicas.name(), "its node"), REPLACES_TASKS),
+            Remedy::new(advice(EndCause::Exit, replicas.name(), "its node"), REPLACES_TASKS),
         ),
     };
     let restarts: u64 = tasks.iter().map(|task| u64::from(task.restarts.total)).sum();

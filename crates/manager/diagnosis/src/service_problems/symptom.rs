@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::explanation::FailureCause;
+use model::EndCause;
 use model::Task;
 use problem::node_report::Reports;
 use problem::node_report::task::Symptoms;
@@ -46,7 +46,7 @@ fn paused(replicas: &Replicas<'_>, reported: &[Reported<'_>]) -> Option<Detected
 
 fn oom_kills(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reported<'_>]) -> Option<Detected> {
     let tasks = tasks_with(reported, |symptoms| symptoms.oom_kills > 0);
-    let failure = Failure::with_cause(replicas, tasks.first()?, FailureCause::OutOfMemory);
+    let failure = Failure::with_cause(replicas, tasks.first()?, EndCause::OutOfMemory);
     let count = reported.iter().map(|(_, symptoms)| symptoms.oom_kills).fold(0, u64::saturating_add);
     let problem =
         replicas.problem(kind::OUT_OF_MEMORY, Severity::Warning, failure.describe(), failure.remedy(reports));
@@ -57,7 +57,7 @@ fn failing_check(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reporte
     let (first, check) =
         reported.iter().find_map(|(task, symptoms)| Some((task, symptoms.failed_check.as_ref()?)))?;
     let tasks = tasks_with(reported, |symptoms| symptoms.failed_check.is_some());
-    let failure = Failure::with_cause(replicas, first, FailureCause::Unhealthy);
+    let failure = Failure::with_cause(replicas, first, EndCause::Unhealthy);
     let problem = replicas.problem(
         kind::UNHEALTHY,
         replicas.severity(&tasks),

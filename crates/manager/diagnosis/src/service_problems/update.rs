@@ -18,8 +18,7 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
     let service = replicas.service;
     let status = service.update_status.as_ref().filter(|status| status.state.is_paused())?;
     let updated = || replicas.tasks.iter().copied().filter(|task| task.spec_version == service.spec_version);
-    let last =
-        updated().filter(|task| task.status.state.is_unrequested_end()).max_by_key(|task| task.status.at);
+    let last = updated().filter(|task| task.has_ended_unexpectedly()).max_by_key(|task| task.status.at);
     let failure = last.map(|task| Failure::new(replicas, task));
     let awaited = updated().find(|task| task.is_live() && task.is_awaiting_ports()).map(Task::awaited_ports);
     let (reason, advice) = match (&failure, awaited) {

@@ -46,7 +46,11 @@ impl<'a> OwnItems<'a> {
             ItemKey::Task(id) => {
                 let task = view.task(id).filter(|task| self.has_task(task))?;
                 self.used_templates.borrow_mut().insert(task.template_id());
-                Some(AssignmentItem::Task(task.clone()))
+                Some(AssignmentItem::Task(if task.has_provisional_stop() {
+                    task.without_stop().into()
+                } else {
+                    task.clone()
+                }))
             }
             ItemKey::TaskTemplate(id) => view
                 .template(id)
@@ -59,6 +63,7 @@ impl<'a> OwnItems<'a> {
                     bound_volumes: volumes::bound_on(view, node),
                     data_path: data_path::of_receiver(view),
                     trusted_proxies: routes::trusted_proxies(view),
+                    health: routes::health(view, node),
                     ..self.snapshot.peer(node)
                 })
             }),
@@ -155,6 +160,9 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         running_since: _,
         run: _,
         restarts: _,
+        node_failures: _,
+        is_job: _,
+        stop_request: _,
         // The node reads only the targets, which never change.
         expected_ports: _,
     } = after;
@@ -163,6 +171,7 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         && before.spec_version == *spec_version
         && before.slot == *slot
         && before.desired_state == *desired
+        && before.has_provisional_stop() == after.has_provisional_stop()
         && before.node == *node
         && before.addresses == *addresses
         && before.generic == *generic

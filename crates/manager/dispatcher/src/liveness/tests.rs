@@ -10,13 +10,14 @@ fn view(state: NodeState) -> View {
         role: Role::Worker,
         availability: Availability::Active,
     };
-    let status = NodeStatus { state, message: String::new(), address: None };
+    let status = NodeStatus { state, message: String::new(), address: None, restart_deadline: None };
     let id = NodeId::from_bits(1);
     let node = Node {
         id,
         meta: Meta::default(),
         spec,
         spec_based_on: Version(0),
+        drain_mode: model::DrainMode::Immediate,
         role: Role::Worker,
         description: None,
         status,

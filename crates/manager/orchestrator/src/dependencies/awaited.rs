@@ -31,6 +31,10 @@ pub(super) fn missing_success(
             && revision.is_none_or(|it| it.at <= since && it.spec.mode == service.spec.mode);
         return (!is_deployed_without_replicas).then_some(Failed);
     }
+    // A job can complete on a node that was given up. The release has been reported as failed by then.
+    if service.spec.mode.is_job() && last_reason == Failed && state::changed_at(view, service) < since {
+        return Some(Failed);
+    }
     let is_monitored = !service.spec.mode.is_job()
         && matches!(last_reason, NotUpdated | Paused | RolledBack | Failed)
         && revision.is_some_and(|it| it.outcome != RevisionOutcome::Succeeded);

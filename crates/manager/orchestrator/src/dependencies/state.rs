@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{BlockReason, Condition, Mode, RevisionAction, Service, Task, TaskState, Timestamp, UpdateState};
+use model::{
+    BlockReason, Condition, Mode, RevisionAction, Service, StopCause, Task, TaskState, Timestamp, UpdateState,
+};
 use store::View;
 
 use crate::scope::Scope;
@@ -53,16 +55,19 @@ fn job_rolled_back_at(view: &View, service: &Service) -> Option<Timestamp> {
 }
 
 /// Returns `true` if the restart policy has given up so many slots that the condition cannot be met. A task on a node
-/// that is down has not failed: it may still complete.
-pub(super) fn has_failed(view: &View, service: &Service, condition: Condition) -> bool {
+/// that is down has not failed until it is abandoned: it may still complete.
+pub(crate) fn has_failed(view: &View, service: &Service, condition: Condition) -> bool {
     let is_given_up = |slot: &Slot| {
-        slot.newest().is_some_and(|task| {
-            task.spec_version == service.spec_version
-                && !task.is_live()
-                && (task.status.state.is_terminal() || !task.may_be_running())
-                && task.status.state != TaskState::Complete
-                && !restart::can_restart(view, slot, task)
-        })
+        !(service.spec.mode.is_job() && slot.has_completed())
+            && slot.newest().is_some_and(|task| {
+                task.spec_version == service.spec_version
+                    && !task.is_live()
+                    && (task.status.state.is_terminal()
+                        || !task.may_be_running()
+                        || task.is_stopped_for(StopCause::Abandoned))
+                    && task.status.state != TaskState::Complete
+                    && !restart::can_restart(view, slot, task)
+            })
     };
     let slots = Slots::of(view, service, Scope::All);
     let given_up = slots.iter().filter(|(_, slot)| is_given_up(slot)).count();
@@ -113,6 +118,8 @@ fn is_complete(view: &View, service: &Service, desired_count: u64) -> bool {
     let tasks = || view.tasks_of_service(service.id).filter(is_current);
     let done: BTreeSet<_> =
         tasks().filter(|task| task.status.state == TaskState::Complete).map(|task| key(task)).collect();
-    let mut open = tasks().filter(|task| task.is_live() || task.status.state.is_unrequested_end());
+    let mut open = tasks().filter(|task| {
+        task.is_live() || task.status.state.is_unrequested_end() || task.is_stopped_for(StopCause::Abandoned)
+    });
     done.len() as u64 >= desired_count && open.all(|task| done.contains(&key(task)))
 }

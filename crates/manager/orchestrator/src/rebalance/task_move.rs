@@ -40,11 +40,7 @@ pub(super) fn advance(service_plan: &mut ServicePlan<'_, '_>, task_move: &mut Ta
     let outcome = assess(service_plan, task_move, &old, &new);
     match outcome {
         Outcome::Pending => {}
-        // Restart attempts are counted by the history of the slot, and a move is not one.
-        Outcome::Moved if old.is_live() && restart::policy_of(service_plan.view(), &old).max_attempts > 0 => {
-            service_plan.slots.remove_task(service_plan.draft, &old);
-        }
-        Outcome::Moved => service_plan.advance(&old, TaskState::Shutdown),
+        Outcome::Moved => service_plan.stop(&old),
         Outcome::Obsolete | Outcome::Failed(_) => cancel(service_plan, task_move),
     }
     outcome

@@ -3,8 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Mode, PendingUpdate, RevisionOutcome, Service, Task, TaskState, Timestamp, UpdateState};
+use model::{
+    Condition, Mode, PendingUpdate, RevisionOutcome, Service, Task, TaskState, Timestamp, UpdateState,
+};
 use store::{Env, View};
+
+use crate::dependencies;
 
 /// The default of `UpdateConfig::monitor`.
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
@@ -16,10 +20,14 @@ pub(crate) fn evaluate(view: &View, service: &Service, now: Timestamp) -> Revisi
         Some(pending) => pending.has_failed() || has_awaited_failure(view, pending),
         None => update_state(service).is_some_and(UpdateState::is_paused),
     };
-    let has_failed = |task: &Arc<Task>| matches!(task.status.state, TaskState::Failed | TaskState::Rejected);
+    let is_given_up = || {
+        service.spec.mode.is_job()
+            && service.pending.is_none()
+            && dependencies::has_failed(view, service, Condition::Completed)
+    };
     if succeeds_at(view, service, now).is_some_and(|time| time <= now) {
         RevisionOutcome::Succeeded
-    } else if is_paused || tasks(view, service).any(has_failed) {
+    } else if is_paused || tasks(view, service).any(|task| task.has_failed()) || is_given_up() {
         RevisionOutcome::Failed
     } else {
         RevisionOutcome::Pending

@@ -56,7 +56,7 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
 fn failed<'a>(service_plan: &'a ServicePlan<'_, '_>, monitor: Duration) -> Vec<&'a Arc<Task>> {
     let ServicePlan { service, slots, env, .. } = service_plan;
     let new = progress::tasks_of_update(service, slots).flat_map(|(_, new)| new);
-    let ended = new.filter(|task| task.status.state.is_unrequested_end());
+    let ended = new.filter(|task| task.has_ended_unexpectedly());
     // A daemon that was away reports the time at which it has noticed the end.
     let is_reported_late = |task: &Task| {
         env.is_stale(task, progress::running_since(task).plus(monitor))
@@ -84,9 +84,8 @@ fn failed<'a>(service_plan: &'a ServicePlan<'_, '_>, monitor: Duration) -> Vec<&
 fn is_expected_end(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
     let Some(slot) = service_plan.slots.get(service_plan.slots.key_of(task)) else { return false };
     let earlier = slot.before(task.id);
-    let had_ended = |old: &Arc<Task>| {
-        old.status.state.is_unrequested_end() && old.meta.updated_at <= task.meta.created_at
-    };
+    let had_ended =
+        |old: &Arc<Task>| old.has_ended_unexpectedly() && old.meta.updated_at <= task.meta.created_at;
     task.status.state == TaskState::Complete
         && restart::policy_of(service_plan.view(), task).condition != RestartCondition::Any
         && (earlier.first().is_none_or(had_ended)

@@ -10,6 +10,7 @@ use model::{Task, TaskState, Timestamp, UpdateConfig, UpdateOrder};
 use store::{Env, View};
 
 use super::progress;
+use crate::graceful_drain;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
 
@@ -60,7 +61,7 @@ pub(super) fn remaining(
     replacement: Replacement<'_>,
 ) -> Overlap {
     let (Replacement { old, new }, now) = (replacement, service_plan.env.now);
-    if config.order == UpdateOrder::StopFirst {
+    if config.order == UpdateOrder::StopFirst && !graceful_drain::starts_first(service_plan.view(), old) {
         return Overlap::Over;
     }
     if new.status.state != TaskState::Running {

@@ -70,7 +70,7 @@ impl UpdateProgress {
         self.updated += 1;
         // A task that managers have given up, as on a node that is down, proves nothing. Its replacement is monitored.
         let outcomes = new.iter().filter(|task| {
-            task.status.state.is_unrequested_end()
+            task.has_ended_unexpectedly()
                 || task.status.state >= TaskState::Running && !task.desired_state.is_stop()
         });
         let Some(outcome) = outcomes.map(|task| running_since(task)).min() else {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use model::{Run, RunNumber, RunState, ScheduleStatus, StopReason, Task, TaskState};
 
-use super::{JobPlan, is_lost};
+use super::JobPlan;
+use crate::node_loss::is_lost;
 
 /// Counts the runs that have finished in this pass.
 pub(super) fn add_to_totals(status: &mut ScheduleStatus, finished_before: &BTreeSet<RunNumber>) {
@@ -56,7 +57,7 @@ pub(super) fn remove_unlisted_tasks(job: &mut JobPlan<'_, '_>, status: &Schedule
         }
     };
     for task in job.tasks().filter(|task| !is_kept(task)).cloned().collect::<Vec<_>>() {
-        job.advance(&task, TaskState::Remove);
+        job.stop(&task, TaskState::Remove);
     }
 }
 

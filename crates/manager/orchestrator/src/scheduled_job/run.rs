@@ -1,16 +1,23 @@
 //! The active run of a scheduled job: its deadline, its time limit and its result.
 
-use model::{Mode, Run, RunState, SkipReason, StopReason, Task, TaskState};
+use std::sync::Arc;
+
+use model::{Mode, Run, RunState, SkipReason, StopCause, StopReason, Task, TaskState};
 use store::View;
 
-use super::{JobPlan, attempts, is_stopped, is_unstarted};
+use super::JobPlan;
+use crate::global;
+use crate::job::attempts;
+use crate::job::desired_slots::DesiredSlots;
 use crate::node_loss::{self, NodeLoss};
+use crate::service_plan::ServicePlan;
+use crate::slots::Slots;
 
 /// Advances an active run, which finishes when it needs no further tasks and all have stopped.
 pub(super) fn advance(job: &mut JobPlan<'_, '_>, run: &mut Run) {
     let tasks = job.tasks_of(run);
-    if tasks.iter().all(|task| is_unstarted(task)) && job.is_late(run) {
-        tasks.iter().for_each(|task| job.advance(task, TaskState::Remove));
+    if tasks.iter().all(|task| attempts::is_unstarted(task)) && job.is_late(run) {
+        tasks.iter().for_each(|task| job.stop(task, TaskState::Remove));
         (run.state, run.started_at) = (RunState::Skipped(SkipReason::Deadline), None);
         return;
     }
@@ -19,32 +26,36 @@ pub(super) fn advance(job: &mut JobPlan<'_, '_>, run: &mut Run) {
         run.state = RunState::Stopping(StopReason::TimeLimit);
     }
     if run.state == RunState::Running {
-        if attempts::plan(job, run) > 0 {
+        let desired =
+            DesiredSlots::of(job.service, || global::nodes_of_run(job.draft.view(), job.service, run));
+        let mut service_plan = ServicePlan::of_run(job.draft, Arc::clone(job.service), run.number, job.env);
+        if attempts::plan(&mut service_plan, &desired, job.excess_tasks) > 0 {
             return;
         }
     } else {
-        tasks
-            .iter()
-            .filter(|task| !task.is_completed())
-            .for_each(|task| job.advance(task, TaskState::Shutdown));
+        tasks.iter().filter(|task| !task.is_completed()).for_each(|task| job.stop(task, TaskState::Shutdown));
     }
-    if job.tasks_of(run).iter().all(|task| is_stopped(job.draft.view(), task)) {
+    let tasks = job.tasks_of(run);
+    if attempts::have_stopped(job.draft, &tasks, job.env.now) {
         finish(job, run);
     }
 }
 
 fn finish(job: &JobPlan<'_, '_>, run: &mut Run) {
-    let (slots, now) = (attempts::by_slot(job, run), job.env.now);
+    let (slots, now) = (Slots::of_run(job.draft.view(), job.service, run.number), job.env.now);
     let end = |task: &Task| if task.status.state.is_terminal() { task.status.at.min(now) } else { now };
-    run.finished_at = slots.values().flatten().map(|task| end(task)).max().max(run.started_at);
+    run.finished_at =
+        slots.iter().flat_map(|(_, slot)| slot.tasks()).map(|task| end(task)).max().max(run.started_at);
 
-    let failed = slots.values().find(|tasks| !attempts::has_completed(tasks)).and_then(|tasks| tasks.last());
+    let failed = slots.iter().find(|(_, slot)| !slot.has_completed()).and_then(|(_, slot)| {
+        slot.tasks().iter().find(|task| !task.is_stopped_for(StopCause::Withdrawn)).or(slot.newest())
+    });
     let required = match job.service.spec.mode {
         Mode::ReplicatedJob { total_completions, .. } => total_completions,
         Mode::GlobalJob | Mode::Global | Mode::Replicated { .. } => 1,
     };
     // The tasks may have completed just before they were to be stopped.
-    if failed.is_none() && slots.len() as u64 >= required {
+    if failed.is_none() && slots.iter().count() as u64 >= required {
         (run.state, run.exit_code) = (RunState::Completed, Some(0));
         return;
     }

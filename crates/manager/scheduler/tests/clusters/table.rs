@@ -82,8 +82,9 @@ mod spreading {
 
     #[test]
     fn node_with_five_recent_failures_is_chosen_last() {
-        let failed =
-            |count: usize, age: &str| vec![format!("9→a failed to-shutdown {age}"); count].join(", ");
+        let failed = |count: usize, age: &str| {
+            Vec::from_iter((3..3 + count).map(|slot| format!("{slot}→a failed to-shutdown {age}"))).join(", ")
+        };
         let cluster = |failed: String| format!("node a | node b | web x2 : 1→b running, 2 pending, {failed}");
         places(&cluster(failed(4, "10s")), "web.2→a");
         places(&cluster(failed(5, "10s")), "web.2→b");
@@ -93,7 +94,7 @@ mod spreading {
 
     #[test]
     fn failures_of_another_version_do_not_count() {
-        let failed = ["9→a failed to-shutdown 10s v1"; 6].join(", ");
+        let failed = [3, 4, 5, 6, 7, 8].map(|slot| format!("{slot}→a failed to-shutdown 10s v1")).join(", ");
         places(&format!("node a | node b | web x2 v2 : 1→b running, 2 pending, {failed}"), "web.2→a");
     }
 }

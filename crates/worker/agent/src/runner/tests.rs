@@ -152,7 +152,7 @@ async fn running_container_is_stopped_and_its_exit_code_reported() {
     assert_eq!((report.status.state, container.exit_code, container.pid), (Shutdown, 143, 0));
     assert_eq!(
         scenario.fake.phase(scenario.task),
-        Some(ContainerPhase::Exited(Exit { code: 143, out_of_memory: false }))
+        Some(ContainerPhase::Exited(Exit { code: 143, cause: None }))
     );
     assert!(scenario.withdraw().await.is_clean());
 }

@@ -34,10 +34,13 @@ impl Failures {
             return None;
         }
         let is_failure = |task: &Task| {
-            has_failed(task)
+            has_failed(task) && task.status.cause != "host-shutdown"
                 || is_restarted_by_default(task) && task.status.timestamp.since(task.created_at) < STABLE_AGE
         };
         let failures = slots(service, tasks).into_iter().filter_map(|((number, node), slot)| {
+            if let Some(task) = slot.first().filter(|task| is_interrupted(task) && has_no_restarts(service)) {
+                return Some(Failure { task, is_retried: false, count: 1 });
+            }
             let newest = slot.iter().position(|task| is_failure(task))?;
             let ids = self.0.entry((service.id.clone(), number, node.to_owned())).or_default();
             ids.extend(slot.iter().filter(|task| is_failure(task)).map(|task| task.id.clone()));
@@ -65,6 +68,9 @@ impl Failure<'_> {
         };
         let error = format::escape::line(&self.task.status.err);
         let cause = match self.count {
+            _ if is_interrupted(self.task) => {
+                "its task was stopped or lost with its node, and is not retried".to_owned()
+            }
             count if !has_failed(self.task) => {
                 format!("its tasks exited with 0 and were restarted {count} times")
             }
@@ -76,6 +82,15 @@ impl Failure<'_> {
         };
         format!("{subject}: {cause}; see `drover service why {name}`")
     }
+}
+
+/// Returns `true` if the shutdown of its host has ended a task, or if the cluster has stopped a job.
+fn is_interrupted(task: &Task) -> bool {
+    task.status.cause == "host-shutdown" || task.job_iteration.is_some() && task.status.cause == "cluster"
+}
+
+fn has_no_restarts(service: &Service) -> bool {
+    service.spec.task_template.restart_policy.as_ref().is_some_and(|policy| policy.condition == "none")
 }
 
 fn has_unlimited_restarts(service: &Service) -> bool {

@@ -98,6 +98,9 @@ impl Cluster {
             run: None,
             expected_ports: None,
             restarts: model::Restarts::default(),
+            node_failures: Box::default(),
+            is_job: false,
+            stop_request: None,
         };
         self.put(vec![Change::Put(task.into())]).await;
         id

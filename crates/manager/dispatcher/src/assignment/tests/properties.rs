@@ -178,6 +178,9 @@ fn task_of(random_change: &RandomChange) -> Task {
         run: None,
         expected_ports: None,
         restarts: model::Restarts::default(),
+        node_failures: Box::default(),
+        is_job: false,
+        stop_request: None,
     }
 }
 

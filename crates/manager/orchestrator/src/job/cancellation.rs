@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{RevisionOutcome, Service, Task, TaskState};
+use model::{RevisionOutcome, Service, StopCause, Task, TaskState};
 use store::View;
 
 use crate::service_plan::ServicePlan;
@@ -22,11 +22,13 @@ pub(crate) fn is_cancelled(view: &View, service: &Service) -> bool {
 }
 
 /// Shuts down the tasks that have not started. The others continue, since an interrupted migration can be half applied.
-pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
+pub(super) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     let tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
-    let waiting: Vec<Arc<Task>> =
-        tasks.filter(|task| task.status.state < TaskState::Starting).cloned().collect();
+    let waiting: Vec<Arc<Task>> = tasks
+        .filter(|task| task.desired_state == TaskState::Ready || task.status.state < TaskState::Assigned)
+        .cloned()
+        .collect();
     for task in waiting {
-        service_plan.advance(&task, TaskState::Shutdown);
+        service_plan.stop_for(&task, StopCause::User);
     }
 }

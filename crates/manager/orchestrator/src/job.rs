@@ -1,0 +1,50 @@
+//! Jobs, whose tasks run to completion.
+//!
+//! A job without a schedule has one run per version. The [attempts] of a run are the same with and without a schedule.
+
+pub(crate) mod attempts;
+mod cancellation;
+pub(crate) mod desired_slots;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::{Service, TaskId};
+use store::{Draft, Env};
+
+use crate::global;
+use crate::service_plan::ServicePlan;
+use crate::slots::SlotKey;
+pub(crate) use cancellation::is_cancelled;
+use desired_slots::DesiredSlots;
+
+/// Plans a job without a schedule. An update stops its run, and starts another one.
+pub(crate) fn plan(
+    draft: &mut Draft,
+    service: Arc<Service>,
+    excess_tasks: &BTreeSet<TaskId>,
+    env: &mut Env<'_>,
+) {
+    let mut service_plan = ServicePlan::new(draft, Arc::clone(&service), env);
+    service_plan.remove_other_versions();
+    for key in service_plan.slots.keys() {
+        if matches!(key, SlotKey::Node(node) if service_plan.view().node(node).is_none()) {
+            service_plan.remove(key);
+        }
+    }
+    let is_cancelled = is_cancelled(service_plan.view(), &service);
+    if is_cancelled {
+        cancellation::plan(&mut service_plan);
+    }
+    // Two migrations must not overlap.
+    let has_begun = service_plan.slots.iter().next().is_some();
+    let tasks = service_plan.view().tasks_of_service(service.id);
+    let earlier: Vec<_> =
+        tasks.filter(|task| !has_begun && task.spec_version != service.spec_version).cloned().collect();
+    let desired =
+        match !is_cancelled && attempts::have_stopped(service_plan.draft, &earlier, service_plan.env.now) {
+            true => DesiredSlots::of(&service, || global::eligible_nodes(service_plan.view(), &service)),
+            false => DesiredSlots::NONE,
+        };
+    attempts::plan(&mut service_plan, &desired, excess_tasks);
+}

@@ -1,0 +1,68 @@
+//! The tasks of a node that returns after it was down.
+//!
+//! Their stop is provisional until `scheduler` has given a node to their replacements. A task that nothing has replaced,
+//! such as a database with its volume, is kept.
+
+use std::sync::Arc;
+
+use model::{FormatVersion, NodeState, Service, ServiceId, Task, TaskState, TaskVolume};
+use store::{Draft, Env, ServiceExtent, Touched, View};
+
+use crate::scope::Scope;
+use crate::slots::Slots;
+use crate::{graceful_drain, node_loss};
+
+/// Returns `true` if the stop of this task is to be provisional.
+pub(crate) fn may_return(view: &View, task: &Task) -> bool {
+    let node = task.node.and_then(|node| view.node(node));
+    // A job may have started without a report.
+    let has_started = task.status.state
+        >= if task.desired_state == TaskState::Complete { TaskState::Assigned } else { TaskState::Starting };
+    node.is_some_and(|node| node.status.state == NodeState::Down)
+        && task.is_live()
+        && has_started
+        // The next run would start beside it.
+        && task.run.is_none()
+        // A node that does not get the request would renew the lease.
+        && view.template(task.template_id()).is_some_and(|spec| model::fencing_delay(spec).is_none())
+        && view.format() >= FormatVersion::V5
+        && !mutant::is_active("returned-task-stopped")
+}
+
+/// Cancels or confirms the provisional stops on nodes that have returned.
+pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
+    let view = draft.view();
+    let has_returned = |task: &&Arc<Task>| scheduler::has_returned(view, task);
+    let mut returned: Vec<Arc<Task>> = scope.tasks(view, id).filter(has_returned).cloned().collect();
+    let Some(service) = view.service(id).filter(|_| !returned.is_empty()).cloned() else { return };
+    let mut slots = Slots::of(view, &service, scope);
+    returned.sort_by_key(|task| task.meta.created_at);
+    for task in returned {
+        let slot = slots.get(slots.key_of(&task)).expect("the task is in this slot");
+        let others: Vec<Arc<Task>> = slot.desired_tasks().cloned().collect();
+        let is_replaced = slot.has_completed() && task.is_job
+            || others.iter().any(|other| {
+                other.status.state >= TaskState::Assigned || other.spec_version != task.spec_version
+            });
+        if is_replaced || !can_stay(draft.view(), &service, &task) {
+            slots.edit(draft, &task, Task::confirm_stop);
+        } else if env.is_stale(&task, env.now) {
+            // After a reboot, the node is about to report the end of the task.
+            draft.wake_at(env.now.plus(Env::SILENCE_POLL), Touched::for_service(id, ServiceExtent::Whole));
+        } else {
+            others.iter().for_each(|replacement| slots.remove_task(draft, replacement));
+            slots.edit(draft, &task, |task| *task = task.without_stop());
+        }
+    }
+}
+
+/// Returns `false` if a user has meanwhile drained the node, or bound a volume of the task to another one.
+fn can_stay(view: &View, service: &Service, task: &Task) -> bool {
+    let slot = if task.is_job { 0 } else { task.slot };
+    let is_bound_here = |volume: &TaskVolume| {
+        view.volume_binding(&volume.name).and_then(|binding| binding.node_of(&service.spec.name, slot))
+            == task.node
+    };
+    (node_loss::loss_of(view, task).is_none() || graceful_drain::is_draining(view, task))
+        && task.volumes.iter().all(is_bound_here)
+}
