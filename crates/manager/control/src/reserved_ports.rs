@@ -1,6 +1,6 @@
 //! The ports of the daemons, which no service may publish.
 
-use model::{PortSpec, ServiceSpec};
+use model::{ClusterSpec, PortSpec, Protocol, ServiceSpec};
 use store::View;
 
 use crate::{Error, ErrorKind};
@@ -32,9 +32,31 @@ pub(crate) fn check(view: &View, spec: &ServiceSpec, current: Option<&ServiceSpe
     Err(Error::new(ErrorKind::Invalid, text))
 }
 
+/// Refuses a new health port that a daemon or a service uses.
+pub(crate) fn check_health_port(view: &View, current: &ClusterSpec, next: &ClusterSpec) -> Result<(), Error> {
+    let [current, next] = [current, next].map(|spec| spec.labels.extensions().health_port);
+    let Some(port) = next.filter(|_| next != current) else { return Ok(()) };
+    let publisher = view.services().find(|service| {
+        let mut ports =
+            service.active_specs().flat_map(|spec| &spec.endpoint.ports).chain(&service.endpoint.ports);
+        ports.any(|used| (used.protocol, used.published) == (Protocol::Tcp, port))
+    });
+    let user = match publisher {
+        Some(service) => format!("service {}", service.spec.name),
+        None if view.reserved_ports().contains_key(&(Protocol::Tcp, port)) || view.is_registry_port(port) => {
+            "a daemon".to_owned()
+        }
+        None => return Ok(()),
+    };
+    Err(Error::new(
+        ErrorKind::FailedPrecondition,
+        format!("{user} uses port {port}/tcp: choose another --health-port"),
+    ))
+}
+
 #[cfg(test)]
 mod tests {
-    use model::{Protocol, PublishMode};
+    use model::PublishMode;
     use testkit::notation;
 
     use super::*;

@@ -6,9 +6,9 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use ingress::{
-    EndpointDelta, HostCertificate, ListenError, Load, Policy, PortCounters, PublishedPort, RouteDelta,
-    RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, TakeoverError, Transport,
-    TrustedProxies, VirtualIp, VirtualIpDelta,
+    EndpointDelta, HostCertificate, ListenError, Load, NodeHealth, Policy, PortCounters, PublishedPort,
+    RouteDelta, RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, TakeoverError,
+    Transport, TrustedProxies, VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
@@ -140,6 +140,9 @@ pub(crate) struct TableChange {
     /// `None` if they are unchanged.
     #[serde(default)]
     trusted_proxies: Option<TrustedProxies>,
+    /// `None` if it is unchanged.
+    #[serde(default)]
+    health: Option<NodeHealth>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -152,7 +155,7 @@ struct MapChange<K: Ord, V> {
 pub(crate) fn diff(before: &Table, after: &Table) -> Request {
     let Table {
         ports,
-        routing: Routing { services, certificates, trusted_proxies },
+        routing: Routing { services, certificates, trusted_proxies, health },
         local_subnets,
         policies,
         virtual_ips,
@@ -164,6 +167,7 @@ pub(crate) fn diff(before: &Table, after: &Table) -> Request {
         local_subnets: local_subnets.clone(),
         trusted_proxies: (before.routing.trusted_proxies != *trusted_proxies)
             .then(|| trusted_proxies.clone()),
+        health: (before.routing.health != *health).then_some(*health),
         policies: MapChange::between(&before.policies, policies),
         virtual_ips: MapChange::between(&before.virtual_ips, virtual_ips),
     })
@@ -185,6 +189,7 @@ impl TableChange {
             policies,
             virtual_ips,
             trusted_proxies,
+            health,
         } = self;
         ports.apply(&mut table.ports);
         services.apply(&mut table.routing.services);
@@ -192,6 +197,7 @@ impl TableChange {
         policies.apply(&mut table.policies);
         virtual_ips.apply(&mut table.virtual_ips);
         table.local_subnets = local_subnets;
+        table.routing.health = health.unwrap_or(table.routing.health);
         if let Some(proxies) = trusted_proxies {
             table.routing.trusted_proxies = proxies;
         }
@@ -237,7 +243,8 @@ mod tests {
     #[test]
     fn only_ports_that_differ_are_sent() {
         let before = table(&[(1, 1), (2, 2), (3, 3)]);
-        let after = table(&[(1, 1), (2, 3), (4, 1)]);
+        let mut after = table(&[(1, 1), (2, 3), (4, 1)]);
+        after.routing.health.is_drained = true;
 
         let Request::Change(change) = diff(&before, &after) else { panic!("a change") };
 

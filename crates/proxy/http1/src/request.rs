@@ -63,6 +63,13 @@ pub fn read_request(
     let headers = &*parsed.headers;
     let kinds = HeaderKinds::of(headers);
     let info = HeaderInfo::of(headers, &kinds, version)?;
+    // Some load balancers omit the host in their checks, which no backend receives.
+    if info.host.is_none()
+        && version == Version::Http11
+        && !(caller.role.is_edge() && is_health_check(target.as_bytes()))
+    {
+        return Err(RequestError::Malformed("missing Host"));
+    }
     let target = RequestTarget::of(method, target)?;
     let host = target.host.map(str::as_bytes).or(info.host);
     if !host.is_none_or(is_valid_host) {
@@ -165,9 +172,6 @@ impl<'h> HeaderInfo<'h> {
                 | HeaderKind::EndToEnd => {}
             }
         }
-        if info.host.is_none() && version == Version::Http11 {
-            return Err(RequestError::Malformed("missing Host"));
-        }
         Ok(info)
     }
 }
@@ -214,6 +218,11 @@ impl<'t> RequestTarget<'t> {
             out.extend_from_slice(part.as_bytes());
         }
     }
+}
+
+/// Returns `true` for the request target that the edge proxy answers with the health of its node.
+pub fn is_health_check(target: &[u8]) -> bool {
+    matches!(target.strip_prefix(b"/.well-known/drover/health"), Some([] | [b'?', ..]))
 }
 
 /// Returns `true` for a name or an address in brackets with an optional port (RFC 3986 §3.2), so that all parsers agree

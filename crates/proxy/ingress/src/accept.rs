@@ -177,6 +177,7 @@ pub(crate) fn serve(stream: TcpStream, address: SocketAddr, guard: ConnectionGua
                 stream::serve(stream, address, &guard, protocol, &state).await;
             });
         }
+        AppProtocol::Health => drop(tokio::spawn(http::serve_health_port(stream, guard, state))),
         AppProtocol::RoutedHttp | AppProtocol::RoutedHttps if state.routes.trust.includes(address.ip()) => {
             tokio::spawn(async move {
                 let (mut stream, port) = (stream, guard.port_guard.port());

@@ -6,6 +6,7 @@ mod connection_pool;
 mod early_expiry;
 mod exchange;
 mod half_close;
+mod health;
 mod http2;
 mod idle_connections;
 mod local_reply;
@@ -18,6 +19,7 @@ mod session;
 mod stall;
 mod tunnel;
 
+pub(crate) use health::{Health, serve_health_port};
 pub(crate) use idle_connections::close_expired;
 pub(crate) use session::serve;
 

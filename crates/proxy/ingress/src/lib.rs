@@ -55,7 +55,7 @@ pub use crate::telemetry::{HttpCounters, Span};
 pub use counters::PortCounters;
 pub use ingress::{Config, Error, Ingress};
 pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, ServiceCounters};
-pub use route::TrustedProxies;
+pub use route::{NodeHealth, TrustedProxies};
 pub use router::forwarded::proxy_protocol::ProxyVersion;
 pub use router::{HostCertificate, Pem};
 pub use table::{

@@ -11,6 +11,7 @@ use route::{Route, Scheme};
 use router::forwarded::Trust;
 use router::{Certificates, HostCertificate, Pem, Router};
 
+use crate::http::Health;
 use crate::port::{Port, PortConfig};
 use crate::{
     AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, RoutingChange, Timeouts,
@@ -21,6 +22,7 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct Routes {
     pub(crate) trust: Trust,
+    pub(crate) health: Health,
     pub(crate) access_log: OnceLock<Arc<AccessLog>>,
     snapshot: RwLock<Arc<RoutesSnapshot>>,
     sources: Mutex<Sources>,
@@ -83,6 +85,7 @@ impl Routes {
     /// Replaces the routes. Backends that stay keep their counters and connections.
     pub(crate) fn apply(&self, routing: Routing, registry: &Arc<BackendRegistry>) {
         self.trust.replace(routing.trusted_proxies.clone());
+        self.health.replace(routing.health);
         let sources = self.sources();
         let services = sources.upstreams.keys().cloned().collect();
         let certificates = sources.certificates.keys().cloned().collect();

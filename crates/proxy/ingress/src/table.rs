@@ -9,7 +9,7 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use load_balancer::{Backend, Policy};
-use route::{Route, TrustedProxies};
+use route::{NodeHealth, Route, TrustedProxies};
 use router::forwarded::proxy_protocol::ProxyVersion;
 use router::{HostCertificate, Pem};
 use serde::{Deserialize, Serialize};
@@ -67,6 +67,8 @@ pub struct Routing {
     pub certificates: BTreeMap<String, HostCertificate>,
     #[serde(default)]
     pub trusted_proxies: TrustedProxies,
+    #[serde(default)]
+    pub health: NodeHealth,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -174,6 +176,8 @@ pub enum AppProtocol {
     RoutedHttp,
     /// The same with TLS.
     RoutedHttps,
+    /// Health checks of load balancers, which the proxy answers itself.
+    Health,
 }
 
 /// The backends that were added to and removed from a published port.

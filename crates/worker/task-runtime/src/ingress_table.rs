@@ -21,6 +21,10 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
             if *port == route::HTTP_PORT { AppProtocol::RoutedHttp } else { AppProtocol::RoutedHttps };
         table.ports.entry(*port).or_default().tcp = Some(TcpPort { carries, backends: Vec::new() });
     }
+    if let Some(port) = routing.health.port {
+        table.ports.entry(port).or_default().tcp =
+            Some(TcpPort { carries: AppProtocol::Health, backends: Vec::new() });
+    }
     table.routing = routing;
     table.policies = policies(state);
     for port in &state.ports {
@@ -123,7 +127,11 @@ pub(crate) fn route_delta(service: ServiceId, backends: &EndpointDelta<agent::Ba
 }
 
 pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
-    let mut routing = Routing { trusted_proxies: assigned.trusted_proxies.clone(), ..Routing::default() };
+    let mut routing = Routing {
+        trusted_proxies: assigned.trusted_proxies.clone(),
+        health: assigned.health,
+        ..Routing::default()
+    };
     for (assigned, backends) in &assigned.services {
         let name = assigned.service_name.clone();
         // Managers of a later release may accept options that this one lacks. Serving without them could be unsafe.

@@ -43,6 +43,9 @@ pub struct Settings {
     /// Heartbeat period of nodes
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     dispatcher_heartbeat: Option<i64>,
+    /// TCP port on which each node answers the health checks of load balancers; empty for none
+    #[arg(long, value_name = "PORT")]
+    health_port: Option<String>,
     /// Keep the active format from rising, so that nodes can run the previous release
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     pub hold_format: Option<bool>,
@@ -92,6 +95,7 @@ impl Settings {
             data_path_encryption,
             data_path_encryption_port,
             dispatcher_heartbeat,
+            health_port,
             hold_format,
             max_snapshots,
             snapshot_interval,
@@ -112,6 +116,7 @@ impl Settings {
             (label::ACME_EMAIL.name, acme_email),
             (label::ACME_PROFILE.name, acme_profile),
             (label::DATA_PATH_ENCRYPTION_PORT.name, &data_path_encryption_port.map(|port| port.to_string())),
+            (label::HEALTH_PORT.name, health_port),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use route::TrustedProxies;
+use model::{Availability, DrainMode, Node};
+use route::{NodeHealth, TrustedProxies};
 use route_resolution::Resolution;
 use store::View;
 use wire::assignment::{AssignedCertificate, AssignedRoutes, AssignmentItem, ItemKey};
@@ -29,6 +30,16 @@ pub(super) fn routes(view: &View, service: &model::Service) -> Option<Assignment
 
 pub(super) fn trusted_proxies(view: &View) -> TrustedProxies {
     view.cluster().map(|cluster| cluster.spec.labels.extensions().trusted_proxies.clone()).unwrap_or_default()
+}
+
+pub(super) fn health(view: &View, node: &Node) -> NodeHealth {
+    let is_drained = node.spec.availability == Availability::Drain;
+    NodeHealth {
+        port: view.cluster().and_then(|cluster| cluster.spec.labels.extensions().health_port),
+        is_drained,
+        // Managers are often drained for good, and still serve clients.
+        ends_keep_alive: is_drained && node.drain_mode == DrainMode::Graceful,
+    }
 }
 
 pub(super) fn certificate(certificate: &model::Certificate) -> AssignmentItem {

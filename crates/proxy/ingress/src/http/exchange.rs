@@ -48,7 +48,10 @@ pub(crate) async fn exchange(
     timer: &mut Timer,
 ) -> Disposition {
     let _busy = state.begin();
-    let keeps_alive = request.keeps_alive && !state.is_draining() && !port.is_closing();
+    let keeps_alive = request.keeps_alive
+        && !state.is_draining()
+        && !port.is_closing()
+        && !state.routes.health.ends_keep_alive();
     let (mut route, mut attempts, mut entry) = (None, Attempts::new(Unit::Request), None);
     if client.parser.caller.role.is_edge() {
         // Authentication takes time, and the connection must not be evicted meanwhile.

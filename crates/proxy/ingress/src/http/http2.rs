@@ -87,6 +87,9 @@ pub(super) async fn serve(
                 // Errors concern the client alone.
                 let Some(Ok((request, respond))) = accepted else { return Poll::Ready(()) };
                 requests.push(forward(request, Responder(respond), &shared, &mut forwarded));
+                if state.routes.health.ends_keep_alive() {
+                    connection.graceful_shutdown();
+                }
             }
             if is_idle != requests.is_empty() {
                 is_idle = requests.is_empty();

@@ -49,6 +49,9 @@ pub(super) async fn route(
     state: &WorkerState,
 ) -> Result<RoutedRequest, RefusedRequest> {
     let peer = client_of(caller);
+    if http1::is_health_check(head.request(peer).target) {
+        return Err(RefusedRequest { reply: state.routes.health.reply(), target: None });
+    }
     let client = if role == ProxyRole::BehindProxy {
         let host = head.request(peer).authority.to_vec();
         client_of(state.routes.trust.resolve(head.fields_mut(), caller, &host))

@@ -91,8 +91,10 @@ async fn client_left(client: &TcpStream) {
 fn proxy_header(client: &TcpStream, protocol: AppProtocol) -> std::io::Result<Vec<u8>> {
     match protocol {
         AppProtocol::ProxyProtocol(version) => Ok(header(version, client.peer_addr()?, client.local_addr()?)),
-        AppProtocol::Bytes | AppProtocol::Http | AppProtocol::RoutedHttp | AppProtocol::RoutedHttps => {
-            Ok(Vec::new())
-        }
+        AppProtocol::Bytes
+        | AppProtocol::Http
+        | AppProtocol::RoutedHttp
+        | AppProtocol::RoutedHttps
+        | AppProtocol::Health => Ok(Vec::new()),
     }
 }

@@ -4,6 +4,7 @@
 
 mod datagrams;
 mod failing_replicas;
+mod health;
 mod host_addresses;
 mod hostile_clients;
 mod http;
