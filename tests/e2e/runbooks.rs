@@ -6,6 +6,7 @@ mod full_disk;
 mod locked_manager;
 mod lost_disk;
 mod lost_quorum;
+mod patching_hosts;
 pub mod runbook;
 
 use crate::support::{Lab, eventually};

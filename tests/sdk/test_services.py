@@ -156,6 +156,15 @@ class Services(TestCase):
         self.assertEqual(events[0]["Actor"]["Attributes"]["revision"], "1")
         self.assertEqual(len(send(manager, "GET", "/drover/audit?limit=1").json()), 1)
 
+    def test_node_is_drained(self) -> None:
+        path, spec = "/drover/nodes/w1/drain", manager.nodes.get("w1").attrs["Spec"]
+        self.addCleanup(lambda: manager.nodes.get("w1").update(spec))
+        self.assertIn("Warnings", send(manager, "GET", f"{path}/forecast?immediate=1").json())
+
+        send(manager, "POST", f"{path}?immediate=1")
+
+        self.assertEqual(send(manager, "GET", path).json()["Availability"], "drain")
+
     def test_drain_forecast_names_unavailable_services(self) -> None:
         service = self.create_service("pinned", constraints=["node.hostname==w1"])
         eventually("the task has a node", lambda: [task for task in service.tasks() if task.get("NodeID")])

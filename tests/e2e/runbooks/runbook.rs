@@ -1,6 +1,6 @@
 //! Follows a page of `docs/operate` in a lab.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::start_daemons;
 use crate::support::transcript::{self, Step};
@@ -15,13 +15,15 @@ const TIMEOUT_SECONDS: u64 = 90;
 pub struct Runbook<'a> {
     lab: &'a Lab,
     sections: BTreeMap<String, Vec<Step>>,
+    untested: BTreeSet<String>,
     placeholders: BTreeMap<&'static str, String>,
 }
 
 impl<'a> Runbook<'a> {
     pub fn open(lab: &'a Lab, page: &str) -> Self {
         let text = std::fs::read_to_string(tests_dir().join(format!("../docs/operate/{page}.md"))).unwrap();
-        Self { lab, sections: transcript::parse(&text), placeholders: BTreeMap::new() }
+        let sections = transcript::parse(&text);
+        Self { lab, untested: sections.keys().cloned().collect(), sections, placeholders: BTreeMap::new() }
     }
 
     /// Sets the value of a placeholder, in commands and in their output.
@@ -31,14 +33,15 @@ impl<'a> Runbook<'a> {
 
     /// Runs the commands of a section, and checks their output.
     pub fn follow(&mut self, heading: &str) {
-        let steps = self.sections.remove(heading).unwrap_or_else(|| panic!("no commands in {heading:?}"));
+        self.untested.remove(heading);
+        let steps = self.sections.get(heading).unwrap_or_else(|| panic!("no commands in {heading:?}"));
         for step in steps {
             let title = format!("{heading}: {}$ {}", step.host, step.command);
             if step.command == "systemctl start drover" {
                 start_daemons(self.lab, &[&step.host]);
-            } else if shows_error(&step) || step.command.split(' ').any(|word| QUERIES.contains(&word)) {
-                eventually(TIMEOUT_SECONDS, &title, || self.run(&step));
-            } else if let Err(error) = self.run(&step) {
+            } else if shows_error(step) || step.command.split(' ').any(|word| QUERIES.contains(&word)) {
+                eventually(TIMEOUT_SECONDS, &title, || self.run(step));
+            } else if let Err(error) = self.run(step) {
                 panic!("{title}: {error}");
             }
         }
@@ -68,7 +71,7 @@ impl<'a> Runbook<'a> {
 
 impl Drop for Runbook<'_> {
     fn drop(&mut self) {
-        let untested: Vec<_> = self.sections.keys().collect();
+        let untested = &self.untested;
         assert!(untested.is_empty() || std::thread::panicking(), "no test follows {untested:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! `node`: the cluster's nodes.
 
+mod drain;
 mod inspect;
 mod ls;
 mod ps;
@@ -17,6 +18,8 @@ use engine_json::Info;
 pub enum Command {
     /// Demote managers to workers
     Demote(role::Arguments),
+    /// Move the tasks off a node, and wait until its host can be rebooted
+    Drain(drain::Arguments),
     /// Display detailed information on nodes
     Inspect(inspect::Arguments),
     /// List nodes
@@ -37,6 +40,7 @@ impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Demote(arguments) => role::run(context, arguments, "worker").await,
+            Self::Drain(arguments) => drain::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Promote(arguments) => role::run(context, arguments, "manager").await,

@@ -37,8 +37,52 @@ paths:
       responses:
         '200': {description: The change is stored.}
 
+  /drover/nodes/{id}/drain:
+    post:
+      operationId: drainNode
+      summary: Start to drain a node, or change the mode of its drain
+      x-drover-extension: true
+      parameters:
+        - {name: immediate, in: query, schema: {type: boolean}, description: Stop tasks without waiting for jobs and replacements.}
+      responses:
+        '200': {description: The availability is `drain`.}
+    get:
+      operationId: inspectDrain
+      summary: Return the progress of a drain
+      x-drover-extension: true
+      responses:
+        '200': {description: The progress., content: {application/json: {schema: {$ref: '#/components/schemas/DrainProgress'}}}}
+
+  /drover/nodes/{id}/drain/forecast:
+    get:
+      operationId: forecastDrain
+      summary: Return the effects of a drain and a reboot
+      x-drover-extension: true
+      parameters:
+        - {name: immediate, in: query, schema: {type: boolean}, description: Stop tasks without waiting for jobs and replacements.}
+      responses:
+        '200': {description: The effects., content: {application/json: {schema: {$ref: '#/components/schemas/DrainForecast'}}}}
+
 components:
   schemas:
+    DrainForecast:
+      type: object
+      description: The effects of a drain and a reboot.
+      required: [Warnings, Changes]
+      properties:
+        Warnings: {type: array, items: {type: string}, description: What becomes unavailable.}
+        Changes: {type: array, items: {type: string}, description: What happens to the other services on the node.}
+
+    DrainProgress:
+      type: object
+      description: The progress of a drain. It is complete once the node is drained and ready, and `Waiting` is empty.
+      required: [Availability, State, Waiting, HealthCheck]
+      properties:
+        Availability: {type: string, description: As in the spec of the node.}
+        State: {type: string, description: As in the status of the node.}
+        Waiting: {type: array, items: {type: string}, description: What has to happen before the host can be rebooted.}
+        HealthCheck: {type: string, description: 'What load balancers see: `passing`, `failing`, or empty if no port answers them.'}
+
     Node:
       type: object
       description: A node of the cluster.

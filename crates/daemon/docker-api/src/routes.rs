@@ -15,6 +15,7 @@ mod container_list;
 mod container_logs;
 mod disk_usage;
 mod drain_forecast;
+mod drain_progress;
 mod dry_run;
 mod events;
 mod exec;
@@ -28,6 +29,7 @@ mod network_lookup;
 mod network_status;
 mod network_usage;
 mod node;
+mod node_drain;
 mod openapi;
 mod problem;
 mod rebalance;
@@ -101,6 +103,7 @@ fn all() -> Routes {
         .merge(swarm::routes())
         .merge(backup::routes())
         .merge(node::routes())
+        .merge(node_drain::routes())
         .merge(binary::routes())
         .merge(swarm_import::routes())
         .merge(service::routes())

@@ -1,6 +1,6 @@
 //! Dry runs of operations.
 
-use model::{Availability, NetworkId, NetworkSpec, Node, NodeId, ServiceId, ServiceSpec};
+use model::{Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, ServiceId, ServiceSpec};
 use store::{Change, Key, View};
 
 use crate::{Control, Error, find, network, node, volume_release};
@@ -49,6 +49,8 @@ impl DryRun {
         let mut node = Node::clone(find::node(&self.view, name)?);
         let id = node.id;
         node.spec.availability = availability;
+        // Both modes lead to the same placement.
+        node.drain_mode = DrainMode::Immediate;
         self.apply([Change::Put(node.into())]).map(|()| id)
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use consensus::Member;
-use model::{Node, NodeId, NodeSpec, NodeState, Role, Version};
+use model::{Availability, DrainMode, Node, NodeId, NodeSpec, NodeState, Role, Version};
 use store::{Change, Key, Object, View};
 
 use crate::{Control, Error, error::ErrorKind, find, version_check, volume_release};
@@ -60,7 +60,9 @@ fn spec_changes(view: &View, node: &Node, spec: NodeSpec) -> Vec<Change> {
         other.id != node.id && other.role == Role::Manager && other.spec.role == Role::Manager
     };
     let remaining = view.nodes().find(remains).filter(|_| is_demotion).cloned();
-    let next = Node { spec, spec_based_on: node.meta.version, ..node.clone() };
+    let drain_mode =
+        if spec.availability == Availability::Drain { node.drain_mode } else { DrainMode::Immediate };
+    let next = Node { spec, drain_mode, spec_based_on: node.meta.version, ..node.clone() };
     [Arc::new(next)].into_iter().chain(remaining).map(|node| Change::Put(node.into())).collect()
 }
 

@@ -7,6 +7,7 @@
 
 mod client;
 mod connector;
+mod container;
 mod error;
 mod load;
 mod network;

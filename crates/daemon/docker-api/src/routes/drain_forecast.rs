@@ -2,12 +2,77 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::DryRunResult;
-use model::{NodeId, Service, ServiceId, Task};
+use engine_json::{DrainForecast, DryRunResult};
+use model::{Availability, DrainMode, Mode, NodeId, Service, ServiceId, Task, TaskState, Timestamp};
 use store::View;
+
+use super::dry_run::dry_run_result;
 
 /// The maximum number of reasons in a warning. Each replica may have its own, with the name of its volume.
 const REASONS_MAX: usize = 3;
+
+/// Returns the effects on services of the drain of a node, which is drained in the view but still has its tasks.
+pub(super) fn of_node(view: &View, node: NodeId, mode: DrainMode, now: Timestamp) -> DrainForecast {
+    let mut affected = affected_services(view, &[node]);
+    let jobs = jobs_on_drained(view, &[node]);
+    if mode == DrainMode::Graceful {
+        affected.retain(|id, _| {
+            view.service(*id).is_some_and(|service| jobs.iter().all(|(name, _)| *name != service.spec.name))
+        });
+    }
+    let settled = leader::forecast(view.clone(), now);
+    let wait_reasons = diagnosis::explanation::waiting_services(&settled, now);
+    let mut forecast = DrainForecast::default();
+    for result in results(&settled, &affected, |service| dry_run_result(&settled, service, &wait_reasons)) {
+        let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
+        forecast.changes.extend(available.and_then(|service| change(view, service, mode)));
+        forecast.warnings.extend(result.warnings);
+    }
+    for (_, job) in jobs {
+        match mode {
+            DrainMode::Graceful => forecast.changes.push(format!("{job} runs to its end")),
+            DrainMode::Immediate => forecast.warnings.push(interruption(&job)),
+        }
+    }
+    forecast
+}
+
+/// Describes what happens to a service that keeps its replicas.
+fn change(view: &View, service: &Service, mode: DrainMode) -> Option<String> {
+    let spec = &service.spec;
+    let starts_first =
+        spec.update.as_ref().is_some_and(|update| update.order == model::UpdateOrder::StartFirst)
+            || mode == DrainMode::Graceful
+                && view.template(service.template_id()).is_some_and(|template| template.is_stateless());
+    let effect = match spec.mode {
+        Mode::Replicated { .. } if starts_first => "moves; its replacements start first",
+        Mode::Replicated { .. } => "moves; each replica is unavailable until its replacement is ready",
+        Mode::Global => "keeps running on the other nodes",
+        Mode::ReplicatedJob { .. } | Mode::GlobalJob => return None,
+    };
+    Some(format!("service {} {effect}", spec.name))
+}
+
+/// Returns the jobs with started tasks on the drained ones of these nodes: their names, and descriptions with the run.
+pub(super) fn jobs_on_drained(view: &View, nodes: &[NodeId]) -> BTreeSet<(String, String)> {
+    let drained = nodes
+        .iter()
+        .filter(|id| view.node(**id).is_some_and(|node| node.spec.availability == Availability::Drain));
+    let tasks = drained.flat_map(|node| view.tasks_on_node(*node));
+    let describe = |task: &Task| {
+        let name = &view.service(task.service).filter(|service| service.spec.mode.is_job())?.spec.name;
+        let run = task.run.map(|run| format!("run {run} of ")).unwrap_or_default();
+        Some((name.clone(), format!("{run}job {name}")))
+    };
+    tasks
+        .filter(|task| task.is_live() && task.status.state >= TaskState::Starting)
+        .filter_map(|task| describe(task))
+        .collect()
+}
+
+pub(super) fn interruption(job: &str) -> String {
+    format!("{job} would be stopped before its end")
+}
 
 /// Returns the services with tasks on these nodes, with the number of their replicas that have a node.
 pub(super) fn affected_services(view: &View, nodes: &[NodeId]) -> BTreeMap<ServiceId, u64> {
@@ -48,19 +113,25 @@ pub(super) fn results(
 fn warning(service: &Service, before: u64, result: &DryRunResult) -> Option<String> {
     let running: u64 = result.nodes.values().sum();
     let waiting: u64 = result.waiting.values().sum();
-    // A global service is meant to lose the task of a drained node.
-    if running >= before || (running > 0 && waiting == 0) {
+    let (desired, other_reason) = match service.spec.mode {
+        // A replica without a node would be waiting.
+        Mode::Replicated { replicas } => (replicas, "its restart policy allows no replacement"),
+        // A global service is meant to lose the task of a drained node.
+        Mode::Global => ((running + waiting).max(1), "no other node is eligible"),
+        Mode::ReplicatedJob { .. } | Mode::GlobalJob => (running + waiting, ""),
+    };
+    if running >= before.min(desired) {
         return None;
     }
     let mut reasons: Vec<&str> = result.waiting.keys().map(String::as_str).collect();
     if reasons.len() > REASONS_MAX {
         reasons.splice(REASONS_MAX.., ["and others"]);
     }
-    let reason = if reasons.is_empty() { "no other node is eligible".to_owned() } else { reasons.join("; ") };
+    let reason = if reasons.is_empty() { other_reason.to_owned() } else { reasons.join("; ") };
     let name = &service.spec.name;
     Some(match running {
         0 => format!("service {name} would have no running replica: {reason}"),
-        _ => format!("service {name} would run {running} of {} replicas: {reason}", running + waiting),
+        _ => format!("service {name} would run {running} of {desired} replicas: {reason}"),
     })
 }
 
@@ -75,14 +146,55 @@ mod tests {
         let view = notation::parse(cluster);
         let affected = affected_services(&view, &[NodeId::from_bits(notation::id_bits("a"))]);
         let forecast = leader::forecast(view, notation::NOW);
-        let result_of =
-            |service: &Service| crate::routes::dry_run::dry_run_result(&forecast, service, &BTreeMap::new());
+        let result_of = |service: &Service| dry_run_result(&forecast, service, &BTreeMap::new());
         let results = results(&forecast, &affected, result_of).into_iter();
         let summary = |result: DryRunResult| match result.warnings.first() {
             Some(warning) => warning.split(':').next().unwrap().to_owned(),
             None => result.name,
         };
         results.map(summary).collect()
+    }
+
+    #[test]
+    fn replica_without_a_replacement_is_not_blamed_on_the_nodes() {
+        let result = DryRunResult { nodes: [("b".to_owned(), 1)].into(), ..DryRunResult::default() };
+
+        let warnings = [("web", 1, DryRunResult::default()), ("web x2", 2, result)]
+            .map(|(service, before, result)| warning(&notation::service(service), before, &result).unwrap());
+
+        assert_eq!(
+            warnings,
+            [
+                "service web would have no running replica: its restart policy allows no replacement",
+                "service web would run 1 of 2 replicas: its restart policy allows no replacement",
+            ]
+        );
+    }
+
+    #[test]
+    fn only_an_immediate_drain_interrupts_jobs_and_stateless_replicas() {
+        let view = notation::parse(
+            "node a drain | node b | web : 1→a running | files bind=/srv : 1→a running
+             sums job=1/1 : 0→a running to-complete | done job=1/1 : 0→a complete to-complete",
+        );
+        let stops_first = |name| {
+            format!("service {name} moves; each replica is unavailable until its replacement is ready")
+        };
+
+        let [graceful, immediate] = [DrainMode::Graceful, DrainMode::Immediate]
+            .map(|mode| of_node(&view, NodeId::from_bits(notation::id_bits("a")), mode, notation::NOW));
+
+        assert_eq!(graceful.warnings, [""; 0]);
+        assert_eq!(
+            graceful.changes,
+            [
+                stops_first("files").as_str(),
+                "service web moves; its replacements start first",
+                "job sums runs to its end"
+            ]
+        );
+        assert_eq!(immediate.warnings, ["job sums would be stopped before its end"]);
+        assert_eq!(immediate.changes, ["files", "web"].map(stops_first));
     }
 
     #[test]

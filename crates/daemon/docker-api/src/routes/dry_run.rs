@@ -55,6 +55,9 @@ async fn dry_run(
         nodes.push(control::find::node(trial.view(), node)?.id);
     }
     let mut affected = drain_forecast::affected_services(trial.view(), &nodes);
+    for (name, job) in drain_forecast::jobs_on_drained(trial.view(), &nodes) {
+        warnings.entry(name).or_default().push(drain_forecast::interruption(&job));
+    }
     for node in &removed_nodes {
         for (name, warning) in trial.remove_node(node)? {
             let Some(service) = trial.view().service_by_name(&name) else { continue };

@@ -1,5 +1,5 @@
 use control::ErrorKind;
-use model::{Availability, NodeId, Role, TaskState, Version};
+use model::{Availability, DrainMode, NodeId, Role, TaskState, Version};
 use store::Change;
 use testkit::notation::id_bits;
 
@@ -27,6 +27,40 @@ async fn draining_a_node_requires_its_latest_version() {
     assert_eq!((stale.kind, stale.message.as_str()), (ErrorKind::OutOfSequence, "update out of sequence"));
     assert_eq!(unknown.kind, ErrorKind::NotFound);
     assert_eq!(cluster.view().node(id("w1")).unwrap().spec.availability, Availability::Drain);
+}
+
+#[tokio::test]
+async fn drain_stays_graceful_until_the_availability_changes() {
+    let cluster = Cluster::new().await;
+    cluster.propose_notation("node w1").await;
+    let node = || (**cluster.view().node(id("w1")).unwrap()).clone();
+
+    cluster.control.drain_node("w1", DrainMode::Graceful).await.unwrap();
+
+    assert_eq!(node().spec.availability, Availability::Drain);
+    for (availability, expected) in [
+        (Availability::Drain, DrainMode::Graceful),
+        (Availability::Pause, DrainMode::Immediate),
+        (Availability::Drain, DrainMode::Immediate),
+    ] {
+        let spec = model::NodeSpec { availability, ..node().spec };
+        cluster.control.update_node(id("w1"), node().meta.version, spec).await.unwrap();
+        assert_eq!(node().drain_mode, expected);
+    }
+}
+
+#[tokio::test]
+async fn only_an_immediate_drain_works_at_format_4() {
+    let cluster = Cluster::new().await;
+    cluster.propose_notation("node w1").await;
+    let held =
+        model::Cluster { format: model::FormatVersion::V4, ..(**cluster.view().cluster().unwrap()).clone() };
+    cluster.put(vec![Change::Put(held.into())]).await;
+
+    let refused = cluster.control.drain_node("w1", DrainMode::Graceful).await.unwrap_err();
+
+    assert!(refused.message.contains("requires format 5"), "{refused}");
+    cluster.control.drain_node("w1", DrainMode::Immediate).await.unwrap();
 }
 
 #[tokio::test]

@@ -96,12 +96,16 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("List the managers", "drover node ls --filter role=manager")],
     },
     Examples {
+        commands: &["node drain"],
+        lines: &[
+            ("Show what a reboot of w1 would make unavailable", "drover node drain --dry-run w1"),
+            ("Wait for at most an hour until w1 can be rebooted", "drover node drain --timeout 1h w1"),
+        ],
+    },
+    Examples {
         commands: &["node update"],
         lines: &[
-            (
-                "Move the tasks off the node w1 before maintenance",
-                "drover node update --availability drain w1",
-            ),
+            ("Move the tasks off the node w1, without waiting", "drover node update --availability drain w1"),
             (
                 "Label w1 for the constraint node.labels.disk==ssd",
                 "drover node update --label-add disk=ssd w1",

@@ -1,0 +1,98 @@
+//! Routes that drain a node before maintenance.
+
+use control::{Quorum, find};
+use engine_json as json;
+use model::{Availability, DrainMode, Node, NodeState};
+use store::View;
+
+use super::route_table::Routes;
+use super::{drain_forecast, drain_progress};
+use crate::permission::Permission;
+use crate::request::{App, Name, Query, RouteResult};
+use crate::respond;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .post(Permission::Administer, "/drover/nodes/{id}/drain", start)
+        .get(Permission::Inspect, "/drover/nodes/{id}/drain", progress)
+        .get(Permission::Inspect, "/drover/nodes/{id}/drain/forecast", forecast)
+}
+
+fn mode(query: &Query) -> DrainMode {
+    if query.flag("immediate") { DrainMode::Immediate } else { DrainMode::Graceful }
+}
+
+async fn start(app: App, Name(id): Name, query: Query) -> RouteResult {
+    app.control()?.drain_node(&id, mode(&query)).await?;
+    Ok(respond::empty())
+}
+
+async fn progress(app: App, Name(id): Name) -> RouteResult {
+    let control = app.control()?;
+    let view = control.linearizable_view().await?;
+    let node = find::node(&view, &id)?;
+    let mut waiting = drain_progress::awaited_tasks(&view, node);
+    if let Quorum::Unreachable(names) = control.quorum_without(&view, node.id) {
+        waiting.push(format!(
+            "unreachable managers, which the quorum needs during the reboot: {}",
+            names.join(", ")
+        ));
+    }
+    Ok(respond::ok(&json::DrainProgress {
+        availability: node.spec.availability.as_str().to_owned(),
+        state: node.status.state.as_str().to_owned(),
+        waiting,
+        health_check: health_check(&app, &view, node).to_owned(),
+    }))
+}
+
+fn health_check(app: &App, view: &View, node: &Node) -> &'static str {
+    let has_port =
+        view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().health_port.is_some());
+    if !has_port && view.services().all(|service| service.spec.endpoint.route_format.is_none()) {
+        return "";
+    }
+    let applied =
+        app.backend.node_dispatcher().map_or(0, |dispatcher| *dispatcher.applied_by_all_nodes().borrow());
+    if node.spec.availability == Availability::Drain && applied >= node.meta.version.0 {
+        "failing"
+    } else {
+        "passing"
+    }
+}
+
+async fn forecast(app: App, Name(id): Name, query: Query) -> RouteResult {
+    let (control, mode) = (app.control()?, mode(&query));
+    let mut trial = control.dry_run().await?;
+    trial.set_availability(&id, Availability::Drain)?;
+    let view = trial.into_view();
+    control::check_drain_mode(&view, mode)?;
+    let node = find::node(&view, &id)?;
+    let mut forecast = drain_forecast::of_node(&view, node.id, mode, json::Time::now().into());
+    forecast.warnings.extend(container_warnings(&app, node).await);
+    forecast.warnings.extend(quorum_warning(control.quorum_without(&view, node.id)));
+    Ok(respond::ok(&forecast))
+}
+
+async fn container_warnings(app: &App, node: &Node) -> Vec<String> {
+    if node.status.state == NodeState::Down {
+        return vec![format!("node {} is down, and its containers may still run", node.name())];
+    }
+    let warning = |name| format!("standalone container {name} is not moved, and stops with the host");
+    match app.nodes.standalone_containers(node.id).await {
+        Ok(names) => names.into_iter().map(warning).collect(),
+        Err(error) => vec![format!("the standalone containers of the node are unknown: {error}")],
+    }
+}
+
+fn quorum_warning(quorum: Quorum) -> Option<String> {
+    let reason = match quorum {
+        Quorum::Kept => return None,
+        Quorum::TooFewManagers => "it has fewer than three managers".to_owned(),
+        Quorum::Unreachable(names) => format!("other managers are unreachable ({})", names.join(", ")),
+    };
+    Some(format!(
+        "the cluster would have no quorum while the host is off, since {reason}: tasks on other nodes keep running \
+         unless they are fenced, but none is replaced"
+    ))
+}
