@@ -16,7 +16,7 @@ const PORT: u16 = 8080;
 
 #[test]
 fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
-    let (lab, other) = (start_lab("upgrade", 3, 1, &drover()), OtherBuild::new());
+    let (lab, other) = (start_lab_with_defaults("upgrade", 3, 1, &drover()), OtherBuild::new());
     lab.drover("m1", "swarm update --autolock").success();
     let workload = Workload::start(&lab);
 
@@ -198,10 +198,16 @@ impl Workload {
     }
 }
 
+/// Starts a lab that also tolerates restarts without an announcement: after a kill, or of the previous release.
 pub fn start_lab(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
-    let lab = Lab::start_with(test, managers, workers, &["--binary", binary.to_str().unwrap()]);
+    let lab = start_lab_with_defaults(test, managers, workers, binary);
     // Beside other tests, an unoptimized daemon needs more than the default of three seconds to restart.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
+    lab
+}
+
+fn start_lab_with_defaults(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
+    let lab = Lab::start_with(test, managers, workers, &["--binary", binary.to_str().unwrap()]);
     wait_until_ready(&lab, "m1");
     lab
 }
@@ -220,7 +226,7 @@ pub fn wait_until_ready(lab: &Lab, manager: &str) {
 pub fn replace_by_hand(lab: &Lab, host: &str, file: &Path) {
     let (path, pid) = (binary(lab, host), lab.daemon_pid(host).unwrap());
     let (file, path) = (file.display(), path.display());
-    lab.sh(host, &format!("install {file} {path}.new && mv {path}.new {path} && kill {pid}")).success();
+    lab.sh(host, &format!("install {file} {path}.new && mv {path}.new {path} && kill -INT {pid}")).success();
     wait_until_exited(lab, host);
     lab.run_lab("start", &[host]).success();
 }

@@ -1,5 +1,6 @@
 //! `drover daemon`: starts the daemon of this host, serves the Engine API, and shuts down on a signal.
 
+use std::io::IsTerminal;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -46,15 +47,20 @@ pub async fn run(mut config: Config) -> anyhow::Result<()> {
     tasks.spawn_until_stopped(reduce_resident_memory());
     tracing::info!(data_root = %config.data_root.display(), listen = ?config.api.listen, config_file = ?config.file, "ready");
     service_manager::notify_ready();
-    let reexec = tokio::select! {
-        _ = terminate.recv() => None,
-        _ = interrupt.recv() => None,
-        reexec = Reexec::wait(&daemon) => Some(reexec),
+    let (is_restart, reexec) = tokio::select! {
+        _ = terminate.recv() => (false, None),
+        // The `RestartKillSignal` of the unit, or Ctrl-C.
+        _ = interrupt.recv() => (!std::io::stderr().is_terminal(), None),
+        reexec = Reexec::wait(&daemon) => (true, Some(reexec)),
     };
     tracing::info!("shutting down; containers keep running");
     listeners.hide();
     tasks.stop().await;
-    daemon.member.stop().await;
+    if is_restart {
+        daemon.member.stop_for_restart().await;
+    } else {
+        daemon.member.stop().await;
+    }
     // The new binary would not learn of a signal that has arrived meanwhile.
     let is_stopped = [terminate, interrupt].iter_mut().any(|signal| signal.recv().now_or_never().is_some());
     match reexec.filter(|_| !is_stopped) {

@@ -1,7 +1,7 @@
 //! The restart after an upgrade: the daemon executes the new binary in its own process.
 //!
-//! This needs no service manager, and is faster than one: a node is down after three missed heartbeats. The next
-//! program inherits the sockets of systemd, the child processes, and the unlock key in a pipe on its standard input.
+//! This needs no service manager, and is faster than one. The next program inherits the sockets of systemd, the child
+//! processes, and the unlock key in a pipe on its standard input.
 
 use std::io::Write;
 use std::os::fd::OwnedFd;

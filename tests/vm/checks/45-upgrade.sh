@@ -26,3 +26,23 @@ test_upgrade_command_replaces_the_daemon_within_its_unit() {
     rm /root/other
     systemctl start drover
 }
+
+# Prints the number of attempts, since an emulated host can be too slow to store an announcement in time.
+restart_announcements() {
+    journalctl --sync
+    journalctl --boot --unit drover | grep --count --extended-regexp 'announced? the restart' || true
+}
+
+test_restart_of_the_unit_is_announced_unlike_a_stop() {
+    docker swarm init --advertise-addr 192.0.2.10
+    local before
+    before=$(restart_announcements)
+
+    systemctl stop drover
+    systemctl start drover
+    expect_eq "$(restart_announcements)" "$before"
+    systemctl restart drover
+    expect_eq "$(restart_announcements)" "$((before + 1))"
+
+    docker swarm leave --force
+}

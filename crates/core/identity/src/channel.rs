@@ -130,8 +130,7 @@ async fn connect(
     // TCP may take no measurement from a retransmitted SYN.
     let round_trip =
         Some(stream.round_trip()).filter(|time| !time.is_zero()).unwrap_or_else(|| start.elapsed());
-    let limit =
-        limit + latency::effective(round_trip) * Latency::STALL_ROUND_TRIPS + latency.queueing_delay();
+    let limit = limit + latency::effective(round_trip) * timing::STALL_ROUND_TRIPS + latency.queueing_delay();
     let name = ServerName::try_from(server_name).expect("the name is a valid host name");
     let handshake = TlsConnector::from(config).connect(name, stream);
     let stream = timeout_at(start + limit, handshake).await.map_err(|_| no_answer(limit))??;

@@ -1,11 +1,12 @@
 //! The round-trip times to other nodes. A timeout between nodes is its value for a LAN, plus a number of round trips.
-//! In a large cluster, those of connections and sessions also allow for the queueing delay of a busy manager.
+//! The crate `timing` derives those of sessions, also from the size of the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use timing::{CALL_ROUND_TRIPS, SessionTiming};
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
 
@@ -17,10 +18,6 @@ const ROUND_TRIP_MIN: Duration = Duration::from_millis(100);
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 /// A measurement counts for one to two windows. It has to outlast the timeouts that begin when its node fails.
 const WINDOW: Duration = Duration::from_secs(30);
-/// The size from which a cluster tolerates a queueing delay, the delay for each further node, and its limit.
-const QUEUEING_NODES_MIN: usize = 1000;
-const QUEUEING_DELAY_PER_NODE: Duration = Duration::from_micros(2500);
-const QUEUEING_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The longest recent round-trip times from this node; zero in a LAN. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -47,21 +44,14 @@ struct Maxima {
 }
 
 impl Latency {
-    /// The round trips for which a connection stalls while TCP retransmits a segment three times, with backoff.
-    pub const STALL_ROUND_TRIPS: u32 = 10;
-    /// The round trips of a call: a stall, and up to ten for new connections, forwarding and a commit.
-    pub const CALL_ROUND_TRIPS: u32 = Self::STALL_ROUND_TRIPS + 10;
-
-    /// Returns the time for which a manager may be too busy to answer in a cluster with this many nodes, as it is when those
-    /// of another manager reconnect. A shorter timeout would add further reconnections.
-    pub fn queueing_delay_for(cluster_size: usize) -> Duration {
-        let nodes = u32::try_from(cluster_size.saturating_sub(QUEUEING_NODES_MIN)).unwrap_or(u32::MAX);
-        (QUEUEING_DELAY_PER_NODE * nodes).min(QUEUEING_DELAY_MAX)
+    /// Returns the times of sessions with the most distant manager.
+    pub fn session_timing(&self) -> SessionTiming {
+        SessionTiming::new(self.0.cluster_size.load(Ordering::Relaxed), self.to_managers())
     }
 
-    /// Returns the [tolerated queueing delay](Self::queueing_delay_for) of this cluster.
+    /// Returns the [tolerated queueing delay](SessionTiming::queueing_delay) of this cluster, without taking a lock.
     pub fn queueing_delay(&self) -> Duration {
-        Self::queueing_delay_for(self.0.cluster_size.load(Ordering::Relaxed))
+        SessionTiming::new(self.0.cluster_size.load(Ordering::Relaxed), Duration::ZERO).queueing_delay
     }
 
     /// Records the number of nodes in the cluster.
@@ -86,26 +76,31 @@ impl Latency {
 
     /// Returns the timeout of a call that involves only managers.
     pub fn manager_timeout(&self, in_lan: Duration) -> Duration {
-        in_lan + self.to_managers() * Self::CALL_ROUND_TRIPS
+        in_lan + self.to_managers() * CALL_ROUND_TRIPS
     }
 
     /// Returns the timeout of a call that may involve any node.
     pub fn node_timeout(&self, in_lan: Duration) -> Duration {
-        in_lan + self.to_any_node() * Self::CALL_ROUND_TRIPS
+        in_lan + self.to_any_node() * CALL_ROUND_TRIPS
     }
 
     /// Limits a call to the [`manager_timeout`](Self::manager_timeout). That is determined late, since the call itself may
     /// make the first measurement.
-    pub async fn timeout<T>(&self, in_lan: Duration, call: impl Future<Output = T>) -> Result<T, Elapsed> {
-        let (start, mut call) = (Instant::now(), std::pin::pin!(call));
-        let mut limit = in_lan;
-        loop {
-            let result = timeout_at(start + limit, &mut call).await;
-            if result.is_ok() || self.manager_timeout(in_lan) <= limit {
-                return result;
-            }
-            limit = self.manager_timeout(in_lan);
-        }
+    pub fn timeout<T>(
+        &self,
+        in_lan: Duration,
+        call: impl Future<Output = T>,
+    ) -> impl Future<Output = Result<T, Elapsed>> {
+        growing_timeout(move || self.manager_timeout(in_lan), call)
+    }
+
+    /// Limits a call to one of the times of sessions, which is likewise determined late.
+    pub async fn session_timeout<T>(
+        &self,
+        limit: fn(SessionTiming) -> Duration,
+        call: impl Future<Output = T>,
+    ) -> Result<T, Elapsed> {
+        growing_timeout(|| limit(self.session_timing()), call).await
     }
 
     /// Records the round-trip time to a node that is not named.
@@ -147,6 +142,20 @@ impl Windows {
 
     fn max(&self, value: impl Fn(&Maxima) -> Duration) -> Duration {
         value(&self.current).max(value(&self.previous))
+    }
+}
+
+async fn growing_timeout<T>(
+    current_limit: impl Fn() -> Duration,
+    call: impl Future<Output = T>,
+) -> Result<T, Elapsed> {
+    let (start, mut call) = (Instant::now(), std::pin::pin!(call));
+    loop {
+        let limit = current_limit();
+        let result = timeout_at(start + limit, &mut call).await;
+        if result.is_ok() || current_limit() <= limit {
+            return result;
+        }
     }
 }
 
@@ -205,7 +214,11 @@ mod tests {
 
     #[test]
     fn only_large_clusters_tolerate_a_queueing_delay() {
-        let delay = |nodes| Latency::queueing_delay_for(nodes).as_millis();
+        let latency = Latency::default();
+        let delay = |nodes| {
+            latency.set_cluster_size(nodes);
+            latency.queueing_delay().as_millis()
+        };
 
         assert_eq!([0, 1000, 2000, 5000, usize::MAX].map(delay), [0, 0, 2500, 10_000, 10_000]);
     }

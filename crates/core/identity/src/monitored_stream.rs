@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use timing::SessionTiming;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 use tokio_rustls::TlsStream;
@@ -34,13 +35,13 @@ pub(crate) struct KeepAlive {
 
 impl KeepAlive {
     pub const CLIENT: Self = Self {
-        interval: Duration::from_secs(2),
-        timeout: Duration::from_secs(2),
+        interval: SessionTiming::PING_INTERVAL,
+        timeout: SessionTiming::PING_TIMEOUT,
         sample_interval: Duration::from_millis(200),
         ping_delay_max: Duration::ZERO,
     };
     /// The interval and the delay together exceed the heartbeat period of the largest clusters.
-    pub const SESSION: Self = Self { ping_delay_max: Duration::from_millis(3200), ..Self::CLIENT };
+    pub const SESSION: Self = Self { ping_delay_max: SessionTiming::PING_DELAY_MAX, ..Self::CLIENT };
     pub const SERVER: Self = Self { timeout: Duration::from_secs(3), ..Self::CLIENT };
     /// For connections whose sessions detect failures themselves.
     pub const LONG: Self = Self {
@@ -121,9 +122,7 @@ impl MonitoredStream {
                     let of_peer = self.peer.as_ref().map(|peer| self.latency.to_node(&peer.node_id));
                     let round_trip = self.sample().max(of_peer.unwrap_or_default());
                     // Counted from now: if this process was suspended, it has not sent the ping before.
-                    now + self.ping_delay()
-                        + self.keep_alive.timeout
-                        + round_trip * Latency::STALL_ROUND_TRIPS
+                    now + self.ping_delay() + self.keep_alive.timeout + round_trip * timing::STALL_ROUND_TRIPS
                 }
                 KeepAliveState::AwaitingAnswer
                     if !queueing_delay.is_zero() && !self.stream.get_ref().0.is_unreachable() =>

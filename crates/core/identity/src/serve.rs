@@ -23,7 +23,7 @@ use tonic::transport::server::Connected;
 
 use crate::caller::Caller;
 use crate::channel::RAFT_SERVER_NAME;
-use crate::latency::{self, Latency};
+use crate::latency;
 use crate::monitored_stream::{KEEP_ALIVE_TIMEOUT_MAX, KeepAlive, MonitoredStream};
 use crate::peer::Peer;
 use crate::role::Role;
@@ -175,7 +175,7 @@ async fn accept(listener: impl Listener, tls: Tls, servers: Servers, aborted: wa
         handshakes.spawn(async move {
             let limit = HANDSHAKE_TIMEOUT
                 + queueing_delay
-                + latency::effective(stream.round_trip()) * Latency::STALL_ROUND_TRIPS;
+                + latency::effective(stream.round_trip()) * timing::STALL_ROUND_TRIPS;
             match tokio::time::timeout(limit, handshake(tls, stream, remote, slot, servers, aborted)).await {
                 Ok(Ok((connection, queue))) => {
                     // The receiver is dropped only together with the server.
@@ -237,7 +237,7 @@ async fn until_refused(tls: Tls, peer: Option<Peer>, mut slot: Slot) {
         false => peer.not_after.duration_since(SystemTime::now()).unwrap_or_default(),
     };
     let grace = REFUSAL_GRACE
-        + tls.latency().to_node(&peer.node_id).max(tls.latency().to_managers()) * Latency::STALL_ROUND_TRIPS;
+        + tls.latency().to_node(&peer.node_id).max(tls.latency().to_managers()) * timing::STALL_ROUND_TRIPS;
     tokio::select! {
         () = tls.wait_until_revoked(&peer) => {}
         () = tokio::time::sleep(valid_for + grace) => {}

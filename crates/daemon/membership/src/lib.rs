@@ -245,6 +245,13 @@ impl Member {
         }
     }
 
+    /// Stops the node, and asks the managers to keep its tasks until the daemon has restarted. It stops without an answer too.
+    pub async fn stop_for_restart(&self) {
+        if let Some(active) = self.active.lock().await.take() {
+            active.stop_with(Worker::stop_for_restart).await;
+        }
+    }
+
     /// Starts the node from its state directory, and sets the status.
     async fn restore(&self, active: &mut Option<ActiveNode>) {
         match self.state_dir.is_locked() {
@@ -417,8 +424,13 @@ impl Member {
 impl ActiveNode {
     /// Stops the node; containers keep running.
     async fn stop(self) {
+        self.stop_with(Worker::stop).await;
+    }
+
+    /// Stops the worker before the manager, which may be needed to commit an announcement.
+    async fn stop_with<F: Future<Output = ()>>(self, stop_worker: fn(Worker) -> F) {
         let manager = self.role_controller.stop().await;
-        self.worker.stop().await;
+        stop_worker(self.worker).await;
         if let Some(manager) = manager {
             manager.stop().await;
         }

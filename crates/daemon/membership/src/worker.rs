@@ -29,6 +29,7 @@ pub struct Worker {
     pub desired_certificate: watch::Receiver<Option<DesiredCertificate>>,
     /// The reasons why the agent has no session.
     pub connection_error: watch::Receiver<String>,
+    tls: Tls,
     host: Arc<dyn WorkerEnvironment>,
     stop: watch::Sender<bool>,
     running: JoinHandle<()>,
@@ -73,12 +74,33 @@ impl Worker {
                 never = saving_last_manager => match never {},
             }
         });
-        Ok(Self { managers, manager_nodes, desired_certificate, connection_error, host, stop, running })
+        Ok(Self {
+            managers,
+            manager_nodes,
+            desired_certificate,
+            connection_error,
+            tls: tls.clone(),
+            host,
+            stop,
+            running,
+        })
     }
 
     /// Stops the agent; containers keep running.
     pub async fn stop(self) {
         self.stop_agent(Disconnect::Stop).await;
+    }
+
+    /// Stops the agent, and announces that the daemon will return.
+    pub async fn stop_for_restart(self) {
+        let (tls, managers) = (self.tls.clone(), self.managers.borrow().clone());
+        self.stop().await;
+        match agent::announce_restart(&tls, &managers).await {
+            Ok(()) => tracing::info!("announced the restart to the managers"),
+            Err(status) => {
+                tracing::warn!(%status, "could not announce the restart: tasks may be replaced meanwhile")
+            }
+        }
     }
 
     /// Stops the agent, and removes all its tasks.

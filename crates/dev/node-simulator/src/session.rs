@@ -1,15 +1,16 @@
-//! The dispatcher sessions of a node, with the timeouts and the backoff of `agent`.
+//! The dispatcher sessions of a node, with the timeouts and the reconnection of `agent`.
 
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use agent::{SessionBackoff, backoff_delay, failover_order, session_open_timeout};
+use agent::{Reconnection, backoff_delay};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use identity::Tls;
 use model::Timestamp;
+use timing::SessionTiming;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
@@ -41,24 +42,26 @@ pub async fn run(
     cluster_size: impl Fn() -> usize,
 ) {
     let latency = tls.latency();
-    let managers = failover_order(managers, tls.identity().node_id());
-    let mut session_backoff = SessionBackoff::default();
+    let mut reconnection = Reconnection::default();
+    let identity = tls.identity();
     // Simulated nodes have no leases.
     let lease_requested = Notify::new();
-    for manager in managers.iter().cycle() {
-        let channel = identity::session_channel(manager, tls);
-        let limit = session_open_timeout(latency);
-        let opened = latency.timeout(limit, Session::open(node, &channel, hello)).await;
-        if let Ok(Ok((session, heartbeat_period))) = opened {
-            session_backoff.record_open(Instant::now());
-            // An agent counts the nodes in its assignments, which are not decoded here.
-            let on_message = || latency.set_cluster_size(cluster_size());
-            let Err(_ended) = session.exchange_messages(heartbeat_period, on_message).await;
+    while let Some(manager) = reconnection.next_attempt(managers.clone(), identity.node_id(), |_| true) {
+        let channel = identity::session_channel(&manager, tls);
+        match latency.session_timeout(SessionTiming::open_timeout, Session::open(node, &channel, hello)).await
+        {
+            Ok(Ok((session, heartbeat_period))) => {
+                reconnection.record_open();
+                // An agent counts the nodes in its assignments, which are not decoded here.
+                let on_message = || latency.set_cluster_size(cluster_size());
+                let Err(_ended) = session.exchange_messages(heartbeat_period, on_message).await;
+            }
+            Ok(Err(error)) => reconnection.record_failure(&error.to_string()),
+            Err(elapsed) => reconnection.record_failure(&elapsed.to_string()),
         }
-        session_backoff.record_end(Instant::now());
         drop(channel);
         node.lock().end_session();
-        session_backoff.wait(managers.len(), latency, &lease_requested).await;
+        reconnection.wait(latency, &lease_requested).await;
     }
 }
 

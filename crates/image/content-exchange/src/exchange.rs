@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use identity::Tls;
 use image::{ContentRequest, Digest, Fallback, NoLeader, NoRequest, Peers, Reference, TaggedImage};
+use timing::ContentTiming;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -18,7 +19,6 @@ use crate::provider::ContentProvider;
 use crate::request::NodeRequest;
 use crate::server::ContentServer;
 use crate::session::{Command, Requests, SessionLoop};
-use crate::timing::Timing;
 use crate::unreachable_nodes::UnreachableNodes;
 
 /// The maximum number of commands that wait for the session.
@@ -176,7 +176,7 @@ impl Connection {
 
     /// Waits until there has been no session for longer than a change of the leader takes.
     async fn wait_until_leader_is_lost(&self) {
-        let limit = QUERY_TIMEOUT + Timing::idle(self.nodes.borrow().len()).reconnect_delay_max();
+        let limit = QUERY_TIMEOUT + ContentTiming::idle(self.nodes.borrow().len()).reconnect_delay_max();
         let mut disconnected_since = self.disconnected_since.clone();
         while disconnected_since.wait_for(Option::is_some).await.is_ok() {
             let reconnected = async { disconnected_since.wait_for(Option::is_none).await.is_ok() };

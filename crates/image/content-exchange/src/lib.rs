@@ -11,7 +11,6 @@ mod provider;
 mod request;
 mod server;
 mod session;
-mod timing;
 mod unreachable_nodes;
 
 pub use exchange::{ContentExchange, Exchange, ImageToKeep, run_empty_session};

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt};
-use identity::{Latency, Tls};
+use identity::Tls;
 use image::{Digest, Inventory, TaggedImage};
+use timing::{ContentTiming, SessionTiming};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_stream::StreamMap;
@@ -21,14 +22,9 @@ use wire::pb::content_tracker_client::ContentTrackerClient;
 
 use crate::exchange::ImageToKeep;
 use crate::provider::{self, ContentProvider};
-use crate::timing::Timing;
 
 /// The maximum number of queued messages to the leader.
 const OUTBOX_CAPACITY: usize = 256;
-/// The time limit for opening a session.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before the next manager is tried.
-const RETRY_BACKOFF: Duration = Duration::from_millis(300);
 /// The time between a change of the content and its report, so that a burst of changes causes only one.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
 
@@ -54,7 +50,7 @@ pub(crate) enum Command {
 pub(crate) struct SessionLoop {
     pub tls: Tls,
     pub managers: watch::Receiver<Vec<String>>,
-    /// The ids of all nodes, whose number determines the [`Timing`].
+    /// The ids of all nodes, whose number determines the [`ContentTiming`].
     pub nodes: watch::Receiver<BTreeSet<String>>,
     /// The address at which other nodes read the content, as `host:port`.
     pub address: String,
@@ -117,15 +113,19 @@ impl SessionLoop {
             }
             if leader.is_none() || is_redirected {
                 next_manager += 1;
-                tokio::time::sleep(RETRY_BACKOFF).await;
+                tokio::time::sleep(ContentTiming::RETRY_BACKOFF).await;
                 self.wait_while_idle(self.timing().reconnect_delay(failures, rand::random())).await;
                 failures = failures.saturating_add(1);
             }
         }
     }
 
-    fn timing(&self) -> Timing {
-        if self.requests.is_waiting() { Timing::SHORTEST } else { Timing::idle(self.nodes.borrow().len()) }
+    fn timing(&self) -> ContentTiming {
+        if self.requests.is_waiting() {
+            ContentTiming::SHORTEST
+        } else {
+            ContentTiming::idle(self.nodes.borrow().len())
+        }
     }
 
     /// Waits until the delay has passed, or a request needs the leader.
@@ -149,10 +149,7 @@ impl SessionLoop {
     fn deadline(&self, liveness: Liveness) -> Instant {
         match liveness {
             Liveness::HeardAt(time) => time + self.timing().probe_interval(),
-            Liveness::ProbedAt(time) => {
-                time + self.timing().probe_timeout()
-                    + self.tls.latency().to_managers() * Latency::STALL_ROUND_TRIPS
-            }
+            Liveness::ProbedAt(time) => time + self.timing().probe_timeout(self.tls.latency().to_managers()),
         }
     }
 
@@ -238,7 +235,7 @@ impl SessionLoop {
     ) -> Result<(Streaming<pb::ContentNotice>, Notice), Status> {
         send(outbox, probe()).await?;
         let latency = self.tls.latency();
-        let opened = latency.timeout(OPEN_TIMEOUT + latency.queueing_delay(), async {
+        let opened = latency.session_timeout(SessionTiming::open_timeout, async {
             let mut client = ContentTrackerClient::new(channel);
             let mut notices = client.track(ReceiverStream::new(reports)).await?.into_inner();
             let first = notices.message().await?.and_then(|notice| notice.kind);

@@ -84,7 +84,7 @@ async fn ask(config: &Config, address: &str, tls: &identity::Tls) -> JoinOutcome
 /// Checks that this manager can connect to one that wants to join. A cluster of two with a member that nobody reaches
 /// would have no quorum.
 pub(crate) async fn check_reachable(address: &str, latency: &Latency) -> Result<(), MemberError> {
-    let limit = REACHABLE_TIMEOUT + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+    let limit = REACHABLE_TIMEOUT + latency.to_managers() * timing::STALL_ROUND_TRIPS;
     let reason = match timeout(limit, identity::tcp::connect(address)).await {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => error.to_string(),

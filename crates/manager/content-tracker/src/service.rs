@@ -11,6 +11,7 @@ use identity::Latency;
 use image_reference::Digest;
 use model::{NodeId, NodeState};
 use store::{Key, View};
+use timing::Timing;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request as Call, Response, Status, Streaming};
@@ -31,14 +32,6 @@ const MESSAGE_BYTES_MAX: usize = 16 << 20;
 const NAME_BYTES_MAX: usize = 1024;
 /// The interval in which leadership and the copies of images are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which nodes that have not reported, to a new leader or after a lost session, do not delay requests
-/// any more. Those of earlier versions never report.
-/// It covers two attempts to reconnect, with the times in `timing.rs` of `content-exchange`.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
-const REPORT_TIMEOUT_PER_NODE: Duration = Duration::from_millis(10);
-/// With this multiple of the tolerated queueing delay, the timeout lasts as long as the slowest failover of a large cluster.
-const REPORT_DELAY_FACTOR: u32 = 6;
-const REPORT_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
 /// The interval after which nodes are told again which images to keep.
 const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -287,11 +280,11 @@ impl Leadership {
         self.answer_waiting_queries();
     }
 
+    /// Returns the time after which a node that has not reported delays no requests. Nodes of earlier versions never report.
     fn report_timeout(&self, view: &View) -> Duration {
-        REPORT_TIMEOUT
-            + REPORT_TIMEOUT_PER_NODE * view.node_count() as u32
-            + self.latency.queueing_delay() * REPORT_DELAY_FACTOR
-            + self.latency.to_any_node() * REPORT_ROUND_TRIPS
+        let period = view.cluster().map_or(Timing::PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
+        Timing::new(period, view.node_count(), view.managers().count(), self.latency.to_any_node())
+            .content_report_timeout()
     }
 
     fn answer_waiting_queries(&mut self) {

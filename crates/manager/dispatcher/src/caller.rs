@@ -4,10 +4,8 @@ use consensus::Proposer;
 use identity::Peer;
 use model::{NodeId, Role};
 use store::View;
+use timing::SessionTiming;
 use tonic::{Request, Status};
-
-/// The timeout of linearizable reads. Another manager may be able to reach the leader.
-const READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Returns the id of the calling node.
 pub(crate) fn calling_node<T>(request: &Request<T>) -> Result<NodeId, Status> {
@@ -28,7 +26,7 @@ pub(crate) async fn check_manager(proposer: &Proposer, peer: Peer) -> Result<(),
 /// to stop tasks that another manager has just assigned.
 pub(crate) async fn linearizable_view(proposer: &Proposer) -> Result<View, Status> {
     let latency = proposer.raft().latency();
-    match latency.timeout(READ_TIMEOUT + latency.queueing_delay(), proposer.read_linearizable()).await {
+    match latency.session_timeout(SessionTiming::read_timeout, proposer.read_linearizable()).await {
         Ok(Ok(view)) => Ok(view),
         Ok(Err(error)) => Err(Status::unavailable(error.to_string())),
         Err(_) => Err(Status::unavailable("this manager does not hear from a leader")),

@@ -11,6 +11,7 @@ use futures_util::{FutureExt, Stream, StreamExt, stream};
 use identity::{GrpcStream, Tls};
 use model::{NodeId, NodeState, TaskId, Timestamp};
 use store::View;
+use timing::SessionTiming;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
@@ -33,6 +34,7 @@ use crate::liveness::SilentNodes;
 use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
 use crate::log_collector::{LINE_QUEUE_CAPACITY, LogClient, LogCollector, STREAM_STARTED};
+use crate::planned_restart;
 use crate::report_batcher::{ReportBatcher, ReportSender};
 use crate::report_digests::ReportDigests;
 use crate::revocation::Revocation;
@@ -296,6 +298,10 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         let mut incoming = request.into_inner();
         let hello = Hello::receive(node, &mut incoming).await?;
         hello.check(&view)?;
+        if let Some(deadline) = view.node(node).and_then(|node| node.status.restart_deadline) {
+            // Ends with the timeout of its proposal.
+            drop(tokio::spawn(planned_restart::end(self.proposer.clone(), node, deadline)));
+        }
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
         let (welcome, log_index) = (session::welcome(node, &view), view.index());
@@ -328,6 +334,17 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         let mut response = Response::new(stream::empty());
         response.extensions_mut().insert(EncodedBody::new(messages, status));
         Ok(response)
+    }
+
+    async fn announce_restart(
+        &self,
+        request: Request<pb::AnnounceRestartRequest>,
+    ) -> Result<Response<pb::AnnounceRestartResponse>, Status> {
+        let node = caller::calling_node(&request)?;
+        let timing = SessionTiming::new(self.proposer.view().node_count(), self.latency().to_any_node());
+        let deadline = self.proposer.now().plus(timing.restart_timeout());
+        planned_restart::begin(&self.proposer, node, deadline).await?;
+        Ok(Response::new(pb::AnnounceRestartResponse {}))
     }
 
     async fn relay(&self, request: Request<pb::RelayRequest>) -> Result<Response<pb::RelayResponse>, Status> {

@@ -1,13 +1,7 @@
 //! Ends the sessions of a manager whose heartbeats do not reach a leader.
 
-use std::time::Duration;
-
 use identity::Latency;
 use tokio::sync::watch;
-
-/// The time for which sessions continue without a leader: longer than an election, shorter than the time after which
-/// the nodes would be considered down.
-pub(crate) const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// Publishes the reason to end sessions while there is one, until Raft has stopped. The status itself changes with each log
 /// entry, which would wake all sessions.
@@ -40,9 +34,7 @@ async fn wait_for_isolation(
             Ok(true) | Err(_) => return "this manager has stopped",
         }
         let leader_or_stop = statuses.wait_for(|status| status.leader.is_some() || status.stopped.is_some());
-        let limit = LEADERLESS_TIMEOUT
-            + latency.queueing_delay()
-            + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+        let limit = latency.session_timing().leaderless_timeout();
         if tokio::time::timeout(limit, leader_or_stop).await.is_err() {
             return "this manager does not hear from a leader";
         }
@@ -80,7 +72,7 @@ mod tests {
         let (statuses, watched) = watch::channel(status(true));
         let connection_lost = wait_for_isolation(watched, Latency::default());
         tokio::pin!(connection_lost);
-        let election = LEADERLESS_TIMEOUT / 2;
+        let election = timing::SessionTiming::LEADERLESS_TIMEOUT_MIN / 2;
 
         statuses.send_replace(status(false));
         assert!(tokio::time::timeout(election, &mut connection_lost).await.is_err());

@@ -23,6 +23,7 @@ mod log_collector;
 mod log_cursor;
 mod outage;
 mod pacing;
+mod planned_restart;
 mod progress;
 mod report_batcher;
 mod report_digests;

@@ -4,43 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use identity::Latency;
 use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
+use timing::{ManagerLoad, Timing};
 
-/// The number of missed heartbeats after which a node is down.
-const MISSED_HEARTBEATS_MAX: u32 = 3;
-/// The same after a change of leader or the failure of a manager, since agents may have to connect to another one first.
-const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
-/// The further time for that: an agent notices the failure after a stall, and then opens a session.
-const FAILOVER_ROUND_TRIPS: u32 = Latency::STALL_ROUND_TRIPS + Latency::CALL_ROUND_TRIPS;
-/// The longest backoff of an agent, and the time that it then spends on a manager that does not answer.
-const AGENT_BACKOFF_MAX: Duration = Duration::from_secs(4);
-const AGENT_OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time for which a new leader may get buffered or forwarded heartbeats of sessions that have ended.
-const STALE_HEARTBEAT_WINDOW: Duration = Duration::from_secs(3);
-/// For each such number of nodes, the shortest heartbeat period is a second longer.
-const NODES_PER_PERIOD_STEP: usize = 500;
-/// The end of these steps, which is the default period of Swarm.
-const SCALED_PERIOD_MAX: Duration = Duration::from_secs(5);
-/// The usual delay of a heartbeat from a distant node: it waits for the previous call to the leader, and a retransmission.
-const DELAY_ROUND_TRIPS: u32 = 3;
-/// The time that a new node has for its first heartbeat. Its distance is not known before.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// The shortest period by which missed heartbeats are counted. Managers forward heartbeats every 300 ms, so that all nodes
-/// would be down with a much shorter one.
-const PERIOD_MIN: Duration = Duration::from_secs(1);
-/// The time after which the tasks of a node that is down are orphaned, as in Swarm. Until then the node may return
-/// and report their status.
-const ORPHAN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// The delay of a heartbeat from which its node is silent. It covers the forwarding by another manager.
-const HEARTBEAT_DELAY_MAX: Duration = Duration::from_millis(700);
-/// The time that a node has after a silence to report what has happened to its tasks.
-const CATCH_UP_TIME: Duration = Duration::from_secs(2);
-/// The number of nodes that return within [`CATCH_UP_TIME`] while a large cluster is still reconnecting.
+use crate::planned_restart::{self, Restarts};
+
+/// The number of nodes that return within [`Timing::CATCH_UP_TIME`] while a large cluster is still reconnecting.
 const RECONNECTING_NODES_MIN: usize = 20;
-/// The multiple of the tolerated queueing delay for which the other nodes are then awaited.
-const RECONNECTING_DELAY_FACTOR: u32 = 9;
 
 /// The nodes whose reports may be missing, each with the time of the last contact before.
 pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
@@ -49,8 +20,8 @@ pub(crate) type SilentNodes = BTreeMap<NodeId, Timestamp>;
 #[derive(Debug, Clone, Default)]
 pub struct Liveness {
     leader_since: Timestamp,
-    /// The further time for the first heartbeat of each node.
-    backoff_allowance: Duration,
+    /// The number of managers that agents may try, if this is the first leader after an outage.
+    managers_after_outage: Option<usize>,
     last_heartbeats: BTreeMap<NodeId, Timestamp>,
     first_check_at: Option<Timestamp>,
     /// The time at which this leader first saw each new node. Its creation time is that of the log, which can be ahead.
@@ -59,16 +30,28 @@ pub struct Liveness {
     round_trips: BTreeMap<NodeId, Duration>,
     /// The round-trip time that is assumed for other nodes.
     round_trip_max: Duration,
-    /// The silences that have ended within [`CATCH_UP_TIME`].
+    /// The silences that have ended within [`Timing::CATCH_UP_TIME`].
     recent_silences: BTreeMap<NodeId, Range<Timestamp>>,
     /// The last heartbeat before each manager's latest failure. Its nodes may still be reconnecting when it has returned.
     manager_failures: BTreeMap<NodeId, Timestamp>,
     /// The last time at which many nodes were returning.
     reconnecting_at: Option<Timestamp>,
-    /// The heartbeat period at the last check.
-    period: Option<Duration>,
+    restarts: Restarts,
+    /// The timeouts in a LAN at the last check.
+    timing: Option<Timing>,
     /// A longer period that agents may still use, and until when.
     previous_period: Option<(Duration, Timestamp)>,
+}
+
+/// What is the same for all nodes of one check.
+struct Check {
+    /// The timeouts in a LAN.
+    timing: Timing,
+    /// The same with the managers at the end of an outage.
+    after_outage: Option<Timing>,
+    load: ManagerLoad,
+    managers: Vec<NodeId>,
+    now: Timestamp,
 }
 
 impl Liveness {
@@ -77,13 +60,9 @@ impl Liveness {
         Self { leader_since: now, ..Self::default() }
     }
 
-    /// Creates the detector of the first leader after an outage. Agents have reached their longest backoff, and may first try
-    /// each manager outside of the quorum.
+    /// Creates the detector of the first leader after an outage.
     pub(crate) fn after_outage(now: Timestamp, managers: usize) -> Self {
-        let failed_attempts = failure_tolerance(managers);
-        let backoff_allowance =
-            ((AGENT_BACKOFF_MAX + AGENT_OPEN_TIMEOUT) * failed_attempts).max(AGENT_BACKOFF_MAX);
-        Self { backoff_allowance, ..Self::new(now) }
+        Self { managers_after_outage: Some(managers), ..Self::new(now) }
     }
 
     pub(crate) fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
@@ -98,6 +77,10 @@ impl Liveness {
         self.round_trips.get(&node).copied().unwrap_or(self.round_trip_max)
     }
 
+    fn last_timing(&self) -> Timing {
+        self.timing.unwrap_or_else(|| Timing::new(Timing::PERIOD_MIN, 1, 1, Duration::ZERO))
+    }
+
     /// Records a heartbeat.
     pub fn record_heartbeat(&mut self, node: NodeId, now: Timestamp) {
         if let Some(since) = self.overdue_since(node, now) {
@@ -108,8 +91,8 @@ impl Liveness {
 
     /// Returns the nodes whose heartbeat is overdue, or was a moment ago.
     pub(crate) fn silent_nodes(&mut self, view: &View, now: Timestamp) -> SilentNodes {
-        self.recent_silences.retain(|_, silence| now < silence.end.plus(CATCH_UP_TIME));
-        let late = self.nodes_without_heartbeat(view, self.period.unwrap_or(PERIOD_MIN), now);
+        self.recent_silences.retain(|_, silence| now < silence.end.plus(Timing::CATCH_UP_TIME));
+        let late = self.nodes_without_heartbeat(view, self.last_timing().period, now);
         let overdue = late.filter_map(|node| Some((node, self.overdue_since(node, now)?)));
         overdue.chain(self.recent_silences.iter().map(|(node, silence)| (*node, silence.start))).collect()
     }
@@ -134,30 +117,42 @@ impl Liveness {
     /// Returns the time of a node's last heartbeat if the next one is overdue; 0 if this leader has received none.
     fn overdue_since(&self, node: NodeId, now: Timestamp) -> Option<Timestamp> {
         let Some(last) = self.last_heartbeats.get(&node) else { return Some(Timestamp(0)) };
-        let delay_max = HEARTBEAT_DELAY_MAX + self.round_trip(node) * DELAY_ROUND_TRIPS;
-        (now.duration_since(*last) > self.period.unwrap_or(PERIOD_MIN) + delay_max).then_some(*last)
+        let timing = self.last_timing().with_round_trip(self.round_trip(node));
+        (now.duration_since(*last) > timing.overdue_after()).then_some(*last)
     }
 
     /// Returns the nodes whose state changes, and the tasks to orphan on nodes that have been down for too long.
     pub fn changes(&mut self, view: &View, now: Timestamp) -> Vec<Change> {
-        let period = self.effective_period(heartbeat_period(view).max(PERIOD_MIN), now);
+        let managers: Vec<_> = view.managers().map(|node| node.id).collect();
+        let timing_for = |period, managers| Timing::new(period, view.node_count(), managers, Duration::ZERO);
+        let period = self.effective_period(timing_for(heartbeat_period(view), managers.len()), now);
+        let timing = timing_for(period, managers.len());
+        let after_outage = self.managers_after_outage.map(|managers| timing_for(period, managers));
+        for node in self.restarts.update(
+            view,
+            timing.with_round_trip(self.round_trip_max),
+            &self.last_heartbeats,
+            now,
+        ) {
+            self.record_heartbeat(node, now);
+        }
         self.first_check_at.get_or_insert(now);
         for node in view.unready_nodes().filter(|node| is_new(node)) {
             self.admitted_at.entry(node.id).or_insert(now);
         }
-        let grace_period = self.grace_period(view, period, now);
+        let check = Check { timing, after_outage, load: self.manager_load(timing, now), managers, now };
         self.manager_failures = view
             .managers()
-            .filter_map(|node| Some((node.id, self.last_failure(node, period, now)?)))
+            .filter_map(|node| Some((node.id, self.last_failure(node, timing, now)?)))
             .collect();
-        let managers: Vec<_> = view.managers().map(|node| node.id).collect();
-        let unready = view.unready_nodes().map(|node| node.id);
-        let candidates: BTreeSet<_> =
-            self.nodes_without_heartbeat(view, period, now).chain(unready).collect();
-        let changed_nodes = candidates.into_iter().filter_map(|id| view.node(id)).filter_map(|node| {
-            let timeout = self.timeout(node, &managers, period, grace_period, now);
-            self.update_state(node, period, timeout, now).map(Object::from)
-        });
+        let others = view.unready_nodes().chain(view.restarting_nodes()).map(|node| node.id);
+        let mut candidates: BTreeSet<_> =
+            self.nodes_without_heartbeat(view, period, now).chain(others).collect();
+        candidates.retain(|id| !self.restarts.is_awaited(*id));
+        let changed_nodes = candidates
+            .into_iter()
+            .filter_map(|id| self.update_status(view.node(id)?, &check))
+            .map(Object::from);
         let lost_nodes = view.down_nodes().filter(|node| is_lost(node, now));
         changed_nodes
             .chain(lost_nodes.flat_map(|node| orphans(view, node.id, now)))
@@ -166,42 +161,28 @@ impl Liveness {
     }
 
     /// Returns the silence after which a node is down.
-    fn timeout(
-        &self,
-        node: &Node,
-        managers: &[NodeId],
-        period: Duration,
-        grace_period: Duration,
-        now: Timestamp,
-    ) -> Duration {
-        let round_trip = self.round_trip(node.id);
-        let first_attempt =
-            period * MISSED_HEARTBEATS_MAX_FAILOVER + grace_period + round_trip * FAILOVER_ROUND_TRIPS;
-        // An agent may try all failed managers before one that works.
-        let failover_timeout = |failures: u32| {
-            first_attempt
-                + (AGENT_OPEN_TIMEOUT + round_trip * FAILOVER_ROUND_TRIPS) * failures.saturating_sub(1)
-        };
+    fn timeout(&self, node: &Node, check: &Check) -> Duration {
+        let (load, now, round_trip) = (check.load, check.now, self.round_trip(node.id));
+        let timing = check.timing.with_round_trip(round_trip);
         let has_failed_within = |manager: NodeId, timeout: Duration| {
             self.manager_failures
                 .get(&manager)
-                .is_some_and(|since| now.duration_since(*since) < timeout + period * 2)
+                .is_some_and(|since| now.duration_since(*since) < timeout + timing.heartbeat_skew_max())
         };
-        let other_managers = || managers.iter().copied().filter(|id| *id != node.id);
-        let failures_max = failure_tolerance(managers.len());
-        let failed_managers = other_managers().filter(|id| {
-            self.overdue_since(*id, now).is_some() || has_failed_within(*id, failover_timeout(failures_max))
-        });
-        let timeout = failover_timeout(failures_max.min(failed_managers.count() as u32));
+        let other_managers = || check.managers.iter().copied().filter(|id| *id != node.id);
+        let timeout_max = timing.failover_timeout(load, timing.failure_tolerance);
+        let failed_managers = other_managers()
+            .filter(|id| self.overdue_since(*id, now).is_some() || has_failed_within(*id, timeout_max));
+        let timeout = timing.failover_timeout(load, failed_managers.count() as u32);
         let has_heartbeat = self.has_fresh_heartbeat(node.id);
         if has_heartbeat && !other_managers().any(|id| has_failed_within(id, timeout)) {
-            period * MISSED_HEARTBEATS_MAX + grace_period + round_trip * Latency::STALL_ROUND_TRIPS
+            timing.down_timeout(load)
         } else if is_new(node) {
-            timeout.max(JOIN_TIMEOUT)
-        } else if has_heartbeat {
-            timeout
+            timeout.max(Timing::JOIN_TIMEOUT)
+        } else if let Some(timing) = check.after_outage.filter(|_| !has_heartbeat) {
+            timeout.max(timing.with_round_trip(round_trip).outage_timeout(load))
         } else {
-            timeout.max(first_attempt + self.backoff_allowance)
+            timeout
         }
     }
 
@@ -209,86 +190,83 @@ impl Liveness {
     fn has_fresh_heartbeat(&self, node: NodeId) -> bool {
         let has_joined_since =
             self.admitted_at.get(&node).is_some_and(|time| Some(*time) != self.first_check_at);
-        self.last_heartbeats
-            .get(&node)
-            .is_some_and(|last| has_joined_since || *last > self.leader_since.plus(STALE_HEARTBEAT_WINDOW))
+        self.last_heartbeats.get(&node).is_some_and(|last| {
+            has_joined_since || *last > self.leader_since.plus(Timing::STALE_HEARTBEAT_WINDOW)
+        })
     }
 
-    /// Returns the further time that nodes have in a large cluster. It is longer while many nodes are still returning: the
-    /// others probably wait for busy managers, to whose load the replacement of their tasks would add.
-    fn grace_period(&mut self, view: &View, period: Duration, now: Timestamp) -> Duration {
-        let queueing_delay = Latency::queueing_delay_for(view.node_count());
+    /// Returns the load of the managers, as the number of returning nodes shows it.
+    fn manager_load(&mut self, timing: Timing, now: Timestamp) -> ManagerLoad {
         let has_reconnected = |(node, silence): &(&NodeId, &Range<Timestamp>)| {
-            let is_long_after = |time| silence.end.duration_since(time) > period * MISSED_HEARTBEATS_MAX;
-            now < silence.end.plus(CATCH_UP_TIME)
+            let is_long_after = |time| silence.end.duration_since(time) > timing.heartbeat_validity();
+            now < silence.end.plus(Timing::CATCH_UP_TIME)
                 && is_long_after(silence.start.max(self.leader_since))
                 && self.admitted_at.get(node).is_none_or(|time| is_long_after(*time))
         };
         if self.recent_silences.iter().filter(has_reconnected).count() >= RECONNECTING_NODES_MIN {
             self.reconnecting_at = Some(now);
         }
-        let is_reconnecting = self.reconnecting_at.is_some_and(|time| now < time.plus(queueing_delay * 2));
-        if is_reconnecting { queueing_delay * RECONNECTING_DELAY_FACTOR } else { queueing_delay }
+        let is_reconnecting =
+            self.reconnecting_at.is_some_and(|time| now < time.plus(timing.reconnecting_window()));
+        if is_reconnecting { ManagerLoad::Reconnecting } else { ManagerLoad::Normal }
     }
 
     /// Returns the period to expect from agents. A shortened one applies only after agents have had the time to learn
     /// of it.
-    fn effective_period(&mut self, period: Duration, now: Timestamp) -> Duration {
-        let last = self.period.replace(period).unwrap_or(period);
+    fn effective_period(&mut self, timing: Timing, now: Timestamp) -> Duration {
+        let (period, last) = (timing.period, self.timing.replace(timing).unwrap_or(timing));
         self.previous_period = self.previous_period.filter(|(_, until)| now < *until);
-        if period < last {
-            self.previous_period = Some((last, now.plus(last * MISSED_HEARTBEATS_MAX)));
+        if period < last.period {
+            self.previous_period = Some((last.period, now.plus(last.heartbeat_validity())));
         }
         self.previous_period.map_or(period, |(previous, _)| previous.max(period))
     }
 
     /// Returns when a manager last fell silent, and with it the nodes that had their sessions there.
-    fn last_failure(&self, node: &Node, period: Duration, now: Timestamp) -> Option<Timestamp> {
+    fn last_failure(&self, node: &Node, timing: Timing, now: Timestamp) -> Option<Timestamp> {
         if node.role != Role::Manager {
             return None;
         }
         let last = *self.last_heartbeats.get(&node.id)?;
-        let is_silent =
-            now.duration_since(last) >= period * 3 / 2 + self.round_trip(node.id) * DELAY_ROUND_TRIPS;
+        let is_silent = now.duration_since(last)
+            >= timing.with_round_trip(self.round_trip(node.id)).manager_failed_after();
         if is_silent { Some(last) } else { self.manager_failures.get(&node.id).copied() }
     }
 
-    fn update_state(&self, node: &Node, period: Duration, timeout: Duration, now: Timestamp) -> Option<Node> {
+    /// Returns the node if its status changes. No restart of it is awaited any more.
+    fn update_status(&self, node: &Node, check: &Check) -> Option<Node> {
+        let was_restarting = node.status.restart_deadline.is_some();
         let last_heartbeat = self.last_heartbeats.get(&node.id);
         let since = last_heartbeat.or(self.admitted_at.get(&node.id)).unwrap_or(&self.leader_since);
-        let silence = now.duration_since(*since);
+        let silence = check.now.duration_since(*since);
         let (state, message) = match node.status.state {
             NodeState::Down | NodeState::Unknown | NodeState::Disconnected
-                if last_heartbeat.is_some() && silence <= period * MISSED_HEARTBEATS_MAX =>
+                if last_heartbeat.is_some() && silence <= check.timing.heartbeat_validity() =>
             {
                 (NodeState::Ready, String::new())
             }
-            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected if silence > timeout => (
-                NodeState::Down,
-                format!("heartbeat failure: nothing heard for {:.1} s", silence.as_secs_f64()),
-            ),
-            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected | NodeState::Down => return None,
+            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
+                if silence > self.timeout(node, check) =>
+            {
+                let cause =
+                    if was_restarting { "not back from a planned restart" } else { "heartbeat failure" };
+                (NodeState::Down, format!("{cause}: nothing heard for {:.1} s", silence.as_secs_f64()))
+            }
+            NodeState::Ready | NodeState::Unknown | NodeState::Disconnected | NodeState::Down => {
+                return was_restarting.then(|| planned_restart::with_deadline(node, None));
+            }
         };
-        let mut node = node.clone();
+        let mut node = planned_restart::with_deadline(node, None);
         node.status.state = state;
         node.status.message = message;
         Some(node)
     }
 }
 
-/// Returns the period at which nodes send heartbeats. A large cluster raises the configured one, since heartbeats would
-/// otherwise be most of the load of its managers.
+/// Returns the period at which nodes send heartbeats.
 pub fn heartbeat_period(view: &View) -> Duration {
-    let configured = view.cluster().map_or(PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
-    match view.node_count() / NODES_PER_PERIOD_STEP {
-        0 => configured,
-        steps => configured.max(Duration::from_secs(1 + steps as u64).min(SCALED_PERIOD_MAX)),
-    }
-}
-
-/// Returns the number of managers that can fail without the loss of the quorum.
-fn failure_tolerance(managers: usize) -> u32 {
-    (managers.saturating_sub(1) / 2) as u32
+    let configured = view.cluster().map_or(Timing::PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
+    timing::heartbeat_period(configured, view.node_count())
 }
 
 /// Returns `true` if no leader has had a heartbeat of the node. Its description can be stored before a follower has forwarded
@@ -300,7 +278,7 @@ fn is_new(node: &Node) -> bool {
 /// Returns `true` if the node is down and was not written since. A user who changes one of its labels still expects
 /// it to return.
 fn is_lost(node: &Node, now: Timestamp) -> bool {
-    node.status.state == NodeState::Down && now.duration_since(node.meta.updated_at) >= ORPHAN_TIMEOUT
+    node.status.state == NodeState::Down && now.duration_since(node.meta.updated_at) >= Timing::ORPHAN_TIMEOUT
 }
 
 /// Returns the tasks of a node that may still run there, marked as orphaned.

@@ -8,6 +8,7 @@ use consensus::Proposer;
 use identity::{Latency, Tls};
 use model::{NodeId, NodeState, Timestamp};
 use store::View;
+use timing::Timing;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 use wire::pb;
@@ -18,21 +19,10 @@ use crate::liveness::{Liveness, SilentNodes};
 use crate::outage::OutageDetector;
 use crate::report_digests::ReportDigests;
 
-/// The interval of failure detection on the leader, and of forwarding on followers. It is a third of the shortest
-/// sensible heartbeat period, so that forwarding does not make a heartbeat late.
-const PERIOD: Duration = Duration::from_millis(300);
-/// The interruption after which a leader restarts failure detection, for example after its host was suspended:
-/// heartbeats that were sent in the meantime are lost. It also restarts after its clock was set back.
-const SUSPENSION_MAX: Duration = Duration::from_secs(2);
-/// The time for which a heartbeat waits for a leader. A node that lives has sent another one by then, and one that died must
-/// not be reported as alive when the leader is found.
-const HEARTBEAT_AGE_MAX: Duration = Duration::from_secs(2);
 /// The interval of calls without heartbeats. As the next leader, this manager needs to know how distant nodes can be.
 const FORWARD_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// Larger clusters are checked only once per period, since a check visits all nodes.
 const IMMEDIATE_CHECK_NODES_MAX: usize = 100;
-/// The timeout of calls to the leader.
-const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The heartbeat loop of a manager.
 pub(crate) struct LivenessMonitor {
@@ -61,7 +51,7 @@ impl LivenessMonitor {
         let mut role = MonitorRole::Follower { leader: None, forwarded_at: Instant::now() };
         let mut recent = RecentHeartbeats::new();
         let mut outages = OutageDetector::default();
-        let mut tick = tokio::time::interval(PERIOD);
+        let mut tick = tokio::time::interval(Timing::CHECK_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let nodes = self.proposer.view().node_count();
@@ -90,9 +80,8 @@ impl LivenessMonitor {
         record(recent, self.heartbeats.drain(), now);
         let latency = self.tls.latency();
         let to_managers = latency.to_managers();
-        // A check includes a commit.
-        let suspension_max =
-            SUSPENSION_MAX + latency.queueing_delay() + to_managers * Latency::STALL_ROUND_TRIPS;
+        // Failure detection also restarts after the clock was set back.
+        let suspension_max = latency.session_timing().suspension_max();
         match (&mut *role, status.is_leader()) {
             (MonitorRole::Leader { term, liveness, checked_at: last_check }, true)
                 if *term == status.term && (*last_check..last_check.plus(suspension_max)).contains(&now) =>
@@ -164,7 +153,7 @@ fn log_state_changes(before: &View, after: &View) {
 /// Records heartbeats, and drops those that have waited for a leader for too long.
 fn record(recent: &mut RecentHeartbeats, nodes: BTreeSet<NodeId>, now: Timestamp) {
     recent.extend(nodes.into_iter().map(|node| (node, now)));
-    recent.retain(|_, received_at| now.duration_since(*received_at) < HEARTBEAT_AGE_MAX);
+    recent.retain(|_, received_at| now.duration_since(*received_at) < Timing::HEARTBEAT_AGE_MAX);
 }
 
 async fn forward_heartbeats(
@@ -182,7 +171,7 @@ async fn forward_heartbeats(
     let round_trips = live.iter().filter_map(round_trip).collect();
     let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
     let reports = digests.take().into_iter().map(report).collect();
-    let limit = TIMEOUT + latency.queueing_delay() + latency.to_managers() * Latency::STALL_ROUND_TRIPS;
+    let limit = latency.session_timing().forward_timeout();
     match tokio::time::timeout(limit, client.relay(pb::RelayRequest { live, reports, round_trips })).await {
         Ok(Ok(response)) => {
             recent.clear();

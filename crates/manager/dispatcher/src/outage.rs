@@ -1,13 +1,7 @@
 //! Detects outages: times without a leader that are long enough for managers to end their sessions. Pure.
 
-use std::time::Duration;
-
 use model::Timestamp;
-
-use crate::isolation::LEADERLESS_TIMEOUT;
-
-/// The time after an outage in which another leader may follow: one that was frozen often steps down at once.
-const RECOVERY_TIME: Duration = Duration::from_secs(10);
+use timing::{SessionTiming, Timing};
 
 #[derive(Default)]
 pub(crate) struct OutageDetector {
@@ -20,15 +14,17 @@ impl OutageDetector {
     /// just started has to assume one.
     pub fn record_leader(&mut self, now: Timestamp) -> bool {
         let Some(previous) = self.leader_seen_at.replace(now) else { return true };
-        if now.duration_since(previous) > LEADERLESS_TIMEOUT {
+        if now.duration_since(previous) > SessionTiming::LEADERLESS_TIMEOUT_MIN {
             self.ended_at = Some(now);
         }
-        self.ended_at.is_some_and(|time| now.duration_since(time) < RECOVERY_TIME)
+        self.ended_at.is_some_and(|time| now.duration_since(time) < Timing::OUTAGE_RECOVERY_TIME)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -2,16 +2,15 @@
 
 use std::time::Duration;
 
-/// The delay after the first failure.
-const DELAY_MIN: Duration = Duration::from_millis(100);
-/// The maximum delay. It is short, since agents should reconnect quickly to a cluster that becomes available.
-const DELAY_MAX: Duration = Duration::from_secs(4);
+use timing::SessionTiming;
 
 /// Returns the delay after `failures` consecutive failures. It doubles each time up to a limit. Of this, a random
 /// part between one half and the whole is used (jitter), so that many agents do not reconnect at the same moment.
 /// `jitter` is a random number from 0 to 1.
 pub fn delay(failures: u32, jitter: f64) -> Duration {
-    let max_delay = DELAY_MIN.saturating_mul(1 << failures.saturating_sub(1).min(10)).min(DELAY_MAX);
+    let max_delay = SessionTiming::BACKOFF_MIN
+        .saturating_mul(1 << failures.saturating_sub(1).min(10))
+        .min(SessionTiming::BACKOFF_MAX);
     max_delay.mul_f64(0.5 + jitter.clamp(0.0, 1.0) / 2.0)
 }
 

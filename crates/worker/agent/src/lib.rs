@@ -24,6 +24,7 @@ mod logs;
 mod network_change;
 mod network_reconciler;
 mod network_state;
+mod planned_restart;
 mod reconnection;
 mod recovery;
 mod routing_index;
@@ -46,7 +47,8 @@ pub use network_change::{EndpointDelta, NetworkChange, OverlayChange, RoutingCha
 pub use network_state::{
     Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
 };
-pub use reconnection::{SessionBackoff, failover_order, session_open_timeout};
+pub use planned_restart::announce_restart;
+pub use reconnection::Reconnection;
 pub use runtime::{
     ContainerPhase, Error as RuntimeError, Exit, LogLine, LogOptions, LogStream, Runtime, StartedContainer,
     TaskAssignment, TaskContainer, VolumeUser,

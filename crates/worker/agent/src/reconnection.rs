@@ -1,21 +1,70 @@
 //! When a node opens its next session, and with which manager. Simulated nodes use the same code.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use identity::Latency;
+use timing::SessionTiming;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::backoff;
 
-/// The timeout for opening a session in a small cluster.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The minimum time for which a successful session is open. A shorter one counts as a failure, so that reconnects are delayed.
-const STABLE_AFTER: Duration = Duration::from_secs(5);
+/// The attempts of a node to open sessions.
+#[derive(Debug, Default)]
+pub struct Reconnection {
+    /// The managers at the latest attempt, in the order of a failover.
+    managers: Vec<String>,
+    /// The manager of that attempt.
+    current: String,
+    /// The error of each manager that has failed since the last session.
+    errors: BTreeMap<String, String>,
+    backoff: SessionBackoff,
+}
+
+impl Reconnection {
+    /// Starts an attempt, and returns its manager. The preferred one is the first of `managers`.
+    pub fn next_attempt(
+        &mut self,
+        managers: Vec<String>,
+        node_id: &str,
+        is_advertised: impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        self.managers = failover_order(managers, node_id);
+        let has_failed = |address: &str| self.errors.contains_key(address);
+        let next = next_manager(&self.managers, &self.current, is_advertised, has_failed)?;
+        self.current.clone_from(next);
+        Some(next.clone())
+    }
+
+    /// Records that the manager has welcomed the node.
+    pub fn record_open(&mut self) {
+        self.errors.clear();
+        self.backoff.record_open(Instant::now());
+    }
+
+    /// Records that the attempt has opened no session.
+    pub fn record_failure(&mut self, error: &str) {
+        self.errors.insert(self.current.clone(), format!("{}: {error}", self.current));
+    }
+
+    /// Returns the error of each manager once all have failed, and otherwise an empty text.
+    pub(crate) fn connection_error(&self) -> String {
+        let all: Option<Vec<&str>> =
+            self.managers.iter().map(|manager| self.errors.get(manager).map(String::as_str)).collect();
+        all.unwrap_or_default().join("; ")
+    }
+
+    /// Ends the attempt or its session, and waits until the next one is due.
+    pub async fn wait(&mut self, latency: &Latency, lease_requested: &Notify) {
+        self.backoff.record_end(Instant::now());
+        self.backoff.wait(self.managers.len(), latency, lease_requested).await;
+    }
+}
 
 /// The delays between the attempts to open a session.
 #[derive(Debug, Default)]
-pub struct SessionBackoff {
+struct SessionBackoff {
     /// The attempts since the last stable session.
     failures: u32,
     opened_at: Option<Instant>,
@@ -23,18 +72,19 @@ pub struct SessionBackoff {
 
 impl SessionBackoff {
     /// Records that a manager has welcomed the node.
-    pub fn record_open(&mut self, now: Instant) {
+    fn record_open(&mut self, now: Instant) {
         self.opened_at = Some(now);
     }
 
     /// Records the end of a session, or of an attempt that has opened none.
-    pub fn record_end(&mut self, now: Instant) {
-        let was_stable = self.opened_at.take().is_some_and(|opened_at| now - opened_at >= STABLE_AFTER);
+    fn record_end(&mut self, now: Instant) {
+        let was_stable =
+            self.opened_at.take().is_some_and(|opened_at| now - opened_at >= SessionTiming::STABLE_AFTER);
         self.failures = if was_stable { 0 } else { self.failures + 1 };
     }
 
     /// Waits for the backoff, and then for a random part of the queueing delay or until a lease is requested.
-    pub async fn wait(&self, manager_count: usize, latency: &Latency, lease_requested: &Notify) {
+    async fn wait(&self, manager_count: usize, latency: &Latency, lease_requested: &Notify) {
         // All managers are tried once without a delay, before the backoff starts.
         let rounds = self.failures / manager_count.max(1) as u32;
         if self.failures == 0 || rounds > 0 {
@@ -42,11 +92,6 @@ impl SessionBackoff {
         }
         spread_reconnection(latency.queueing_delay(), lease_requested).await;
     }
-}
-
-/// Returns the timeout for opening a session in a LAN.
-pub fn session_open_timeout(latency: &Latency) -> Duration {
-    OPEN_TIMEOUT + latency.queueing_delay()
 }
 
 /// Waits for a random part of the delay, since thousands of nodes may have lost their sessions at once. A node with leases
@@ -59,7 +104,7 @@ async fn spread_reconnection(delay_max: Duration, lease_requested: &Notify) {
 }
 
 /// Keeps the preferred manager first. The others are rotated by the node's id, so that the nodes of a failed manager spread.
-pub fn failover_order(mut managers: Vec<String>, node_id: &str) -> Vec<String> {
+fn failover_order(mut managers: Vec<String>, node_id: &str) -> Vec<String> {
     if let Some(others) = managers.get_mut(1..).filter(|others| !others.is_empty()) {
         others.rotate_left(node_id.bytes().map(usize::from).sum::<usize>() % others.len());
     }
@@ -70,7 +115,7 @@ pub fn failover_order(mut managers: Vec<String>, node_id: &str) -> Vec<String> {
 ///
 /// Addresses that the cluster does not advertise are tried once the others have failed: they may be those of removed
 /// managers, and each attempt takes most of the time until the node is down.
-pub(crate) fn next_manager<'a>(
+fn next_manager<'a>(
     managers: &'a [String],
     previous: &str,
     is_advertised: impl Fn(&str) -> bool,
@@ -90,7 +135,47 @@ pub(crate) fn next_manager<'a>(
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+    use timing::{ManagerLoad, Timing};
+
     use super::*;
+
+    /// Returns the time from the end of an outage until a node tries a manager that works. The first managers stay frozen.
+    async fn time_to_return(timing: Timing, nodes: usize, managers: usize, refusals: u32) -> Duration {
+        let (mut reconnection, latency) = (Reconnection::default(), Latency::default());
+        latency.set_cluster_size(nodes);
+        let addresses: Vec<_> = (0..managers).map(|number| number.to_string()).collect();
+        let mut ended_at = Instant::now();
+        for attempt in 0.. {
+            let manager = reconnection.next_attempt(addresses.clone(), &nodes.to_string(), |_| true).unwrap();
+            if attempt < refusals {
+                ended_at = Instant::now();
+            } else if addresses[..timing.failure_tolerance as usize].contains(&manager) {
+                tokio::time::sleep(timing.session.open_timeout()).await;
+            } else {
+                break;
+            }
+            reconnection.record_failure("unavailable");
+            reconnection.wait(&latency, &Notify::new()).await;
+        }
+        ended_at.elapsed()
+    }
+
+    proptest! {
+        #[test]
+        fn node_finds_a_manager_after_an_outage_before_it_is_down(
+            nodes in prop_oneof![1..500usize, 500..6000usize],
+            managers in 1..=7usize,
+            refusals in 0..80u32,
+        ) {
+            let timing = Timing::new(Timing::PERIOD_MIN, nodes, managers, Duration::ZERO);
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+
+            let time = runtime.block_on(time_to_return(timing, nodes, managers, refusals));
+
+            prop_assert!(time + Timing::CHECK_INTERVAL * 2 < timing.outage_timeout(ManagerLoad::Normal));
+        }
+    }
 
     #[test]
     fn lost_manager_is_tried_last_wherever_it_is_in_the_list() {

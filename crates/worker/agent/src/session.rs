@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use identity::{Issuer, NodeIdentity, Tls};
 use model::{NodeDescription, NodeId, PortFailure, TlsInfo};
+use timing::SessionTiming;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::backoff;
-use crate::reconnection::{SessionBackoff, failover_order, next_manager, session_open_timeout};
+use crate::reconnection::Reconnection;
 use crate::runtime::Runtime;
 
 /// The capacity of the queue of outgoing messages. A session that does not drain it is considered lost.
@@ -60,43 +60,30 @@ pub(crate) struct SessionLoop {
 impl SessionLoop {
     /// Opens one session after the other, each with the next manager, until the agent has stopped.
     pub async fn run(self) {
-        let mut session_backoff = SessionBackoff::default();
-        let mut previous_manager = String::new();
-        let mut errors = BTreeMap::<String, String>::new();
+        let mut reconnection = Reconnection::default();
         while !self.events.is_closed() {
-            let managers = failover_order(self.managers.borrow().clone(), self.tls.identity().node_id());
+            let managers = self.managers.borrow().clone();
             let is_advertised = |address: &str| self.manager_nodes.borrow().values().any(|it| it == address);
-            let has_failed = |address: &str| errors.contains_key(address);
-            let Some(address) = next_manager(&managers, &previous_manager, is_advertised, has_failed) else {
+            let Some(address) =
+                reconnection.next_attempt(managers, self.tls.identity().node_id(), is_advertised)
+            else {
                 tokio::time::sleep(backoff::delay(1, rand::random())).await;
                 continue;
             };
-            let result = self.session(address, &mut session_backoff).await;
-            if let Err(error) = &result {
+            if let Err(error) = self.session(&address, &mut reconnection).await {
                 tracing::info!(manager = %address, %error, "could not open a session with this manager, trying the next");
-                errors.insert(address.clone(), format!("{address}: {}", error.message()));
-                let all: Option<Vec<&str>> =
-                    managers.iter().map(|manager| errors.get(manager).map(String::as_str)).collect();
-                self.connection_error.send_replace(all.unwrap_or_default().join("; "));
-            } else {
-                errors.clear();
+                reconnection.record_failure(error.message());
+                self.connection_error.send_replace(reconnection.connection_error());
             }
-            // Whatever the reason was, another manager may work.
-            previous_manager.clone_from(address);
-            session_backoff.record_end(Instant::now());
             if self.events.send(SessionEvent::Closed).await.is_err() {
                 return;
             }
-            session_backoff.wait(managers.len(), self.tls.latency(), &self.lease_requested).await;
+            reconnection.wait(self.tls.latency(), &self.lease_requested).await;
         }
     }
 
     /// Opens a session and returns when it has ended, or an error if it could not be opened.
-    async fn session(
-        &self,
-        address: &str,
-        session_backoff: &mut SessionBackoff,
-    ) -> Result<(), tonic::Status> {
+    async fn session(&self, address: &str, reconnection: &mut Reconnection) -> Result<(), tonic::Status> {
         let channel = identity::session_channel(address, &self.tls);
         let mut client = DispatcherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
@@ -104,7 +91,7 @@ impl SessionLoop {
         let sent = outbox.try_send(description.hello());
         debug_assert!(sent.is_ok(), "a new queue has room for its first message");
         let latency = self.tls.latency();
-        let opened = latency.timeout(session_open_timeout(latency), async {
+        let opened = latency.session_timeout(SessionTiming::open_timeout, async {
             let mut incoming = client.session(ReceiverStream::new(outgoing)).await?.into_inner();
             let first = incoming.message().await?;
             Ok::<_, tonic::Status>((incoming, first))
@@ -116,7 +103,7 @@ impl SessionLoop {
             return Err(tonic::Status::internal("the manager did not welcome this node"));
         };
         tracing::info!(manager = %address, "session opened");
-        session_backoff.record_open(Instant::now());
+        reconnection.record_open();
         self.last_manager.send_replace(address.to_owned());
         self.connection_error.send_replace(String::new());
         let (session_guard, dropped) = oneshot::channel();

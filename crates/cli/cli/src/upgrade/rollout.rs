@@ -59,8 +59,8 @@ impl Rollout<'_> {
             .write_line(&format!("{name}: back after {:.1} s", started.elapsed().as_secs_f64()))?;
         if was_down {
             context.console.write_error_line(&format!(
-                "WARNING: {name} has missed three heartbeats, so that its tasks are replaced. \
-                 `drover swarm update --dispatcher-heartbeat 10s` gives nodes more time."
+                "WARNING: {name} was down during its restart, so that its tasks may have been replaced. \
+                 Its log has the cause: `journalctl -u drover`."
             ));
         }
         Ok(())

@@ -100,9 +100,12 @@ fn node_json(
     let id = node.id.to_string();
     let member = status.members.iter().find(|member| member.node_id == id);
     let leads = status.leader.as_ref().is_some_and(|leader| leader.node_id == id);
+    // A leader of format version 4 does not remove a deadline that has passed.
+    let is_restarting =
+        node.status.restart_deadline.is_some_and(|deadline| control.proposer().now() < deadline);
     // Followers only receive heartbeats from the leader. For other followers, they use the node status that the
     // leader has stored.
-    let is_known_down = !status.is_leader() && node.status.state == model::NodeState::Down;
+    let is_known_down = !status.is_leader() && (node.status.state == model::NodeState::Down || is_restarting);
     let manager = member.map(|member| json::ManagerStatus {
         leader: leads,
         reachability: match (member.is_voter(), member.is_reachable && !is_known_down) {
@@ -117,6 +120,8 @@ fn node_json(
     let mut response = json::Node::new(node, manager);
     if let Some(successor) = successors.get(&node.id) {
         response.status.message = format!("joined again as node {successor}");
+    } else if is_restarting && node.status.state == model::NodeState::Ready {
+        response.status.message = "its daemon is restarting".into();
     }
     response
 }

@@ -9,6 +9,8 @@ const LONG: &[&str] = &[
     "tests/backup::thousand_services",
     "tests/build_cache_property::",
     "tests/daemon_crashes::two_hundred_containers",
+    "tests/node_drain::ten_rounds",
+    "tests/planned_restart::single_manager",
     "tests/postgres_faults::",
     "tests/release_series::twenty_releases",
 ];

@@ -82,7 +82,8 @@ pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry
     };
     let managers = view
         .managers()
-        .filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down);
+        .filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down)
+        .filter(|node| node.status.restart_deadline.is_none());
     // A drop by the firewall of a node is a problem of its own.
     let is_blocked = |node: &Node| {
         let mut drops = reports.get(&node.id).into_iter().flat_map(|report| &report.network.firewall_drops);

@@ -1,7 +1,9 @@
 //! When a node probes the leader, and when it reconnects. The times of idle nodes grow with the cluster, so that the
-//! leader's load does not. A new leader waits for longer than their sum (`content-tracker`).
+//! leader's load does not. A new leader waits for longer than their sum.
 
 use std::time::Duration;
+
+use crate::session::STALL_ROUND_TRIPS;
 
 /// The size up to which a cluster has the shortest times.
 const SMALL_CLUSTER_NODES: usize = 100;
@@ -11,12 +13,15 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT_PER_NODE: Duration = Duration::from_millis(1);
 const RECONNECT_DELAY_PER_NODE: Duration = Duration::from_millis(3);
 
+/// The times of a content session.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Timing {
+pub struct ContentTiming {
     nodes_above_threshold: u32,
 }
 
-impl Timing {
+impl ContentTiming {
+    /// The pause before the next manager is tried.
+    pub const RETRY_BACKOFF: Duration = Duration::from_millis(300);
     /// The times of a node that waits for an answer.
     pub const SHORTEST: Self = Self { nodes_above_threshold: 0 };
 
@@ -30,9 +35,9 @@ impl Timing {
         PROBE_INTERVAL + PROBE_INTERVAL_PER_NODE * self.nodes_above_threshold
     }
 
-    /// Returns the time for the answer to a probe in a LAN.
-    pub fn probe_timeout(self) -> Duration {
-        PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.nodes_above_threshold
+    /// Returns the time for the answer to a probe.
+    pub fn probe_timeout(self, round_trip: Duration) -> Duration {
+        PROBE_TIMEOUT + PROBE_TIMEOUT_PER_NODE * self.nodes_above_threshold + round_trip * STALL_ROUND_TRIPS
     }
 
     /// Returns the time over which the nodes of a lost leader reconnect.
@@ -61,10 +66,10 @@ mod tests {
     #[test]
     fn times_grow_only_in_large_clusters() {
         for (nodes, expected) in [(0, [2, 2, 0, 0]), (100, [2, 2, 0, 0]), (5000, [21, 6, 3, 14])] {
-            let timing = Timing::idle(nodes);
+            let timing = ContentTiming::idle(nodes);
 
             let [earliest, latest] = [0.0, 0.999].map(|random| timing.reconnect_delay(0, random));
-            let times = [timing.probe_interval(), timing.probe_timeout(), earliest, latest];
+            let times = [timing.probe_interval(), timing.probe_timeout(Duration::ZERO), earliest, latest];
 
             assert_eq!(times.map(|time| time.as_secs()), expected, "{nodes} nodes");
         }
