@@ -74,6 +74,9 @@ fn runs_are_reported_with_result_and_output() {
         let text = drover.run("service why dump").into_result()?;
         if text == "dump: idle; next run: paused" { Ok(()) } else { Err(text) }
     });
+
+    drover.run("service update --schedule none --force dump").success();
+    drover.run("service run dump").fails_with(&["has no schedule"]);
 }
 
 #[test]
@@ -131,8 +134,18 @@ services:
 
     drover.wait_for_output(30, "service logs shop_adopted", "tick");
     drover.run("service run shop_own").fails_with(&["run 1 failed"]);
+    drover.run("service update --schedule none shop_own").prints(&["job scheduled"]);
     stack("plan").prints(&["keep   service shop_adopted", "keep   service shop_own"]);
-    stack("deploy --detach=false").success();
+    let deployed = stack("deploy --detach=false");
+    assert!(deployed.stderr.contains("shop_own stays paused"), "{}", deployed.stderr);
+    deployed.success();
+    drover.run("stack services shop").prints(&["paused"]);
+    // The file takes the pause over, and then drops it.
+    for text in [FILE.replace("1h}", "1h, schedule_paused: true}").as_str(), FILE] {
+        std::fs::write(&file, text).unwrap();
+        stack("deploy --detach=false").success();
+    }
+    assert!(!drover.run("stack services shop").success().contains("paused"));
     assert_eq!(drover.run(&runs("shop_own", "{{.Run}}")).success(), "1");
     lab.docker("m1", "service update --detach --label-add swarm.cronjob.enable=false shop_adopted").success();
     drover.run("stack services shop").prints(&["paused"]);

@@ -127,7 +127,6 @@ impl ScalarFlags {
             task.placement.get_or_insert_default().max_replicas = max;
         }
         self.rollout.apply(spec);
-        self.schedule.apply(&mut spec.labels)?;
         self.scaling.apply(&mut spec.labels)
     }
 

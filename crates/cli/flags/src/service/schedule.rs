@@ -4,12 +4,13 @@ use clap::Args;
 use engine_json::Labels;
 
 use super::label_value::set;
+use super::pause;
 use crate::{Result, refuse};
 
 /// The flags for the schedule of a job.
 #[derive(Debug, Args)]
 pub(super) struct ScheduleFlags {
-    /// Run as a job at the times of a cron expression, such as "0 3 * * *"; `none` makes it a plain job, which runs at once
+    /// Run as a job at the times of a cron expression, such as "0 3 * * *"; `none` pauses an existing schedule; with `--force`, it leaves a plain job, which runs at once
     #[arg(long, value_name = "CRON")]
     pub(super) schedule: Option<String>,
     /// Time zone of the schedule, such as Europe/Berlin [default: UTC]
@@ -29,8 +30,32 @@ pub(super) struct ScheduleFlags {
     schedule_paused: Option<bool>,
 }
 
+/// The effect of `--schedule none` on a schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnNone {
+    Pause,
+    /// Leaves a plain job, which runs at once.
+    Remove,
+}
+
 impl ScheduleFlags {
-    pub(super) fn apply(&self, labels: &mut Labels) -> Result<()> {
+    /// Applies the flags to an existing service, and records the origin of a pause.
+    pub(super) fn update(&self, labels: &mut Labels, on_none: OnNone) -> Result<()> {
+        if self.schedule.is_some() && pause::awaits_expression(labels) {
+            labels.remove(label::SCHEDULE_PAUSED.name);
+        }
+        self.apply(labels, on_none)?;
+        if self.schedule.as_deref() == Some("none") && labels.contains_key(label::SCHEDULE.name) {
+            pause::set(labels, pause::BY_NONE);
+        } else if self.schedule_paused == Some(true) {
+            pause::set(labels, pause::BY_PAUSE);
+        } else if pause::origin(labels).is_none() {
+            labels.remove(pause::ORIGIN_LABEL);
+        }
+        Ok(())
+    }
+
+    pub(super) fn apply(&self, labels: &mut Labels, on_none: OnNone) -> Result<()> {
         let is_converted = labels.contains_key(label::SCHEDULE_SOURCE.name);
         // The removal runs the job, so neither an unset shell variable nor `off` may cause it.
         match self.schedule.as_deref() {
@@ -40,6 +65,7 @@ impl ScheduleFlags {
                     "the schedule is in the label swarm.cronjob.schedule: use --label-rm, or --schedule-paused",
                 );
             }
+            Some("none") if on_none == OnNone::Pause && labels.contains_key(label::SCHEDULE.name) => {}
             Some("none") => {
                 for label in label::SCHEDULE_OPTIONS.into_iter().chain([&label::SCHEDULE]) {
                     labels.remove(label.name);

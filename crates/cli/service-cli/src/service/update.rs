@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use clap::Args;
 use client::Context;
 use engine_json::ServiceSpec;
-use flags::service::UpdateFlags;
+use flags::service::{UpdateFlags, pause};
 
 use super::create::network_id;
 use super::{
@@ -56,6 +56,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
     submit_update(context, &service, &spec, kind).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
+    if pause::awaits_expression(&spec.labels) {
+        context.console.write_error_line(&format!(
+            "service {}: its schedule is paused until the next --schedule; `--schedule none --force` makes it a plain \
+             job, which runs at once",
+            spec.name
+        ));
+    }
     context.console.write_line(&arguments.service)?;
     if arguments.waiting.is_detached() {
         return Ok(());

@@ -107,6 +107,7 @@ impl DeployOptions {
             let mut spec = complete_spec(desired, current, &versions)?;
             images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
             if let Some(current) = current {
+                keep_pause(context, &mut spec, &current.spec);
                 compose::export::keep_equivalent(&mut spec, desired, &current.spec);
             }
             services.push(diff_service(current, spec)?);
@@ -240,6 +241,17 @@ fn complete_spec(
         keep_autoscaled_replicas(&mut spec, &current.spec);
     }
     Ok(spec)
+}
+
+/// Keeps the pause of a schedule that a command has set, with a warning.
+fn keep_pause(context: &mut Context, spec: &mut ServiceSpec, current: &ServiceSpec) {
+    if flags::service::pause::keep(&mut spec.labels, &current.labels) {
+        let name = &spec.name;
+        context.console.write_error_line(&format!(
+            "warning: the schedule of service {name} stays paused: resume it with `drover service update \
+             --schedule-paused=false {name}`"
+        ));
+    }
 }
 
 /// Keeps the present number of replicas of an autoscaled service: `replicas` in a file is only its first one.

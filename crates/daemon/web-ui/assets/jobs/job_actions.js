@@ -12,6 +12,8 @@ import { openUpdateDialog } from "../services/update_dialog.js";
  */
 
 const PAUSED_LABEL = "drover.schedule.paused";
+/** Makes deployments keep the pause. */
+const ORIGIN_LABEL = "drover-paused-by";
 const SOURCE_LABEL = "drover.schedule.source";
 
 /**
@@ -43,7 +45,8 @@ export function openScheduleDialog(app, job, verb) {
     confirm: verb,
     effect: "Runs that are due during a pause are not made up.",
     edit: (spec) => {
-      spec.Labels = { ...spec.Labels, [PAUSED_LABEL]: String(isPaused) };
+      spec.Labels = { ...spec.Labels, [PAUSED_LABEL]: String(isPaused), [ORIGIN_LABEL]: "schedule-paused" };
+      if (!isPaused) delete spec.Labels[ORIGIN_LABEL];
       // Without the label, `swarm.cronjob.enable=false` would keep a converted job paused.
       if (!isPaused && !spec.Labels[SOURCE_LABEL]) delete spec.Labels[PAUSED_LABEL];
     },

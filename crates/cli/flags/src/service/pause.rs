@@ -1,0 +1,122 @@
+//! The origin of the pause of a schedule. A deployment ends the pause of a file, and keeps that of a command.
+
+use engine_json::{Labels, ServiceLabels};
+
+/// The label with the flag of `service update` that has paused a schedule. Only clients read it. It has no prefix
+/// `drover.`, so that managers of every format version store it.
+pub const ORIGIN_LABEL: &str = "drover-paused-by";
+
+pub(super) const BY_PAUSE: &str = "schedule-paused";
+pub(super) const BY_NONE: &str = "schedule-none";
+
+/// Returns the origin of a pause. Other clients leave its label behind when they resume a schedule.
+pub(super) fn origin(labels: &Labels) -> Option<&str> {
+    let is_paused = labels.get(label::SCHEDULE_PAUSED.name).is_some_and(|text| text == "true");
+    labels.get(ORIGIN_LABEL).filter(|_| is_paused).map(String::as_str)
+}
+
+pub(super) fn set(labels: &mut Labels, origin: &str) {
+    labels.insert(label::SCHEDULE_PAUSED.name.to_owned(), true.to_string());
+    labels.insert(ORIGIN_LABEL.to_owned(), origin.to_owned());
+}
+
+/// Returns `true` if `--schedule none` has paused the schedule, so that the next expression resumes it.
+pub fn awaits_expression(labels: &Labels) -> bool {
+    origin(labels) == Some(BY_NONE)
+}
+
+/// Copies the pause of a command to the labels of a file that has a schedule, and no setting for its pause. Returns
+/// `true` if it did.
+pub fn keep(labels: &mut Labels, current: &Labels) -> bool {
+    let Some(origin) = origin(current) else { return false };
+    if labels.contains_key(label::SCHEDULE_PAUSED.name) {
+        return false;
+    }
+    let mut stored = labels.clone();
+    set(&mut stored, origin);
+    // Managers add this label again, which makes the schedule of swarm-cronjob apply.
+    if let Some(source) = current.get(label::SCHEDULE_SOURCE.name) {
+        stored.insert(label::SCHEDULE_SOURCE.name.to_owned(), source.clone());
+    }
+    let has_schedule = ServiceLabels::from(stored).extensions().schedule.unused_option.is_none();
+    if has_schedule {
+        set(labels, origin);
+    }
+    has_schedule
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use engine_json::ServiceSpec;
+
+    use super::*;
+    use crate::service::UpdateFlags;
+
+    #[derive(Parser)]
+    struct Program {
+        #[command(flatten)]
+        change: UpdateFlags,
+    }
+
+    fn labels(words: &str) -> Labels {
+        let entries = words.split_whitespace().map(|word| match word {
+            "@daily" | "@hourly" => (label::SCHEDULE.name, word),
+            "true" | "false" => (label::SCHEDULE_PAUSED.name, word),
+            "1h" => (label::SCHEDULE_TIMEOUT.name, word),
+            "by-pause" => (ORIGIN_LABEL, BY_PAUSE),
+            "by-none" => (ORIGIN_LABEL, BY_NONE),
+            "cronjob" => ("swarm.cronjob.schedule", "@daily"),
+            "converted" => (label::SCHEDULE_SOURCE.name, "swarm-cronjob"),
+            _ => panic!("unknown word {word}"),
+        });
+        entries.map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
+    }
+
+    #[test]
+    fn schedule_is_removed_only_with_force() {
+        for (before, flags, after) in [
+            ("@daily 1h", "--schedule none", "@daily 1h true by-none"),
+            ("@daily", "--schedule none --schedule-paused=false", "@daily true by-none"),
+            ("@daily 1h true by-none", "--schedule none --force", ""),
+            ("", "--schedule none", ""),
+            ("@daily true by-none", "--force", "@daily true by-none"),
+            ("@daily true by-none", "--schedule @hourly", "@hourly"),
+            ("@daily true by-none", "--schedule @hourly --schedule-paused", "@hourly true by-pause"),
+            ("@daily true by-none", "--schedule-paused=false", "@daily"),
+            ("@daily", "--schedule-paused", "@daily true by-pause"),
+            ("@daily true by-pause", "--schedule @hourly", "@hourly true by-pause"),
+            ("@daily true", "--schedule-timeout 1h", "@daily true 1h"),
+            ("cronjob converted true by-pause", "--schedule-paused=false", "cronjob converted false"),
+        ] {
+            let mut spec = ServiceSpec { labels: labels(before), ..Default::default() };
+            let program = Program::try_parse_from(["update"].into_iter().chain(flags.split(' '))).unwrap();
+
+            program.change.apply(&mut spec, &|_| None).unwrap();
+
+            assert_eq!(spec.labels, labels(after), "{before}: {flags}");
+        }
+    }
+
+    #[test]
+    fn deployment_keeps_only_the_pause_of_a_command() {
+        for (current, file, expected) in [
+            ("@daily true by-pause", "@hourly", "@hourly true by-pause"),
+            ("@daily true by-none", "@daily", "@daily true by-none"),
+            ("@daily true by-pause", "@daily false", "@daily false"),
+            ("@daily true by-pause", "@daily true", "@daily true"),
+            ("@daily true by-pause", "", ""),
+            ("@daily true", "@daily", "@daily"),
+            ("@daily by-pause", "@daily", "@daily"),
+            ("@daily false by-pause", "@daily", "@daily"),
+            ("cronjob converted true by-pause", "cronjob", "cronjob true by-pause"),
+            ("cronjob converted true by-pause", "", ""),
+        ] {
+            let mut deployed = labels(file);
+
+            let is_kept = keep(&mut deployed, &labels(current));
+
+            assert_eq!((deployed, is_kept), (labels(expected), file != expected), "{current}: {file}");
+        }
+    }
+}
