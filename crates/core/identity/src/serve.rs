@@ -46,6 +46,9 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// The HTTP/2 flow control window. With the default of 64 KiB, a snapshot would be limited to that much per
 /// round trip.
 const WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// The window of all streams together. A stream whose reader has stopped, such as a log in a pager, must leave room
+/// for the other calls of its node.
+const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
 /// The time after which a connection with a rejected certificate is closed: enough to return the reason and to renew it.
 const REFUSAL_GRACE: Duration = Duration::from_secs(3);
 /// Running out of file descriptors makes `accept` fail at once, again and again.
@@ -100,7 +103,7 @@ pub async fn serve_with_options(
             .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
             .max_connection_age(options.connection_age_max)
             .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .add_routes(routes.clone())
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), wait_until_set(stopped.clone()));
         (connections, Box::pin(server))
