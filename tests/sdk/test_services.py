@@ -147,6 +147,19 @@ class Services(TestCase):
             self.assertEqual([step["Action"] for step in plan["Steps"]], ["update"])
             self.assertEqual(revisions[-1]["Spec"], revisions[number - 1]["Spec"])
 
+    def test_log_outlives_its_task(self) -> None:
+        service = self.create_service("brief", "echo hello; sleep 1000", constraints=["node.role==manager"])
+        eventually("it logs", lambda: b"hello\n" in send(manager, "GET", f"/services/{service.id}/logs?stdout=1").content)
+        task = service.tasks()[0]["ID"]
+
+        service.reload()
+        service.scale(0)
+
+        eventually("the task is deleted", lambda: not service.tasks())
+        self.assertEqual([log["Task"] for log in send(manager, "GET", f"/drover/archived-logs?service={service.id}").json()], [task])
+        self.assertEqual(send(manager, "GET", f"/tasks/{task}?archived=1").json()["Slot"], 1)
+        self.assertIn(b"hello\n", send(manager, "GET", f"/drover/archived-logs/{task}?stdout=1").content)
+
     def test_stack_has_a_log_and_activity(self) -> None:
         service = self.create_service("talk", "echo hello; sleep 1000", labels={"com.docker.stack.namespace": "talk"})
 

@@ -8,6 +8,7 @@ mod dns;
 mod docker_keys;
 mod dockerd;
 mod file;
+mod log_archive;
 mod monitoring;
 mod networks;
 mod ports;
@@ -24,6 +25,7 @@ use daemon::{ApiConfig, SOCKET_DEFAULT, docker_socket};
 use docker_host::DockerHost;
 use image::Watermark;
 use model::GenericResource;
+use task_runtime::log_archive::LogRetention;
 
 use api::ApiArgs;
 use backups::BackupArgs;
@@ -32,6 +34,7 @@ pub use directories::LOCK_FILE;
 use directories::{Directories, DirectoryArgs};
 use dns::{DnsArgs, DnsConfig};
 use file::{ConfigFile, Owner};
+use log_archive::LogArchiveArgs;
 use monitoring::{MonitoringArgs, MonitoringConfig};
 use networks::{NetworkArgs, NetworkConfig};
 use registries::{RegistryArgs, RegistryConfig};
@@ -80,6 +83,8 @@ pub struct Args {
     #[command(flatten)]
     containers: ContainerArgs,
     #[command(flatten)]
+    log_archive: LogArchiveArgs,
+    #[command(flatten)]
     runtime: RuntimeArgs,
     #[command(flatten)]
     networks: NetworkArgs,
@@ -117,6 +122,7 @@ pub struct Config {
     /// The scheduled backups, if there are any.
     pub backups: Option<BackupConfig>,
     pub container_defaults: DaemonDefaults,
+    pub log_retention: LogRetention,
     pub runtime: RuntimeConfig,
     pub networks: NetworkConfig,
     /// The subnets that are left to the bridges of dockerd.
@@ -169,6 +175,7 @@ impl Config {
             monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,
             backups: backups::read(args.backups, &mut file)?,
             container_defaults: containers::read(args.containers, &mut file)?,
+            log_retention: log_archive::read(args.log_archive, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
             docker_subnets: docker
                 .map(|docker| dockerd::subnets(&docker, &networks.settings))

@@ -166,6 +166,7 @@ impl Tasks {
     fn start_maintenance(&mut self, config: &Config, daemon: &Daemon) -> anyhow::Result<()> {
         let (image_gc, stopped) = (daemon.image_gc.clone(), self.stop.subscribe());
         self.running.spawn(async move { image_gc.run(stopped).await });
+        self.spawn_until_stopped(daemon.log_archive.clone().enforce_limits_forever());
         let network = daemon.engine.network().clone();
         self.spawn_until_stopped(async move { network.reconcile_forever().await });
         let member = daemon.member.clone();

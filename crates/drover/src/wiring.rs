@@ -22,6 +22,7 @@ use node_metrics::NodeMetrics;
 use problem_monitor::notification::{HttpTransport, Notifier};
 use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
+use task_runtime::log_archive::LogArchive;
 use task_runtime::{DnsServer, Overlays, PressureMonitor, embedded_image};
 use tokio::sync::{mpsc, watch};
 use volume::Volumes;
@@ -69,6 +70,7 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
         buildkit,
         engine: parts.engine,
         image_gc: parts.image_gc,
+        log_archive: parts.log_archive,
         disk: parts.disk,
         reporter: parts.reporter,
         registry: registry.as_ref().map(NodeRegistry::handle),
@@ -100,10 +102,13 @@ async fn open_node_parts(
         NodeRegistry::open(registry_options(config, id), cluster, &content_exchange, &images).await;
     let mut content_providers: Vec<Box<dyn ContentProvider>> = vec![Box::new(images.clone())];
     content_providers.extend(registry.as_ref().map(NodeRegistry::content));
+    let disk = Arc::new(PressureMonitor::new(config.data_root.clone()));
+    let logs = config.data_root.join("log-archive");
     let parts = NodeParts {
         host,
         image_gc,
-        disk: Arc::new(PressureMonitor::new(config.data_root.clone())),
+        log_archive: LogArchive::new(logs, config.log_retention, engine.containers().clone(), disk.clone()),
+        disk,
         images,
         content_exchange,
         reporter: Default::default(),

@@ -5,7 +5,7 @@ mod create;
 mod history;
 pub(crate) mod image;
 mod inspect;
-mod logs;
+pub(crate) mod logs;
 pub(crate) mod ls;
 pub(crate) mod mounted_image;
 mod pretty;

@@ -7,6 +7,7 @@ mod export;
 mod files;
 mod history;
 mod images;
+mod logs;
 mod ls;
 mod middleware_order;
 mod migrations;
@@ -48,6 +49,8 @@ pub enum Command {
     Export(export::Arguments),
     /// List the revisions of a stack
     History(history::Arguments),
+    /// Fetch the logs of all services of a stack
+    Logs(logs::Arguments),
     /// List stacks
     #[command(visible_alias = "list")]
     Ls(ls::Arguments),
@@ -71,6 +74,7 @@ impl Command {
             Self::Deploy(arguments) => deploy::run(context, *arguments).await,
             Self::Export(arguments) => export::run(context, arguments).await,
             Self::History(arguments) => history::run(context, arguments).await,
+            Self::Logs(arguments) => logs::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Plan(arguments) => plan::run(context, *arguments).await,
             Self::Ps(arguments) => ps::run(context, arguments).await,

@@ -26,6 +26,7 @@ use membership::Member;
 use node_metrics::NodeMetrics;
 use task_runtime::host::HostProperties;
 use task_runtime::image_gc::ImageGc;
+use task_runtime::log_archive::LogArchive;
 
 use crate::tcp_endpoint::MissingAddresses;
 pub use build::BuildHost;
@@ -46,6 +47,7 @@ pub struct Daemon {
     /// Containers with their networks and volumes.
     pub engine: engine::Engine,
     pub image_gc: Arc<ImageGc>,
+    pub log_archive: Arc<LogArchive>,
     pub disk: Arc<task_runtime::PressureMonitor>,
     /// `None` if it could not be opened.
     pub registry: Option<registry_server::Registry>,
@@ -71,6 +73,7 @@ thread_safe::declare!(Daemon {
     buildkit,
     engine,
     image_gc,
+    log_archive,
     disk,
     registry,
     updater,

@@ -19,6 +19,7 @@ use membership::{
 use model::{DaemonPorts, NodeDescription, NodeId};
 use network::Network;
 use task_runtime::image_gc::ImageGc;
+use task_runtime::log_archive::LogArchive;
 use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, PressureMonitor, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -39,6 +40,7 @@ pub struct NodeParts {
     pub host: task_runtime::host::HostProperties,
     pub images: ImageStore,
     pub image_gc: Arc<ImageGc>,
+    pub log_archive: Arc<LogArchive>,
     pub disk: Arc<PressureMonitor>,
     /// The images of other nodes.
     pub content_exchange: ContentExchange,
@@ -103,6 +105,7 @@ impl NodeEnvironment for NodeParts {
             host,
             images: self.images.clone(),
             image_gc: self.image_gc.clone(),
+            log_archive: self.log_archive.clone(),
             disk: self.disk.clone(),
             engine: self.engine.clone(),
             networks,
@@ -163,6 +166,8 @@ impl WorkerEnvironment for WorkerParts {
 
     async fn remove_networks(&self) {
         self.runtime.networks.leave().await;
+        // The last task is gone, and the managers of another cluster must not read its log.
+        self.parts.log_archive.clear().await;
     }
 }
 

@@ -17,6 +17,11 @@ paths:
     get:
       operationId: inspectTask
       summary: Describe a task
+      description: >-
+        A deleted task is found for an hour after this socket has sent a log line with its details. It has the state
+        `remove`, and only its ids, its slot and `TTY`.
+      parameters:
+        - {name: archived, in: query, schema: {type: boolean}, description: Also finds a deleted task whose log a node has. Docker lacks this parameter.}
       responses:
         '200': {description: The task., content: {application/json: {schema: {$ref: '#/components/schemas/Task'}}}}
 
@@ -39,8 +44,52 @@ paths:
           description: The lines; in frames unless the container has a terminal.
           content: {application/vnd.docker.multiplexed-stream: {}, application/vnd.docker.raw-stream: {}}
 
+  /drover/archived-logs:
+    get:
+      operationId: listArchivedLogs
+      summary: List the logs of ended tasks on this node
+      x-drover-extension: true
+      parameters:
+        - {name: service, in: query, schema: {type: array, items: {type: string}}, description: The ids of services.}
+        - {name: task, in: query, schema: {type: string}, description: The beginning of the id of the task.}
+        - {$ref: '#/components/parameters/since'}
+      responses:
+        '200':
+          description: The logs.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ArchivedLog'}}}}
+
+  /drover/archived-logs/{id}:
+    get:
+      operationId: getArchivedLog
+      summary: Read the log of an ended task on this node
+      x-drover-extension: true
+      parameters:
+        - {$ref: '#/components/parameters/stdout'}
+        - {$ref: '#/components/parameters/stderr'}
+        - {$ref: '#/components/parameters/since'}
+        - {$ref: '#/components/parameters/until'}
+        - {$ref: '#/components/parameters/tail'}
+        - {$ref: '#/components/parameters/text'}
+      responses:
+        '200':
+          description: The lines with their times, in frames.
+          content: {application/vnd.docker.multiplexed-stream: {}, application/vnd.docker.raw-stream: {}}
+
 components:
   schemas:
+    ArchivedLog:
+      type: object
+      description: The log of an ended task.
+      required: [Task, Service, Slot, EndedAt, Failed, Tty, Attributes]
+      properties:
+        Task: {type: string}
+        Service: {type: string}
+        Slot: {type: integer}
+        EndedAt: {type: string, format: date-time}
+        Failed: {type: boolean, description: The program exited with an error or ran out of memory.}
+        Tty: {type: boolean}
+        Attributes: {$ref: '#/components/schemas/StringMap', description: What log options add to each line.}
+
     Network:
       type: object
       description: A network in the attachment of a task.

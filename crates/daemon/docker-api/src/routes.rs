@@ -72,6 +72,7 @@ use crate::request::App;
 
 use route_table::Routes;
 pub(crate) use route_table::{MatchedRoute, RouteTable};
+pub(crate) use service_logs::DeletedTasks;
 pub(crate) use system::swarm_header;
 pub(crate) use web_ui::ClientRole;
 

@@ -79,6 +79,7 @@ pub async fn serve(
         engine: backend.clone().container_engine(),
         backend: backend.clone(),
         nodes,
+        deleted_tasks: Arc::default(),
         access,
         principal: None,
     };

@@ -5,6 +5,7 @@
 //!
 //! It authorizes nothing. A node trusts its managers, so a route checks its user before it calls a node.
 
+mod archived_log;
 mod client;
 mod connector;
 mod container;
@@ -16,6 +17,7 @@ mod usage;
 mod volume;
 mod volume_move;
 
+pub use archived_log::ArchivedLines;
 pub use client::NodeClient;
 pub use error::Error;
 pub use load::LoadStream;

@@ -41,7 +41,7 @@ pub use changes::{Change, ChangeKind};
 pub use containers::{Config, Containers, Removal};
 pub use error::Error;
 pub use in_memory_file::{InMemoryFile, Secrets};
-pub use log::LogQuery;
+pub use log::{LogQuery, LogReader};
 pub use options::{RuntimeOptions, has_only_cgroup_v2};
 pub use shim::{
     BlockDeviceLimit, BlockLimitKind, CgroupNamespace, Device, ExecStatus, Exit, ExitInitiator, InlineFile,

@@ -57,7 +57,7 @@ impl LogQuery {
 }
 
 /// A cursor in the log, which continues across rotations.
-pub(crate) struct LogReader {
+pub struct LogReader {
     path: PathBuf,
     query: LogQuery,
     cursor: Option<Cursor>,
@@ -71,13 +71,14 @@ pub(crate) struct LogReader {
 }
 
 impl LogReader {
-    pub(crate) fn open(path: PathBuf, query: LogQuery) -> LogReader {
+    /// Opens the log whose newest file has this path.
+    pub fn open(path: PathBuf, query: LogQuery) -> LogReader {
         let left = query.tail.filter(|_| !query.follow).unwrap_or(usize::MAX);
         LogReader { path, query, cursor: None, partial: Vec::new(), is_positioned: false, left }
     }
 
     /// Returns up to `max` further lines, oldest first; empty at the end of the log.
-    pub(crate) fn batch(&mut self, max: usize) -> io::Result<Vec<LogLine>> {
+    pub fn batch(&mut self, max: usize) -> io::Result<Vec<LogLine>> {
         if !self.is_positioned
             && let Some(tail) = self.query.tail
         {

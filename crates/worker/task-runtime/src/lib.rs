@@ -4,6 +4,7 @@
 //! * [`Networks`] applies the networks and published ports that managers assign to this node.
 //! * [`Overlays`] attaches standalone containers to them, and [`DnsServer`] answers the queries of all containers.
 //! * [`TaskEvidence`] reports the last output of failed tasks, and the sockets of running ones.
+//! * [`LogArchive`](log_archive::LogArchive) keeps the logs of removed containers.
 //! * [`ImageGc`](image_gc::ImageGc) removes images that neither containers nor services use.
 //!
 //! It decides nothing about tasks: the crate `agent` says when each operation is due.
@@ -20,6 +21,7 @@ pub mod image_gc;
 mod ingress_table;
 mod inspect;
 mod listeners;
+pub mod log_archive;
 mod network_error;
 mod network_monitor;
 pub mod network_report;
@@ -71,9 +73,21 @@ pub struct Runtime {
     pub networks: Networks,
     pub reporter: problem::node_report::Reporter,
     pub evidence: TaskEvidence,
+    pub log_archive: Arc<log_archive::LogArchive>,
 }
 
-thread_safe::declare!(Runtime { node, host, images, image_gc, disk, engine, networks, reporter, evidence });
+thread_safe::declare!(Runtime {
+    node,
+    host,
+    images,
+    image_gc,
+    disk,
+    engine,
+    networks,
+    reporter,
+    evidence,
+    log_archive
+});
 
 #[async_trait]
 impl agent::Runtime for Runtime {
@@ -180,6 +194,7 @@ impl agent::Runtime for Runtime {
 
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
         self.evidence.forget(task);
+        self.log_archive.add(task).await;
         self.engine.remove_task(&container_id(task)).await.map_err(|error| runtime_error(&error))
     }
 

@@ -6,6 +6,7 @@ use anyhow::{Result, bail};
 use bytes::Bytes;
 use clap::Args;
 use client::{Context, Route, or_no_such, parse_timestamp, percent_encode_path};
+use engine_json::extension::ArchiveFilter;
 use engine_json::{Channel, Task};
 use format::short_id;
 
@@ -21,6 +22,13 @@ pub struct Arguments {
     /// The name or id of a service, or the id of a task
     #[arg(value_name = "SERVICE|TASK")]
     name: String,
+    #[command(flatten)]
+    options: Options,
+}
+
+/// The selection and the format of log lines.
+#[derive(Debug, Args)]
+pub(crate) struct Options {
     /// Show extra details provided to logs
     #[arg(long)]
     details: bool,
@@ -42,7 +50,7 @@ pub struct Arguments {
     /// Print the output as it is, without task and node
     #[arg(long)]
     raw: bool,
-    /// Show output since a timestamp, or for a duration such as `10m`
+    /// Show output since a timestamp, or for a duration such as `10m`; includes deleted tasks, as do --until and --grep
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
     /// Number of lines to show from the end of each replica's log
@@ -56,11 +64,24 @@ pub struct Arguments {
     until: Option<String>,
 }
 
+/// The route of a log, and whether its containers have a terminal.
+pub(crate) struct LogSource {
+    pub path: String,
+    pub has_terminal: bool,
+}
+
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let (path, has_terminal) = log_source(context, &arguments.name).await?;
+    let source = log_source(context, &arguments.name).await?;
+    print(context, source, &arguments.options).await
+}
+
+pub(crate) async fn print(context: &mut Context, source: LogSource, arguments: &Options) -> Result<()> {
+    let LogSource { path, has_terminal } = source;
     if has_terminal && !arguments.raw {
         bail!("tty service logs only supported with --raw");
     }
+    let is_search = arguments.since.is_some() || arguments.until.is_some() || arguments.grep.is_some();
+    let mut needs_hint = !is_search && !arguments.follow && !path.starts_with("/tasks/");
     let mut route = Route::new(path).with("stdout", "1").with("stderr", "1").with("tail", &arguments.tail);
     for (key, is_set) in
         [("details", !arguments.raw), ("follow", arguments.follow), ("timestamps", arguments.timestamps)]
@@ -86,28 +107,40 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let mut writer = LineFormatter { names: NameCache::default(), task_names: BTreeMap::new(), width: 0 };
     while let Some((channel, payload)) = lines.next_frame().await? {
+        needs_hint = false;
         let line =
-            if arguments.raw { payload.to_vec() } else { writer.line(context, &payload, &arguments).await? };
+            if arguments.raw { payload.to_vec() } else { writer.line(context, &payload, arguments).await? };
         match channel {
             Channel::Stdin | Channel::Stdout => context.console.write_bytes(&line)?,
             Channel::Stderr => context.console.write_error_bytes(&line),
             Channel::SystemError => bail!("{}", String::from_utf8_lossy(&payload).trim()),
         }
     }
+    if needs_hint && context.console.is_error_terminal() {
+        context
+            .console
+            .write_error_bytes(b"No output. To include deleted tasks, add --since, such as --since 24h.\n");
+    }
     Ok(())
 }
 
-/// Returns the log route of a service or task, and whether its containers have a terminal.
-async fn log_source(context: &Context, name: &str) -> Result<(String, bool)> {
+async fn log_source(context: &Context, name: &str) -> Result<LogSource> {
     match fetch(context, name).await {
         Ok(service) => {
             let container = service.spec.task_template.container_spec.unwrap_or_default();
-            Ok((format!("/services/{}/logs", service.id), container.tty))
+            Ok(LogSource { path: format!("/services/{}/logs", service.id), has_terminal: container.tty })
         }
         Err(error) if error.is_not_found() => {
-            let route = Route::new(format!("/tasks/{}", percent_encode_path(name)));
-            let task: Task = or_no_such(context.engine.get(route).await, "task or service", name)?;
-            Ok((format!("/tasks/{}/logs", task.id), task.spec.container_spec.unwrap_or_default().tty))
+            let route = || Route::new(format!("/tasks/{}", percent_encode_path(name)));
+            let mut response = context.engine.get::<Task>(route()).await;
+            if response.as_ref().is_err_and(|error| error.is_not_found())
+                && ArchiveFilter::is_task_prefix(name)
+            {
+                response = context.engine.get(route().with("archived", "1")).await;
+            }
+            let task = or_no_such(response, "task or service", name)?;
+            let has_terminal = task.spec.container_spec.unwrap_or_default().tty;
+            Ok(LogSource { path: format!("/tasks/{}/logs", task.id), has_terminal })
         }
         Err(error) => Err(error.into()),
     }
@@ -122,7 +155,7 @@ struct LineFormatter {
 }
 
 impl LineFormatter {
-    async fn line(&mut self, context: &Context, payload: &Bytes, arguments: &Arguments) -> Result<Vec<u8>> {
+    async fn line(&mut self, context: &Context, payload: &Bytes, arguments: &Options) -> Result<Vec<u8>> {
         let mut rest: &[u8] = payload;
         let timestamp = if arguments.timestamps { take_word(&mut rest) } else { String::new() };
         let mut details = details(&take_word(&mut rest));
@@ -142,7 +175,7 @@ impl LineFormatter {
         Ok([line.as_bytes(), rest].concat())
     }
 
-    async fn prefix(&mut self, context: &Context, ids: [String; 3], arguments: &Arguments) -> String {
+    async fn prefix(&mut self, context: &Context, ids: [String; 3], arguments: &Options) -> String {
         let [node, service, task] = ids;
         if !arguments.no_resolve {
             self.names.fetch(context, &service, &node).await;

@@ -1,9 +1,14 @@
 //! Logs of tasks, for the Engine API.
 
+use async_trait::async_trait;
 use dispatcher::Dispatcher;
 use docker_api::backend::{LogLine, LogsRequest, TaskLogs};
 use engine_json as json;
+use engine_json::extension::{ArchiveFilter, ArchivedLog};
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
 use model::{TaskId, Timestamp};
+use task_runtime::clock;
 use tokio::sync::mpsc;
 
 use super::Daemon;
@@ -11,6 +16,7 @@ use super::Daemon;
 /// Capacity of the channel of log lines; a line has at most 16 KiB.
 const LINE_CHANNEL_CAPACITY: usize = 64;
 
+#[async_trait]
 impl TaskLogs for Daemon {
     fn task_logs(&self, tasks: Vec<TaskId>, request: LogsRequest) -> mpsc::Receiver<LogLine> {
         let (lines, receiver) = mpsc::channel(LINE_CHANNEL_CAPACITY);
@@ -20,6 +26,32 @@ impl TaskLogs for Daemon {
         }
         receiver
     }
+
+    async fn archived_logs(&self, filter: ArchiveFilter) -> Vec<ArchivedLog> {
+        self.log_archive.list(filter).await
+    }
+
+    async fn read_archived_log(
+        &self,
+        task: TaskId,
+        request: LogsRequest,
+    ) -> Option<BoxStream<'static, LogLine>> {
+        let LogsRequest { follow: _, stdout, stderr, since, until, tail, text } = request;
+        let (since, until) = (since.map(clock::system_time), until.map(clock::system_time));
+        let tail = tail.and_then(|count| count.try_into().ok());
+        let query = container::LogQuery { follow: false, tail, since, until, text, stdout, stderr };
+        let lines = self.log_archive.read(task, query).await?.map(move |line| match line {
+            Ok(container::LogLine { stream, at, line }) => {
+                let channel = match stream {
+                    container::LogStream::Stdout => json::Channel::Stdout,
+                    container::LogStream::Stderr => json::Channel::Stderr,
+                };
+                LogLine { task: Some(task), channel, at: clock::timestamp(at), line: line.into() }
+            }
+            Err(error) => LogLine::message(Some(task), &format!("Error grabbing logs: {error}")),
+        });
+        Some(lines.boxed())
+    }
 }
 
 async fn forward_logs(
@@ -28,9 +60,7 @@ async fn forward_logs(
     request: LogsRequest,
     lines: mpsc::Sender<LogLine>,
 ) {
-    let LogsRequest { follow, stdout, stderr, since, until, tail, text } = request;
-    let options = dispatcher::LogOptions { follow, stdout, stderr, since, until, tail, text };
-    let mut records = dispatcher.logs(tasks, options);
+    let mut records = dispatcher.logs(tasks, request.into());
     loop {
         let record = tokio::select! {
             record = records.recv() => record,

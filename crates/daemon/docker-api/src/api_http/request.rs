@@ -36,13 +36,14 @@ pub struct App {
     pub backend: Arc<dyn Backend>,
     /// The Engine APIs of other nodes.
     pub nodes: NodeClient,
+    pub deleted_tasks: Arc<crate::routes::DeletedTasks>,
     /// The access of the listener.
     pub access: Access,
     /// Absent for a client with full access.
     pub principal: Option<Principal>,
 }
 
-thread_safe::declare!(App { engine, backend, nodes, access, principal });
+thread_safe::declare!(App { engine, backend, nodes, deleted_tasks, access, principal });
 
 /// The result of a route.
 pub type RouteResult = Result<Response, ApiError>;

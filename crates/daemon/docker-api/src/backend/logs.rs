@@ -1,14 +1,28 @@
 //! Logs of tasks.
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use engine_json as json;
+use engine_json::extension::{ArchiveFilter, ArchivedLog};
+use futures_util::stream::BoxStream;
 use model::{TaskId, Timestamp};
 use tokio::sync::mpsc;
 
 /// Operations on the logs of tasks.
+#[async_trait]
 pub trait TaskLogs: Send + Sync + 'static {
     /// Streams the logs of tasks from all nodes. Ends when the receiver is dropped.
     fn task_logs(&self, tasks: Vec<TaskId>, request: LogsRequest) -> mpsc::Receiver<LogLine>;
+
+    /// Lists the logs of ended tasks on this node.
+    async fn archived_logs(&self, filter: ArchiveFilter) -> Vec<ArchivedLog>;
+
+    /// Reads one of these logs; returns `None` if this node does not have it.
+    async fn read_archived_log(
+        &self,
+        task: TaskId,
+        request: LogsRequest,
+    ) -> Option<BoxStream<'static, LogLine>>;
 }
 
 /// The selection of log lines.
@@ -30,6 +44,12 @@ pub struct LogsRequest {
     pub text: String,
 }
 
+impl From<LogsRequest> for dispatcher::LogOptions {
+    fn from(LogsRequest { follow, stdout, stderr, since, until, tail, text }: LogsRequest) -> Self {
+        Self { follow, stdout, stderr, since, until, tail, text }
+    }
+}
+
 /// A line of a task's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
@@ -39,4 +59,11 @@ pub struct LogLine {
     pub at: Timestamp,
     /// The line, including its line break.
     pub line: Bytes,
+}
+
+impl LogLine {
+    /// Creates a message about the logs themselves.
+    pub fn message(task: Option<TaskId>, text: &str) -> Self {
+        Self { task, channel: json::Channel::SystemError, at: Timestamp(0), line: format!("{text}\n").into() }
+    }
 }

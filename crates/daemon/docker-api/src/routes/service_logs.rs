@@ -1,21 +1,22 @@
 //! Routes for logs of stacks, services and tasks, from all nodes.
 
+mod archived;
+mod origin;
 mod tail;
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use control::{Control, find};
 use engine_json as json;
-use engine_json::container::LogConfig;
+use engine_json::extension::ArchiveFilter;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
-use model::{ServiceId, Task, TaskId, TaskState};
+use model::{NodeId, ServiceId, Task, TaskId, TaskState};
 use store::View;
 use tokio::sync::watch;
-use tokio_stream::wrappers::ReceiverStream;
 
 use super::route_table::Routes;
 use crate::ApiError;
@@ -23,12 +24,19 @@ use crate::backend::{LogLine, LogsRequest};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
+use archived::{Excerpt, Listing};
+use origin::Origin;
+
+pub(super) use archived::find_deleted_task;
+pub use origin::DeletedTasks;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
         .get(Permission::Read(Content::Public), "/drover/stacks/{name}/logs", of_stack)
         .get(Permission::Read(Content::Public), "/services/{id}/logs", of_service)
         .get(Permission::Read(Content::Public), "/tasks/{id}/logs", of_task)
+        .get(Permission::Inspect, "/drover/archived-logs", archived::list_of_node)
+        .get(Permission::Inspect, "/drover/archived-logs/{id}", archived::read_on_node)
 }
 
 async fn of_stack(app: App, Name(name): Name, query: Query, version: Version) -> RouteResult {
@@ -37,7 +45,7 @@ async fn of_stack(app: App, Name(name): Name, query: Query, version: Version) ->
     if view.services_of_stack(&name).next().is_none() {
         return Err(ApiError::not_found(format!("stack {name} not found")));
     }
-    logs(&app, &control, LogSource::Stack(name), &query, version)
+    logs(&app, &control, LogSource::Stack(name), &query, version).await
 }
 
 async fn of_service(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
@@ -45,15 +53,21 @@ async fn of_service(app: App, Name(id): Name, query: Query, version: Version) ->
     let view = control.linearizable_view().await?;
     let service = find::service(&view, &id)?;
     let source = LogSource::Service { service: service.id, tty: service.spec.task.container.tty };
-    logs(&app, &control, source, &query, version)
+    logs(&app, &control, source, &query, version).await
 }
 
 async fn of_task(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    let task = find::task(&view, &id)?;
+    let task = match find::task(&view, &id) {
+        Ok(task) => task,
+        Err(error) => {
+            let origin = find_deleted_task(&app, &view, &id).await.ok_or(error)?;
+            return logs(&app, &control, LogSource::DeletedTask(origin), &query, version).await;
+        }
+    };
     let tty = view.template(task.template_id()).is_some_and(|spec| spec.task.container.tty);
-    logs(&app, &control, LogSource::Task { task: task.id, tty }, &query, version)
+    logs(&app, &control, LogSource::Task { task: task.id, tty }, &query, version).await
 }
 
 /// The source of the logs, and whether it has a terminal.
@@ -62,6 +76,31 @@ enum LogSource {
     Stack(String),
     Service { service: ServiceId, tty: bool },
     Task { task: TaskId, tty: bool },
+    DeletedTask(Origin),
+}
+
+impl LogSource {
+    /// Returns the services whose tasks are all read.
+    fn services(&self, view: &View) -> Vec<ServiceId> {
+        match self {
+            Self::Stack(name) => view.services_of_stack(name).map(|service| service.id).collect(),
+            Self::Service { service, .. } => vec![*service],
+            Self::Task { .. } | Self::DeletedTask(_) => Vec::new(),
+        }
+    }
+
+    async fn archived_logs(&self, app: &App, view: &View, request: &LogsRequest) -> Listing {
+        if let Self::DeletedTask(origin) = self {
+            return Listing { tasks: vec![origin.clone()], missing_nodes: Vec::new() };
+        }
+        let services: Vec<String> = self.services(view).iter().map(ServiceId::to_string).collect();
+        if services.is_empty() || !archived::is_requested(request) {
+            return Listing::default();
+        }
+        let filter =
+            ArchiveFilter { services, task_prefix: String::new(), since: request.since.map(Into::into) };
+        archived::list(&app.nodes, view, &filter).await
+    }
 }
 
 /// The format of a line.
@@ -72,17 +111,25 @@ struct LineFormat {
     details: bool,
 }
 
-fn logs(app: &App, control: &Control, source: LogSource, query: &Query, version: Version) -> RouteResult {
+async fn logs(
+    app: &App,
+    control: &Control,
+    source: LogSource,
+    query: &Query,
+    version: Version,
+) -> RouteResult {
     let mut request = parse_logs_request(query)?;
     // What was written before some time is complete.
     request.follow &= request.until.is_none();
     let tty = match source {
         LogSource::Stack(_) => false,
         LogSource::Service { tty, .. } | LogSource::Task { tty, .. } => tty,
+        LogSource::DeletedTask(ref origin) => origin.tty,
     };
     let line_format =
         LineFormat { frames: !tty, timestamps: query.flag("timestamps"), details: query.flag("details") };
     let content_type = respond::output_type(tty, version);
+    let archived = source.archived_logs(app, &control.view(), &request).await;
     let reader = LogReader {
         app: app.clone(),
         views: control.proposer().views(),
@@ -90,7 +137,8 @@ fn logs(app: &App, control: &Control, source: LogSource, query: &Query, version:
         request,
         line_format,
         view_index: None,
-        details_by_task: BTreeMap::new(),
+        archived,
+        origins: BTreeMap::new(),
         lines: SelectAll::new(),
     };
     Ok(respond::stream(content_type, stream::unfold(reader, next)))
@@ -132,8 +180,10 @@ struct LogReader {
     line_format: LineFormat,
     /// The index of the last view that was searched for new tasks.
     view_index: Option<u64>,
-    /// The tasks that are read, with the details for their lines. Removed tasks are kept.
-    details_by_task: BTreeMap<TaskId, String>,
+    /// The archived logs, which are read before the first tasks.
+    archived: Listing,
+    /// The tasks that are read. Removed tasks are kept.
+    origins: BTreeMap<TaskId, Origin>,
     lines: SelectAll<BoxStream<'static, LogLine>>,
 }
 
@@ -150,7 +200,7 @@ async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
                 if is_error_without_container(&view, &line) {
                     continue;
                 }
-                let bytes = encode_line(&line, reader.line_details(line.task), reader.line_format);
+                let bytes = reader.encode(&line);
                 return Some((bytes, reader));
             }
             changed = reader.views.changed(), if is_following => changed.ok()?,
@@ -174,6 +224,7 @@ impl LogReader {
             LogSource::Task { task, .. } => {
                 view.task(task).is_some_and(|task| !task.status.state.is_terminal())
             }
+            LogSource::DeletedTask(_) => false,
         }
     }
 
@@ -182,71 +233,75 @@ impl LogReader {
         if previous_index == self.view_index {
             return;
         }
-        let has_output = |task: &Task| task.node.is_some() && task.status.state >= TaskState::Ready;
-        let tasks: Vec<&Arc<Task>> = match self.source {
-            LogSource::Stack(ref name) => {
-                view.services_of_stack(name).flat_map(|service| view.tasks_of_service(service.id)).collect()
-            }
-            LogSource::Service { service, .. } => view.tasks_of_service(service).collect(),
-            LogSource::Task { task, .. } => view.task(task).into_iter().collect(),
-        };
-        // Tasks that are created later are read from their beginning.
-        let tail = self.request.tail.filter(|_| previous_index.is_none());
-        let mut new_tasks = Vec::new();
-        for task in tasks.into_iter().filter(|task| has_output(task)) {
-            self.details_by_task.entry(task.id).or_insert_with(|| {
-                new_tasks.push(task);
-                task_details(view, task)
-            });
-        }
-        if new_tasks.is_empty() {
+        let tasks = self.add_new_tasks(view);
+        let Listing { tasks: mut deleted, missing_nodes } = std::mem::take(&mut self.archived);
+        deleted.retain(|origin| view.task(origin.task).is_none());
+        self.origins.extend(deleted.iter().map(|origin| (origin.task, origin.clone())));
+        self.report_missing(view, &missing_nodes);
+        if tasks.is_empty() && deleted.is_empty() {
             return;
         }
-        let (backend, request) = (&self.app.backend, LogsRequest { tail, ..self.request.clone() });
+        // Tasks that are created later are read from their beginning.
+        let tail = self.request.tail.filter(|_| previous_index.is_none());
+        let request = LogsRequest { tail, ..self.request.clone() };
+        let excerpts =
+            deleted.iter().map(|origin| Excerpt { node: origin.node, task: origin.task, tail }).collect();
         self.lines.push(match tail.filter(|count| *count > 0) {
-            Some(count) => tail::read(Arc::clone(backend), by_slot(view, new_tasks), request, count),
+            Some(count) => tail::read(self.app.clone(), tail::by_slot(view, tasks, &deleted), request, count),
             None => {
-                let ids = new_tasks.iter().map(|task| task.id).collect();
-                ReceiverStream::new(backend.task_logs(ids, request)).boxed()
+                let ids = tasks.iter().map(|task| task.id).collect();
+                let archived = archived::read(&self.app.nodes, excerpts, &request);
+                archived.chain(tail::read_tasks(&*self.app.backend, ids, request)).boxed()
             }
         });
     }
 
-    /// Returns the details of a line. Messages without a task get those of any task, since clients reject lines
-    /// without details.
-    fn line_details(&self, task: Option<TaskId>) -> &str {
-        let details = task.and_then(|task| self.details_by_task.get(&task));
-        details.or_else(|| self.details_by_task.values().next()).map_or("", String::as_str)
+    /// Records the origins of the tasks that may have output and are not read yet, and returns these tasks.
+    fn add_new_tasks<'a>(&mut self, view: &'a View) -> Vec<&'a Arc<Task>> {
+        let mut tasks: Vec<&Arc<Task>> = self
+            .source
+            .services(view)
+            .into_iter()
+            .flat_map(|service| view.tasks_of_service(service))
+            .collect();
+        if let LogSource::Task { task, .. } = self.source {
+            tasks.extend(view.task(task));
+        }
+        tasks.retain(|task| {
+            task.node.is_some()
+                && task.status.state >= TaskState::Ready
+                && !self.origins.contains_key(&task.id)
+        });
+        self.origins
+            .extend(tasks.iter().filter_map(|task| Some((task.id, Origin::of_task(view, task, task.node?)))));
+        tasks
     }
-}
 
-/// Groups tasks by their slot, or by their node in a global service, each from the newest to the oldest.
-fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>) -> Vec<Vec<Arc<Task>>> {
-    let has_slots =
-        |task: &Task| view.service(task.service).is_some_and(|service| service.spec.mode.has_slots());
-    tasks.sort_by_key(|task| Reverse(task.meta.created_at));
-    let mut slots: BTreeMap<_, Vec<Arc<Task>>> = BTreeMap::new();
-    for task in tasks {
-        let node = task.node.filter(|_| !has_slots(task));
-        slots.entry((task.service, task.slot, node)).or_default().push(Arc::clone(task));
+    fn report_missing(&mut self, view: &View, nodes: &[NodeId]) {
+        let Some(node) = nodes.first() else { return };
+        if self.origins.is_empty()
+            && let Some(service) = self.source.services(view).first()
+        {
+            // The messages need the details of some task.
+            let task = TaskId::from_bits(0);
+            self.origins.insert(task, Origin::new(task, *service, *node, &json::Labels::new()));
+        }
+        let messages: Vec<LogLine> =
+            nodes.iter().map(|node| archived::missing_node_message(view, *node)).collect();
+        self.lines.push(stream::iter(messages).boxed());
     }
-    slots.into_values().collect()
-}
 
-/// Returns the details that precede the lines of a task on request.
-fn task_details(view: &View, task: &Task) -> String {
-    let node = task.node.map(|node| node.to_string()).unwrap_or_default();
-    let details = format!(
-        "com.docker.swarm.node.id={node},com.docker.swarm.service.id={},com.docker.swarm.task.id={}",
-        task.service, task.id
-    );
-    let Some(spec) = view.template(task.template_id()) else { return details };
-    let driver = spec.task.log_driver.clone();
-    let driver = driver.map(|driver| LogConfig { kind: driver.name, config: driver.options });
-    let container = &spec.task.container;
-    match driver.unwrap_or_default().details(&container.labels, &container.env) {
-        extra if extra.is_empty() => details,
-        extra => format!("{details},{extra}"),
+    /// Encodes a line. Messages without a task get the details of any task, since clients reject lines without details.
+    fn encode(&self, line: &LogLine) -> Bytes {
+        let origin =
+            line.task.and_then(|task| self.origins.get(&task)).or_else(|| self.origins.values().next());
+        if let Some(origin) = origin
+            && self.line_format.details
+            && self.views.borrow().task(origin.task).is_none()
+        {
+            self.app.deleted_tasks.insert(origin, Instant::now());
+        }
+        encode_line(line, origin.map_or("", |origin| &origin.details), self.line_format)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use control::find;
 use engine_json as json;
@@ -9,6 +10,7 @@ use model::{ServiceId, Task, TaskState, TaskTemplate};
 use store::View;
 
 use super::route_table::Routes;
+use super::service_logs::find_deleted_task;
 use crate::ApiError;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult};
@@ -54,9 +56,19 @@ async fn list(app: App, query: Query) -> RouteResult {
     Ok(json_array::respond(tasks.into_iter().filter_map(to_json)))
 }
 
-async fn inspect(app: App, Name(id): Name) -> RouteResult {
+async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
+    let includes_archived = query.flag("archived");
     let view = app.control()?.linearizable_view().await?;
-    let task = find::task(&view, &id)?;
+    let task = match find::task(&view, &id) {
+        Ok(task) => task,
+        Err(error) => {
+            let deleted = match includes_archived {
+                true => find_deleted_task(&app, &view, &id).await,
+                false => app.deleted_tasks.get(&id, Instant::now()),
+            };
+            return Ok(respond::ok(&deleted.ok_or(error)?.to_json()));
+        }
+    };
     let spec = view
         .template(task.template_id())
         .ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;

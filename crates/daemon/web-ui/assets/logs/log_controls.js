@@ -14,11 +14,12 @@ const INPUT_DELAY_MS = 300;
 /** Further tasks are reached through their own pages. */
 const TASK_OPTIONS_MAX = 200;
 const RANGES = [
-  ["", "Any time"],
+  ["", "Latest"],
   ["5", "Last 5 minutes"],
   ["15", "Last 15 minutes"],
   ["60", "Last hour"],
   ["1440", "Last day"],
+  ["10080", "Last week"],
   ["custom", "From … to …"],
 ];
 /** The parameters that lead back to the latest lines. */

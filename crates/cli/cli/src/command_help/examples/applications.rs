@@ -48,6 +48,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
         )],
     },
     Examples {
+        commands: &["stack logs"],
+        lines: &[("Search the last day of all services", "drover stack logs --since 24h --grep error shop")],
+    },
+    Examples {
         commands: &["stack ls"],
         lines: &[("Print each stack as a line of JSON", "drover stack ls --format json")],
     },

@@ -1,17 +1,22 @@
 //! The last lines of each replica of a service. The tasks that have replaced each other in a slot have one log, so that
 //! an old task contributes only the lines that the newer ones lack.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use engine_json::Channel;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt, future};
-use model::{Task, TaskId};
+use model::{NodeId, ServiceId, Task, TaskId};
+use store::View;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::archived::{self, Excerpt};
+use super::origin::Origin;
 use crate::backend::{Backend, LogLine, LogsRequest};
+use crate::request::App;
 
 /// The time that nodes have to send the lines that are counted. After it, more lines are shown than were requested.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,26 +24,61 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A number of lines for each task.
 type LineCounts = BTreeMap<TaskId, u64>;
 
-/// Reads the last `count` lines of each slot, whose tasks are ordered from the newest to the oldest.
+/// The tasks of a replica, from the newest to the oldest.
+#[derive(Default)]
+pub(super) struct Slot {
+    tasks: Vec<Arc<Task>>,
+    deleted: Vec<Excerpt>,
+}
+
+/// Groups tasks by their slot, or by their node in a global service. `deleted` begins with the oldest.
+pub(super) fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>, deleted: &[Origin]) -> Vec<Slot> {
+    let key = |service: ServiceId, slot: u32, node: Option<NodeId>| {
+        let has_slots = view.service(service).is_some_and(|service| service.spec.mode.has_slots());
+        (service, slot, node.filter(|_| !has_slots))
+    };
+    tasks.sort_by_key(|task| Reverse(task.meta.created_at));
+    let mut slots: BTreeMap<_, Slot> = BTreeMap::new();
+    for task in tasks {
+        slots.entry(key(task.service, task.slot, task.node)).or_default().tasks.push(Arc::clone(task));
+    }
+    for &Origin { task, service, node, slot, .. } in deleted.iter().rev() {
+        slots.entry(key(service, slot, Some(node))).or_default().deleted.push(Excerpt {
+            node,
+            task,
+            tail: None,
+        });
+    }
+    slots.into_values().collect()
+}
+
+/// Reads the last `count` lines of each slot.
 ///
 /// Nodes limit the lines of each task. These are counted first and then read again, so that none is kept in memory.
 pub(super) fn read(
-    backend: Arc<dyn Backend>,
-    slots: Vec<Vec<Arc<Task>>>,
+    app: App,
+    slots: Vec<Slot>,
     request: LogsRequest,
     count: u64,
 ) -> BoxStream<'static, LogLine> {
     let lines = async move {
         let complete = LogsRequest { follow: false, ..request.clone() };
-        let with_history =
-            slots.iter().filter(|tasks| tasks.len() > 1).flatten().map(|task| task.id).collect();
+        let backend = Arc::clone(&app.backend);
+        let with_history = slots
+            .iter()
+            .filter(|slot| slot.tasks.len() + slot.deleted.len() > 1)
+            .flat_map(|slot| &slot.tasks)
+            .map(|task| task.id)
+            .collect();
         let counts = count_lines(read_tasks(&*backend, with_history, complete.clone())).await;
         let Selection { ended, current, mut skipped } = select(&slots, &counts, count);
+        let excerpts = select_archived(&app, &slots, &counts, &request, count).await;
+        let archived = archived::read(&app.nodes, excerpts, &request);
         let current = stream::once(future::lazy({
             let backend = Arc::clone(&backend);
             move |_| read_tasks(&*backend, current, request)
         }));
-        read_tasks(&*backend, ended, complete).chain(current.flatten()).filter(move |line| {
+        archived.chain(read_tasks(&*backend, ended, complete)).chain(current.flatten()).filter(move |line| {
             let left = task_of(line).and_then(|task| skipped.get_mut(&task)).filter(|left| **left > 0);
             future::ready(left.map(|left| *left -= 1).is_none())
         })
@@ -46,7 +86,43 @@ pub(super) fn read(
     lines.flatten_stream().boxed()
 }
 
-fn read_tasks(
+/// Returns the lines of deleted tasks that the existing ones lack, beginning with the oldest of each slot.
+async fn select_archived(
+    app: &App,
+    slots: &[Slot],
+    counts: &LineCounts,
+    request: &LogsRequest,
+    count: u64,
+) -> Vec<Excerpt> {
+    let (mut excerpts, mut failed_nodes) = (Vec::new(), BTreeSet::new());
+    for slot in slots.iter().rev() {
+        let mut missing =
+            count.saturating_sub(slot.tasks.iter().filter_map(|task| counts.get(&task.id)).sum());
+        for log in &slot.deleted {
+            if missing == 0 {
+                break;
+            }
+            let excerpt = Excerpt { tail: Some(missing), ..*log };
+            if !failed_nodes.contains(&log.node) {
+                let mut lines = archived::read(&app.nodes, vec![excerpt], request);
+                while let Some(line) = lines.next().await {
+                    match task_of(&line) {
+                        Some(_) => missing = missing.saturating_sub(1),
+                        None => _ = failed_nodes.insert(log.node),
+                    }
+                }
+            }
+            // The second read reports a failure that lasts.
+            if excerpt.tail != Some(missing) || failed_nodes.contains(&log.node) {
+                excerpts.push(excerpt);
+            }
+        }
+    }
+    excerpts.reverse();
+    excerpts
+}
+
+pub(super) fn read_tasks(
     backend: &dyn Backend,
     tasks: Vec<TaskId>,
     request: LogsRequest,
@@ -82,9 +158,9 @@ struct Selection {
     skipped: LineCounts,
 }
 
-fn select(slots: &[Vec<Arc<Task>>], counts: &LineCounts, count: u64) -> Selection {
+fn select(slots: &[Slot], counts: &LineCounts, count: u64) -> Selection {
     let mut selection = Selection::default();
-    for tasks in slots {
+    for Slot { tasks, .. } in slots {
         let mut missing = count;
         for (age, task) in tasks.iter().enumerate() {
             if age == 0 || !task.status.state.is_terminal() {
@@ -117,7 +193,7 @@ mod tests {
         {
             let counts = ids.iter().copied().zip(available).collect();
 
-            let selection = select(std::slice::from_ref(&tasks), &counts, 5);
+            let selection = select(&[Slot { tasks: tasks.clone(), deleted: Vec::new() }], &counts, 5);
 
             assert_eq!((&selection.current[..], &selection.ended[..]), (&ids[..1], &ids[1..=ended]));
             assert_eq!(ids.iter().map(|id| selection.skipped[id]).collect::<Vec<_>>(), skipped);

@@ -4,6 +4,8 @@ use async_trait::async_trait;
 use docker_api::backend::{AuditLog, LogLine, LogsRequest, NodeConnections, Swarm, TaskLogs};
 use docker_api::{ApiError, LocalState, Membership, Status};
 use engine_json as json;
+use engine_json::extension::{ArchiveFilter, ArchivedLog};
+use futures_util::stream::BoxStream;
 use identity::{JoinToken, RootCa};
 use model::{NodeId, TaskId};
 use tokio::sync::mpsc;
@@ -67,7 +69,16 @@ impl Swarm for FakeEngine {
     }
 }
 
+#[async_trait]
 impl TaskLogs for FakeEngine {
+    async fn archived_logs(&self, _: ArchiveFilter) -> Vec<ArchivedLog> {
+        Vec::new()
+    }
+
+    async fn read_archived_log(&self, _: TaskId, _: LogsRequest) -> Option<BoxStream<'static, LogLine>> {
+        None
+    }
+
     fn task_logs(&self, tasks: Vec<TaskId>, request: LogsRequest) -> mpsc::Receiver<LogLine> {
         self.record(format!("logs of {} tasks, tail {:?}", tasks.len(), request.tail));
         let (sender, receiver) = mpsc::channel(64);
