@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn restarting_node_is_down_at_its_deadline_or_as_usual_after_its_return() {
         let announced = (11, Announce(41));
-        let cases: [(&str, &[(u64, Event)], u64); 12] = [
+        let cases: [(_, &[_], _); 12] = [
             ("no announcement", &[], 14),
             ("no return", &[announced], 41),
             ("too late", &[(15, Announce(45))], 14),
