@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs checks in a Debian machine: run.sh CACHE SUITE PACKAGE DAEMON_IMAGE BUSYBOX_IMAGE [CHECKS…]
+# Runs checks in a Debian machine: run.sh CACHE SUITE PACKAGE DAEMON_IMAGE BUSYBOX_IMAGE POSTGRES_IMAGE [CHECKS…]
 # QEMU emulates the processor, so that this needs no KVM. KERNEL_ARGUMENTS is added to the kernel's command line.
 set -euo pipefail
 
@@ -22,15 +22,16 @@ cp "$here/guest.sh" "$here/assertions.sh" "$here/lab.sh" "$work/files/"
 cp "$3" "$work/files/drover.deb"
 cp "$4" "$work/files/drover.tar"
 cp "$5" "$work/files/busybox.tar"
+cp "$6" "$work/files/postgres.tar"
 cp -a "$machine"/programs/* "$work/files/"
 cp "$(command -v busybox)" "$work/files/busybox"
 cp "$here/../e2e/swarm_import/dockerd.sh" "$work/files/dockerd/"
-shift 5
+shift 6
 [ $# -gt 0 ] || set -- "$here"/checks/*.sh
 # All other checks need the package.
 cp "$here/checks/10-installation.sh" "$work/files/checks/"
 cp "$@" "$work/files/checks/"
-mke2fs -q -t ext4 -d "$work/files" "$work/files.disk" 1G >/dev/null
+mke2fs -q -t ext4 -d "$work/files" "$work/files.disk" 2G >/dev/null
 
 # Changes of the disk go to a temporary file. The kernel would distrust the emulated TSC, and its other clocks are slow.
 TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max -smp 2 -m 3G \

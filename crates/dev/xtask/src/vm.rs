@@ -25,7 +25,8 @@ pub fn run(arguments: Arguments) -> Result<()> {
     crate::demo::require_root()?;
     let packages = if arguments.release { package::build_release()? } else { package::build_quick()? };
     let busybox = image::build("busybox", false).context("build image busybox")?;
+    let postgres = image::build("postgres", false).context("build image postgres")?;
     let mut run = Command::new(workspace::root().join("tests/vm/run.sh"));
     run.arg(workspace::target_dir()?.join("vm")).arg(arguments.suite);
-    program::run(run.args([packages.debian, packages.image, busybox]).args(arguments.checks))
+    program::run(run.args([packages.debian, packages.image, busybox, postgres]).args(arguments.checks))
 }

@@ -161,7 +161,7 @@ fn is_empty(view: &View, service: &Service, slot: Option<&Slot>) -> bool {
     let Some(slot) = slot else { return true };
     let is_done = |newest: &Arc<Task>| {
         newest.spec_version == service.spec_version
-            && newest.status.state.is_unrequested_end()
+            && newest.has_ended_unexpectedly()
             && !restart::can_restart(view, slot, newest)
     };
     slot.desired_tasks().next().is_none()

@@ -963,8 +963,7 @@ mod global {
                 ("node a", "+web.0→a running"),
                 ("web.0→b running", ""),
                 ("node b down", "web.0→b to-shutdown"),
-                ("node b", "+web.0→b ready"),
-                ("web.0→b ready", ""),
+                ("node b", "web.0→b to-running"),
             ],
         );
     }
@@ -1045,11 +1044,12 @@ mod replicated_job {
         runs(
             "node a | sums job=2/3 restart=none",
             &[
-                ("", "+sums.0 complete | +sums.1 complete"),
-                ("sums.0 @a running, sums.1 @a running", ""),
-                ("sums.1→a complete", "+sums.2 complete"),
+                ("", "+sums.0 ready | +sums.1 ready"),
+                ("sums.0 @a ready, sums.1 @a ready", "sums.0→a to-complete | sums.1→a to-complete"),
+                ("sums.1→a complete", "+sums.2 ready"),
                 ("sums.0→a complete", ""),
-                ("sums.2 @a complete", ""),
+                ("sums.2 @a ready", "sums.2→a to-complete"),
+                ("sums.2 complete", ""),
                 ("pass 100000s", ""),
             ],
         );
@@ -1060,11 +1060,12 @@ mod replicated_job {
         runs(
             "node a | sums job=1/2",
             &[
-                ("", "+sums.0 complete"),
-                ("sums.0 @a failed", "sums.0→a to-shutdown | +sums.0 ready"),
-                ("pass 4.9s", ""),
-                ("pass 0.1s", "sums.0 to-complete"),
-                ("sums.0 @a complete", "+sums.1 complete"),
+                ("", "+sums.0 ready"),
+                ("sums.0 @a ready", "sums.0→a to-complete"),
+                ("sums.0 failed", "sums.0→a to-shutdown | +sums.0 ready"),
+                ("sums.0 @a ready, pass 4.9s", ""),
+                ("pass 0.1s", "sums.0→a to-complete"),
+                ("sums.0 @a complete", "+sums.1 ready"),
             ],
         );
     }
@@ -1073,7 +1074,7 @@ mod replicated_job {
     fn job_continues_without_retrying_slots_that_exhausted_the_restart_policy() {
         plans(
             "node a | sums job=1/2 restart=none : 0→a failed to-complete",
-            "sums.0→a to-shutdown | +sums.1 complete",
+            "sums.0→a to-shutdown | +sums.1 ready",
         );
         plans("node a | sums job=1/1 restart=none : 0→a failed to-shutdown", "");
         plans(
@@ -1086,7 +1087,7 @@ mod replicated_job {
     fn only_unfinished_job_tasks_of_a_lost_node_are_replaced() {
         plans(
             "node a down | sums job=2/2 : 0→a running to-complete, 1→a complete to-complete",
-            "sums.0→a to-shutdown | +sums.0 complete",
+            "sums.0→a to-shutdown | +sums.0 ready",
         );
         plans("sums job=1/1 : 0→a complete to-complete", "");
     }
@@ -1097,7 +1098,7 @@ mod replicated_job {
             "node a drain | sums job=1/1 : 0→a running to-complete",
             &[
                 ("", "sums.0→a to-shutdown | +sums.0 ready"),
-                ("sums.0→a complete", "sums.0 to-shutdown"),
+                ("sums.0→a complete", "-sums.0"),
                 ("pass 100000s", ""),
             ],
         );
@@ -1109,7 +1110,7 @@ mod replicated_job {
             "node a | sums job=1/2 : 0→a complete to-complete, 1→a running to-complete",
             &[
                 ("service sums job=1/2 v2", "-sums.0→a | sums.1→a to-remove"),
-                ("sums.1→a shutdown", "-sums.1→a | +sums.0 complete v2"),
+                ("sums.1→a shutdown", "-sums.1→a | +sums.0 ready v2"),
             ],
         );
     }
@@ -1132,11 +1133,12 @@ mod global_job {
         runs(
             "node a | node b | node c pause | node d label.rack=r1 | sweep global-job where=node.labels.rack!=r1",
             &[
-                ("", "+sweep.0→a complete | +sweep.0→b complete"),
+                ("", "+sweep.0→a ready | +sweep.0→b ready"),
+                ("sweep.0→a ready", "sweep.0→a to-complete"),
                 ("sweep.0→a complete", ""),
                 ("node a drain", ""),
                 ("node a", ""),
-                ("node c", "+sweep.0→c complete"),
+                ("node c", "+sweep.0→c ready"),
             ],
         );
     }
@@ -1149,7 +1151,7 @@ mod global_job {
                 ("node b", ""),
                 (
                     "pass 1s, service sweep global-job v2",
-                    "-sweep.0→a | +sweep.0→a complete v2 | +sweep.0→b complete v2",
+                    "-sweep.0→a | +sweep.0→a ready v2 | +sweep.0→b ready v2",
                 ),
             ],
         );
@@ -1161,10 +1163,10 @@ mod global_job {
             "node a | node b | sweep global-job : 0→a running to-complete, 0→b running to-complete",
             &[
                 ("sweep.0→a failed", "sweep.0→a to-shutdown | +sweep.0→a ready"),
-                ("pass 5s", "sweep.0→a to-complete"),
+                ("sweep.0→a ready, pass 5s", "sweep.0→a to-complete"),
                 ("node b drain", "sweep.0→b to-shutdown"),
                 ("sweep.0→b shutdown", ""),
-                ("node b", "+sweep.0→b complete"),
+                ("node b", "+sweep.0→b ready"),
             ],
         );
         plans("node a | sweep global-job restart=none : 0→a failed to-complete", "sweep.0→a to-shutdown");
@@ -1209,7 +1211,7 @@ mod depending {
         );
         plans(
             &format!("{db} | db : 1→a running | sums job=1/1 after=db"),
-            "web released | +sums.0 complete".replace("web", "sums").as_str(),
+            "web released | +sums.0 ready".replace("web", "sums").as_str(),
         );
     }
 
@@ -1241,11 +1243,11 @@ mod depending {
             &[
                 ("", "+web.1 ready"),
                 ("sums.1 failed", "sums.1→a to-shutdown | +sums.1 ready"),
-                ("pass 5s", "sums.1 to-complete"),
+                ("sums.1 @a ready, pass 5s", "sums.1→a to-complete"),
                 ("sums.1 @a complete", "web released | web.1 to-running"),
                 (
                     "service sums job=2/2 v2",
-                    "-sums.0→a | -sums.1→a | -sums.1→a | +sums.0 complete v2 | +sums.1 complete v2",
+                    "-sums.0→a | -sums.1→a | -sums.1→a | +sums.0 ready v2 | +sums.1 ready v2",
                 ),
             ],
         );

@@ -2,6 +2,7 @@
 
 mod events;
 mod invariants;
+mod maintenance;
 mod rebalance;
 mod scheduled_jobs;
 

@@ -56,7 +56,7 @@ fn inspect<'a>(
     if current.desired_state.is_stop() {
         let slot = FailingSlot { current, failed: Some(current).filter(has_ended) };
         // The nodes of a global service get a new task regardless of the restart policy, unless the last one has failed.
-        let is_final = current.status.state.is_unrequested_end() || replicas.service.spec.mode.has_slots();
+        let is_final = slot.failed.is_some() || replicas.service.spec.mode.has_slots() || current.is_job;
         return (is_final && !replicas.has_finished(current)).then_some((kind::NOT_RESTARTED, slot));
     }
     if is_refused(current) || current.restarts.consecutive == 0 && !has_ended(&current) {

@@ -86,7 +86,13 @@ impl Failure<'_> {
 
 /// Returns `true` if the shutdown of its host has ended a task, or if the cluster has stopped a job.
 fn is_interrupted(task: &Task) -> bool {
-    task.status.cause == "host-shutdown" || task.job_iteration.is_some() && task.status.cause == "cluster"
+    task.desired_state == "shutdown"
+        && match task.status.cause.as_str() {
+            // A global service gets another task whatever its policy.
+            "host-shutdown" => task.job_iteration.is_some() || task.slot > 0,
+            "cluster" => task.job_iteration.is_some(),
+            _ => false,
+        }
 }
 
 fn has_no_restarts(service: &Service) -> bool {

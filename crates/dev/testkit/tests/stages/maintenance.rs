@@ -1,0 +1,254 @@
+//! Drains, reboots and silent nodes with all stages.
+
+use model::{BlockReason, EndCause, TaskState};
+use store::{Env, Touched, Wakeups};
+use testkit::{TestCluster, apply_event, notation};
+
+use crate::{plan_as_leader, plan_as_new_leader};
+
+/// A cluster whose leader plans after each event.
+struct Cluster(TestCluster, Wakeups);
+
+impl Cluster {
+    fn new(notation: &str) -> Self {
+        let mut cluster = Self(TestCluster::parse(notation), Wakeups::default());
+        plan_as_leader(&mut cluster.0, &Default::default(), &mut cluster.1);
+        cluster
+    }
+
+    /// Applies the events of a scenario, and returns the tasks that should run, each with its desired state.
+    fn after(&mut self, events: &str) -> String {
+        for event in events.split(", ") {
+            let before = self.0.view.clone();
+            apply_event(&mut self.0, "pass 0.001s");
+            apply_event(&mut self.0, event);
+            plan_as_leader(&mut self.0, &before, &mut self.1);
+        }
+        let live = self.0.view.tasks().filter(|task| task.is_live()).map(|task| {
+            let node = task.node.map_or_else(String::new, |node| notation::name_from_id_bits(node.bits()));
+            let service = notation::name_from_id_bits(task.service.bits());
+            format!("{service}→{node} {}/{}", task.status.state.as_str(), task.desired_state.as_str())
+        });
+        let mut live = Vec::from_iter(live);
+        live.sort();
+        live.join(", ")
+    }
+}
+
+const JOB: &str = "node a | node b | sums job : 0→a running to-complete";
+const RELEASE: &str = "web after=sums:service_completed_successfully where=node.hostname==b";
+
+#[test]
+fn only_failures_of_the_task_use_attempts_with_any_history_limit() {
+    for limit in [0, 1, 5] {
+        let mut cluster = Cluster::new(&format!(
+            "cluster history={limit} | node a | db restart=failure attempts=2 delay=0s : 1→a running"
+        ));
+
+        for failure in 0..3 {
+            for maintenance in [
+                "node a drain, db.1→a shutdown, node a",
+                "db.1 failed cause=host-shutdown",
+                "db.1 failed cause=user",
+            ]
+            .repeat(3)
+            {
+                assert_eq!(cluster.after(maintenance), "db→a assigned/running", "{maintenance}");
+                cluster.after("db.1 running");
+            }
+
+            assert_eq!(cluster.after("db.1 failed cause=exit").is_empty(), failure == 2);
+        }
+        assert!(cluster.0.view.tasks().count() <= 5);
+    }
+}
+
+#[test]
+fn reboot_has_no_restart_delay_and_fails_no_update() {
+    let mut cluster = Cluster::new("node a | db v2 delay=3600s : 1→a running v1");
+    cluster.0.change_tasks(|task| task.is_stopping(), |task| task.status.state = TaskState::Shutdown);
+    plan_as_new_leader(&mut cluster.0, &Default::default());
+
+    assert_eq!(cluster.after("db.1 running, db.1 failed cause=host-shutdown"), "db→a assigned/running");
+
+    assert!(
+        cluster
+            .0
+            .view
+            .services()
+            .all(|db| db.update_status.as_ref().is_some_and(|it| it.state.is_in_progress()))
+    );
+}
+
+#[test]
+fn stopped_task_names_the_user_or_the_cluster() {
+    for (event, cause) in
+        [("service db v2 where=node.hostname==b", EndCause::User), ("node a drain", EndCause::Cluster)]
+    {
+        let mut cluster = Cluster::new("node a | db : 1→a running");
+
+        cluster.after(&format!("{event}, db.1→a shutdown"));
+
+        assert_eq!(Vec::from_iter(cluster.0.view.tasks().filter_map(|task| task.end_cause())), [cause]);
+    }
+}
+
+#[test]
+fn task_that_nothing_has_replaced_is_kept_when_its_node_returns() {
+    for service in ["db : 1", "db restart=none : 1", "db global : 0", "db volume=data : 1"] {
+        let mut cluster = Cluster::new(&format!("node a | {service}→a running"));
+
+        assert!(!cluster.after("node a down, pass 3600s").contains("→a"), "{service}");
+
+        assert_eq!(cluster.after("node a"), "db→a running/running", "{service}");
+        assert_eq!(cluster.0.view.tasks().count(), 1);
+    }
+}
+
+#[test]
+fn task_is_not_kept_after_a_replacement_an_update_or_a_drain_or_with_fencing() {
+    let cases = [
+        ("", "node b, node a", "db→b assigned/running"),
+        ("", "node b, node b down, node a", "db→a assigned/running"),
+        ("", "service db v2, node a", "db→a assigned/running"),
+        ("", "node a drain", "db→ pending/running"),
+        ("fencing=30s", "node a", "db→ pending/running"),
+    ];
+    for (settings, events, expected) in cases {
+        let mut cluster = Cluster::new(&format!("node a | db {settings} : 1→a running"));
+
+        assert_eq!(cluster.after(&format!("node a down, {events}")), expected, "{events}");
+
+        assert!(!cluster.0.view.tasks().any(|task| task.has_provisional_stop()), "{events}");
+    }
+}
+
+#[test]
+fn neither_task_of_a_slot_runs_until_a_returned_node_has_reported() {
+    let mut cluster = Cluster::new("node a down | db : 1→a running");
+    apply_event(&mut cluster.0, "pass 1s");
+    apply_event(&mut cluster.0, "node a");
+    let (mut draft, mut next_id) = (store::Draft::new(cluster.0.view.clone()), || 1);
+    let mut env = Env { silent_since: &|_| Some(notation::NOW), ..Env::new(cluster.0.now, &mut next_id) };
+
+    crate::STAGES.iter().for_each(|stage| stage(&mut draft, &Touched::Everything, &mut env));
+
+    assert!(draft.view().tasks().all(|task| task.has_provisional_stop() || task.node.is_none()));
+}
+
+#[test]
+fn job_is_repeated_only_after_its_node_has_been_down_for_a_minute() {
+    let mut cluster = Cluster::new(JOB);
+
+    assert_eq!(
+        cluster.after("node a down, pass 59s, node a, node a down, pass 59s"),
+        "sums→a running/complete"
+    );
+    assert_eq!(cluster.after("pass 1s, sums.0→b ready"), "sums→b ready/complete");
+    assert_eq!(Cluster::new(&JOB.replace("job", "job restart=none")).after("node a down, pass 60s"), "");
+}
+
+#[test]
+fn attempt_and_new_version_wait_for_a_task_that_may_still_run() {
+    let mut drained = Cluster::new(JOB);
+    assert_eq!(drained.after("node a drain, sums.0→b ready, pass 3600s"), "sums→b ready/ready");
+    assert_eq!(drained.after("sums.0→a shutdown"), "sums→b ready/complete");
+
+    let mut updated = Cluster::new(JOB);
+    assert_eq!(updated.after("node a down, service sums job v2, pass 59s"), "");
+    assert_eq!(updated.after("pass 1s"), "sums→b assigned/ready");
+}
+
+#[test]
+fn job_that_has_not_started_leaves_a_lost_node_at_once() {
+    let mut cluster = Cluster::new("node a | node b | sums job restart=none : 0→a preparing to-ready");
+
+    assert_eq!(cluster.after("node a down, sums.0→b ready"), "sums→b ready/complete");
+}
+
+#[test]
+fn lost_job_fails_the_release_that_waits_for_it() {
+    let mut cluster = Cluster::new(&format!("{JOB} | {RELEASE}"));
+
+    assert_eq!(cluster.after("node a down, pass 60s"), "web→b assigned/ready");
+
+    let web = cluster.0.view.service_by_name("web").unwrap();
+    assert_eq!(
+        orchestrator::start_blockers(&cluster.0.view, web, cluster.0.now)[0].reason,
+        BlockReason::Failed
+    );
+    assert_eq!(cluster.after("sums.0 failed cause=host-shutdown, node a"), "web→b assigned/ready");
+}
+
+#[test]
+fn replica_leaves_a_node_on_which_it_keeps_failing() {
+    for (limit, settings, pause) in [(0, "", 0), (1, "spread=node.labels.rack", 0), (5, "", 0), (5, "", 400)]
+    {
+        let mut cluster = Cluster::new(&format!(
+            "cluster history={limit} | node a label.rack=1 | node b label.rack=2 | web x2 delay=0s {settings} : 1→a assigned, 2→b running"
+        ));
+
+        let is_on_a = [(); 5].map(|()| cluster.after(&format!("pass {pause}s, web.1 failed")).contains("→a"));
+
+        assert_eq!(is_on_a, [true, true, true, true, false], "{limit} {settings} {pause}");
+    }
+}
+
+#[test]
+fn restarting_node_gets_a_task_only_if_no_other_one_can() {
+    let cluster = "node a restarting | node b | web x2 | db where=node.hostname==a";
+
+    assert_eq!(
+        Cluster::new(cluster).after("pass 0s"),
+        "db→a assigned/running, web→b assigned/running, web→b assigned/running"
+    );
+}
+
+#[test]
+fn graceful_drain_keeps_a_replica_until_its_replacement_runs() {
+    let mut cluster = Cluster::new("node a | node b | web delay=0s : 1→a running");
+
+    let events = "node a drain graceful, web.1→b failed, pass 3600s";
+    assert_eq!(cluster.after(events), "web→a running/running, web→b assigned/running");
+
+    assert_eq!(cluster.after("web.1→b running"), "web→b running/running");
+}
+
+#[test]
+fn graceful_drain_keeps_a_replica_whose_replacements_have_used_all_attempts() {
+    let mut cluster = Cluster::new("node a drain graceful | node b | web attempts=1 delay=0s : 1→a running");
+
+    assert_eq!(cluster.after("web.1→b failed, web.1→b failed"), "web→a running/running");
+
+    assert_eq!(cluster.after("node a"), "web→a running/running");
+}
+
+#[test]
+fn cancelled_graceful_drain_leaves_one_task() {
+    let mut cluster = Cluster::new("node a drain graceful | node b | web : 1→a running");
+
+    assert_eq!(cluster.after("node a"), "web→a running/running");
+}
+
+#[test]
+fn graceful_drain_stops_a_replica_with_data_or_without_another_node() {
+    let with_data = "node a drain graceful | node b | db bind=/srv : 1→a running";
+    assert_eq!(Cluster::new(with_data).after("pass 0s"), "db→b assigned/ready");
+
+    assert_eq!(
+        Cluster::new("node a drain graceful | web : 1→a running").after("pass 5s"),
+        "web→ pending/running"
+    );
+}
+
+#[test]
+fn graceful_drain_lets_jobs_end_and_stops_global_services_last() {
+    let mut cluster = Cluster::new(
+        "node a drain graceful | sums job : 0→a running to-complete | logs global : 0→a running",
+    );
+    assert_eq!(cluster.after("pass 3600s"), "logs→a running/running, sums→a running/complete");
+
+    apply_event(&mut cluster.0, "sums.0 complete");
+
+    assert_eq!(cluster.after("pass 1s"), "");
+}

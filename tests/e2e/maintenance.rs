@@ -1,0 +1,86 @@
+//! Reboots and silent nodes neither end services nor complete or repeat jobs.
+
+use std::fs;
+use std::process::Command;
+
+use crate::support::{CommandOutput, Lab, Service, box_archive, eventually};
+
+/// Exits with 0 on its stop signal, as databases do, and when the file `/shared/$NAME` exists.
+const PROGRAM: &str = "sh -c 'trap \"exit 0\" TERM; echo $NAME >>/shared/starts; until test -e /shared/$NAME; do sleep 0.2; done'";
+
+#[test]
+fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
+    let lab = Lab::start("maintenance", 1, 1);
+    let dir = tempfile::tempdir().unwrap();
+    lab.load_on_all_hosts(&box_archive(dir.path()));
+    let context = dir.path().join("context");
+    fs::create_dir(&context).unwrap();
+    fs::write(
+        context.join("Dockerfile"),
+        "FROM test/box:1\nHEALTHCHECK --interval=100ms --retries=1 CMD exit 1\n",
+    )
+    .unwrap();
+    lab.drover("w1", &format!("build --tag test/checked:1 {}", context.display())).success();
+    let create = |name, rest: &str| {
+        let flags = "--no-resolve-image --constraint node.hostname==w1 --restart-condition on-failure --restart-max-attempts 1";
+        let mount = format!("--mount type=bind,source={},target=/shared", dir.path().display());
+        Service::create(
+            &lab,
+            "m1",
+            name,
+            &format!("{flags} --restart-delay 100ms {mount} --env NAME={name} {rest} {PROGRAM}"),
+        )
+    };
+    let (db, job) = (create("db", "test/box:1"), create("migrate", "--mode replicated-job test/checked:1"));
+    let wait_for_starts = |expected: usize| {
+        eventually(60, "the programs have started", || {
+            let starts = fs::read_to_string(dir.path().join("starts")).unwrap_or_default();
+            if starts.lines().count() == expected { Ok(()) } else { Err(starts) }
+        });
+    };
+    wait_for_starts(2);
+    let first = db.wait_until_running(1).0.pop_first().unwrap();
+
+    lab.run_lab("kill", &["--daemon", "w1"]).success();
+    db.wait_for_error("no suitable node");
+    lab.run_lab("start", &["w1"]).success();
+    assert_eq!(db.wait_until_running(1).0.pop_first().unwrap().id, first.id);
+    assert_eq!([causes(&lab, "db"), causes(&lab, "migrate")].concat(), "");
+
+    reboot(&lab, "w1");
+    wait_for_starts(4);
+    assert_eq!([causes(&lab, "db"), causes(&lab, "migrate")], ["host-shutdown"; 2]);
+    lab.sh("w1", "drover stop $(drover ps --quiet)").success();
+    wait_for_starts(6);
+    fs::write(dir.path().join("migrate"), "").unwrap();
+
+    job.wait_until("it completes", |tasks| tasks.iter().any(|task| task.state.starts_with("Complete")));
+    db.wait_until_running(1);
+    assert_eq!([causes(&lab, "db"), causes(&lab, "migrate")], ["user", "exit user"]);
+}
+
+/// Returns the causes of the ended tasks of a service, newest first.
+fn causes(lab: &Lab, service: &str) -> String {
+    let line = format!("drover inspect $(drover service ps --quiet {service})");
+    let tasks: Vec<serde_json::Value> = serde_json::from_str(&lab.sh("m1", &line).success()).unwrap();
+    Vec::from_iter(tasks.iter().filter_map(|task| task["Status"]["Cause"].as_str())).join(" ")
+}
+
+/// Follows the order of systemd: the daemon ends, the shims are asked to stop their containers, and the host goes off.
+fn reboot(lab: &Lab, host: &str) {
+    let field = |pid: &str, name: &str| {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        status.lines().find_map(|line| Some(line.strip_prefix(name)?.trim().to_owned()))
+    };
+    let pids = lab.sh(host, "drover inspect --format {{.State.Pid}} $(drover ps --quiet)").success();
+    let shims: Vec<String> = pids.lines().map(|pid| field(pid, "PPid:").unwrap()).collect();
+    lab.run_lab("kill", &["--daemon", host]).success();
+    for shim in shims {
+        CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -TERM {shim}")])).success();
+        eventually(60, "the shim exits", || {
+            field(&shim, "State:").filter(|state| !state.starts_with('Z')).map_or(Ok(()), Err)
+        });
+    }
+    lab.run_lab("kill", &[host]).success();
+    lab.run_lab("start", &[host]).success();
+}
