@@ -11,7 +11,7 @@ fn labels(name: &str, text: &str) -> Labels {
     [(name.to_owned(), text.to_owned())].into()
 }
 
-async fn held_cluster() -> Cluster {
+pub async fn held_cluster() -> Cluster {
     Cluster::with_spec(ClusterSpec {
         labels: labels(label::HOLD_FORMAT, "true").into(),
         ..ClusterSpec::default()

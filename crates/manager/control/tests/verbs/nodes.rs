@@ -3,6 +3,7 @@ use model::{Availability, DrainMode, NodeId, Role, TaskState, Version};
 use store::Change;
 use testkit::notation::id_bits;
 
+use crate::format_versions::held_cluster;
 use crate::support::Cluster;
 
 fn id(name: &str) -> NodeId {
@@ -51,11 +52,8 @@ async fn drain_stays_graceful_until_the_availability_changes() {
 
 #[tokio::test]
 async fn only_an_immediate_drain_works_at_format_4() {
-    let cluster = Cluster::new().await;
+    let cluster = held_cluster().await;
     cluster.propose_notation("node w1").await;
-    let held =
-        model::Cluster { format: model::FormatVersion::V4, ..(**cluster.view().cluster().unwrap()).clone() };
-    cluster.put(vec![Change::Put(held.into())]).await;
 
     let refused = cluster.control.drain_node("w1", DrainMode::Graceful).await.unwrap_err();
 
