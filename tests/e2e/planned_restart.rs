@@ -64,7 +64,8 @@ fn signal(lab: &Lab, host: &str, name: &str) {
 }
 
 fn status(lab: &Lab, manager: &str, host: &str) -> Result<String, String> {
-    let command = ["drover", "node", "inspect", "--format", "{{.Status.State}}:{{.Status.Message}}.", host];
+    let command =
+        ["drover", "node", "inspect", "--format", "{{.Status.State}}:{{or .Status.Message \"\"}}.", host];
     Ok(lab.run(manager, &command).into_result()?.trim().to_owned())
 }
 
