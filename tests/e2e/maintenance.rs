@@ -61,7 +61,7 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
 
 /// Returns the causes of the ended tasks of a service, newest first.
 fn causes(lab: &Lab, service: &str) -> String {
-    let line = format!("drover inspect $(drover service ps --quiet {service})");
+    let line = format!("drover inspect --type task $(drover service ps --quiet {service})");
     let tasks: Vec<serde_json::Value> = serde_json::from_str(&lab.sh("m1", &line).success()).unwrap();
     Vec::from_iter(tasks.iter().filter_map(|task| task["Status"]["Cause"].as_str())).join(" ")
 }

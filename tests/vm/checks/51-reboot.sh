@@ -10,7 +10,7 @@ has_steps() {
 
 # Prints the causes of the ended tasks of a service, newest first.
 causes() {
-    drover inspect $(drover service ps --quiet "$1") | sed -n 's/.*"Cause": "\(.*\)".*/\1/p' | xargs
+    drover inspect --type task $(drover service ps --quiet "$1") | sed -n 's/.*"Cause": "\(.*\)".*/\1/p' | xargs
 }
 
 is_released() {

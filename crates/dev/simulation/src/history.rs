@@ -21,6 +21,8 @@ pub fn with<T>(function: impl FnOnce(&mut History) -> T) -> T {
 pub struct History {
     /// Set while the nodes stay the same and nothing has failed.
     pub is_fault_free: bool,
+    /// Set from a graceful drain until the cluster has converged again.
+    pub is_draining_gracefully: bool,
     /// The requests that the webhook has received.
     pub webhook_requests: Vec<String>,
     /// The Raft id of the leader in each term.

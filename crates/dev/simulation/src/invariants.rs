@@ -74,7 +74,7 @@ fn check_view(history: &mut History, view: View) {
     }
     testkit::invariants::check_addresses(&view);
     view.nodes().for_each(|node| testkit::invariants::check_host_ports(&view, node.id));
-    check_slots(&view);
+    check_slots(history, &view);
     for task in view.tasks() {
         assert!(&*task.status.message != FOREIGN_STATUS, "{} has a status from another node", task.id);
         if task.status.state.is_terminal() {
@@ -97,8 +97,7 @@ fn check_view(history: &mut History, view: View) {
 }
 
 /// Checks that a slot has at most one live task, or two with `start-first`, in a move or in a graceful drain.
-fn check_slots(view: &View) {
-    let has_drained_node = view.nodes().any(|node| node.drain_mode == model::DrainMode::Graceful);
+fn check_slots(history: &History, view: &View) {
     for service in view.services() {
         let is_start_first =
             service.spec.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst);
@@ -111,7 +110,7 @@ fn check_slots(view: &View) {
                 *count
                     <= 1 + u32::from(
                         is_start_first
-                            || has_drained_node
+                            || history.is_draining_gracefully
                             || service.moves().iter().any(|task_move| task_move.slot == task.slot)
                     ),
                 "{count} tasks live in slot {} of {}",

@@ -55,6 +55,7 @@ pub fn run(cluster: &mut Cluster, event_count: u32) -> Duration {
         let host = if cluster.rng.random() { job_host } else { DATABASE_HOST };
         let event = *EVENTS.choose(&mut cluster.rng).expect("there are events");
         let (database, job) = (containers(cluster, DATABASE), containers(cluster, JOB));
+        history::with(|history| history.is_draining_gracefully = event == Event::GracefulDrain);
         let completions = run_event(cluster, host, event);
         healed_at = clock::now();
         if matches!(event, Event::GracefulDrain | Event::DaemonCrash | Event::Partition) && completions == 0 {

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use model::*;
 use store::{Change, Object, View};
 
-use value::{bytes, gpu, nano_cpus, number, seconds, split_pair, subnet};
+use value::{bytes, gpu, nano_cpus, number, seconds, split_pair, state_of, subnet};
 
 /// The initial time of all test clusters.
 pub const NOW: Timestamp = Timestamp(1_000_000_000_000_000);
@@ -578,10 +578,6 @@ fn port(text: &str, mode: PublishMode) -> PortSpec {
 
 fn reservations_mut(task: &mut TaskSpec) -> &mut Reservations {
     task.resources.get_or_insert_default().reservations.get_or_insert_default()
-}
-
-fn state_of(word: &str) -> TaskState {
-    TaskState::ALL.into_iter().find(|state| state.as_str() == word).unwrap_or_else(|| panic!("state: {word}"))
 }
 
 fn old_meta() -> Meta {

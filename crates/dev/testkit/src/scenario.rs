@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use model::{NodeId, ServiceId, SpecVersion, Task, TaskState, TaskStatus};
+use model::{NodeId, ServiceId, SpecVersion, Task, TaskStatus};
 
 use crate::cluster::{Stage, TestCluster, sorted_lines};
+use crate::notation::value::{end_cause, state_of};
 use crate::{describe, notation};
 
 /// Checks the changes of a stage after each step. The events of the first step may be empty.
@@ -99,7 +100,7 @@ fn report_state(cluster: &mut TestCluster, label: &str, words: &str) {
             }
             for word in words.split_whitespace().filter(|word| !word.starts_with(['+', '-'])) {
                 if let Some(name) = word.strip_prefix("cause=") {
-                    status.cause = Some(notation::value::end_cause(name));
+                    status.cause = Some(end_cause(name));
                     continue;
                 }
                 match word.strip_prefix('@') {
@@ -121,8 +122,4 @@ fn newest_task(cluster: &TestCluster, label: &str) -> Task {
     let candidates = tasks.filter(|task| task.slot == slot && (node.is_none() || task.node == node));
     let newest = candidates.max_by_key(|task| (task.meta.created_at, task.is_live(), task.id));
     (**newest.unwrap_or_else(|| panic!("no task {label}"))).clone()
-}
-
-fn state_of(word: &str) -> TaskState {
-    TaskState::ALL.into_iter().find(|state| state.as_str() == word).unwrap_or_else(|| panic!("state: {word}"))
 }

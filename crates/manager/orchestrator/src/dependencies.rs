@@ -17,6 +17,7 @@ use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::rollout;
 use graph::Edge;
+pub(crate) use graph::depends_on;
 pub(crate) use state::has_failed;
 
 /// The time for which a first start waits for a dependency that does not exist. The services of a stack are created one

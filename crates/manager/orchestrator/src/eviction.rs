@@ -85,15 +85,25 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         let Some(task) = rollout::most_advanced(slot.desired_tasks()).cloned() else { continue };
         let view = service_plan.view();
         let starts_first = graceful_drain::starts_first(view, &task);
-        // The last task is another one if a replacement has failed beside this one.
-        let last = slot.tasks().iter().find(|last| last.spec_version == task.spec_version).unwrap_or(&task);
-        if !restart::can_restart(view, slot, last) {
-            if !starts_first || last.id == task.id {
-                service_plan.stop(&task);
-            }
+        let is_given_up = is_move_given_up(view, slot, &task);
+        let is_free = free > 0 || task.status.state < TaskState::Running;
+        let (can_restart, is_moving) = (restart::can_restart(view, slot, &task), moving_task(slot).is_some());
+        let is_held = match starts_first && can_restart {
+            true => is_given_up,
+            false => graceful_drain::waits_for_jobs(service_plan, &task),
+        };
+        if is_held {
             continue;
         }
-        let is_free = free > 0 || task.status.state < TaskState::Running;
+        if !can_restart {
+            service_plan.stop(&task);
+            continue;
+        }
+        let order = match (starts_first, is_given_up) {
+            (true, _) => UpdateOrder::StartFirst,
+            (false, true) => UpdateOrder::StopFirst,
+            (false, false) => order,
+        };
         let may_move = match reason {
             // The reserved resources do not exist, so the old task must stop first, whatever the update order is.
             Reason::Overcommitted => {
@@ -103,21 +113,27 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
             // The user wants the node to be empty, even if the tasks cannot run elsewhere.
             Reason::Drained => is_free || budget.is_stuck,
             // A task that violates a constraint is better than none.
-            Reason::ConstraintViolated => is_free && !budget.is_stuck,
+            Reason::ConstraintViolated => is_free && !budget.is_stuck && !is_given_up,
         };
         if may_move {
             // A task that is already moving was counted before.
-            free = free.saturating_sub(usize::from(moving_task(slot).is_none()));
-            rollout::update_slot(
-                service_plan,
-                key,
-                if starts_first { UpdateOrder::StartFirst } else { order },
-            );
+            free = free.saturating_sub(usize::from(!is_moving));
+            rollout::update_slot(service_plan, key, order);
         } else if let Some(time) = budget.next_at {
             service_plan.wake_at(time);
         }
     }
     graceful_drain::stop_replaced(service_plan);
+}
+
+/// Returns `true` if the replacements beside a task have used up their attempts since its node was last changed.
+fn is_move_given_up(view: &View, slot: &Slot, task: &Task) -> bool {
+    let changed_at = task.node.and_then(|node| view.node(node)).map(|node| node.meta.updated_at);
+    slot.newest().is_some_and(|last| {
+        last.has_ended_by_itself()
+            && Some(last.meta.created_at) >= changed_at
+            && !restart::can_restart(view, slot, last)
+    })
 }
 
 /// Shuts down tasks on overcommitted nodes if their slots have another task.

@@ -36,15 +36,9 @@ pub(crate) fn plan(
     if is_cancelled {
         cancellation::plan(&mut service_plan);
     }
-    // Two migrations must not overlap.
-    let has_begun = service_plan.slots.iter().next().is_some();
-    let tasks = service_plan.view().tasks_of_service(service.id);
-    let earlier: Vec<_> =
-        tasks.filter(|task| !has_begun && task.spec_version != service.spec_version).cloned().collect();
-    let desired =
-        match !is_cancelled && attempts::have_stopped(service_plan.draft, &earlier, service_plan.env.now) {
-            true => DesiredSlots::of(&service, || global::eligible_nodes(service_plan.view(), &service)),
-            false => DesiredSlots::NONE,
-        };
+    let desired = match is_cancelled {
+        true => DesiredSlots::NONE,
+        false => DesiredSlots::of(&service, || global::eligible_nodes(service_plan.view(), &service)),
+    };
     attempts::plan(&mut service_plan, &desired, excess_tasks);
 }

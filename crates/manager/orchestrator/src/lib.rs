@@ -5,6 +5,7 @@
 //! * [`delayed_starts`]: returns the tasks whose start is delayed, and until when.
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
+//! * [`jobs_using`]: returns the jobs for which a replica stays on a drained node.
 //! * [`start_version`]: puts a new spec into effect.
 //! * [`revision`]: the revisions of services and stacks, and the steps that restore one.
 //!
@@ -43,6 +44,7 @@ use store::{Draft, Env, Touched, View};
 pub use crate::delayed_start::delayed_starts;
 pub use crate::dependencies::{start_blockers, update_blockers};
 pub use crate::global::eligible_nodes;
+pub use crate::graceful_drain::jobs_using;
 pub use crate::rollout::{has_unfinished_update, start_version};
 use crate::scope::Scope;
 

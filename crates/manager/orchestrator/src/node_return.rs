@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, NodeState, Service, ServiceId, Task, TaskState, TaskVolume};
+use model::{FormatVersion, NodeState, Service, ServiceId, StopCause, Task, TaskState, TaskVolume};
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::scope::Scope;
@@ -49,6 +49,9 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env
         } else if env.is_stale(&task, env.now) {
             // After a reboot, the node is about to report the end of the task.
             draft.wake_at(env.now.plus(Env::SILENCE_POLL), Touched::for_service(id, ServiceExtent::Whole));
+        } else if task.is_stopped_for(StopCause::Abandoned) && task.status.state < TaskState::Starting {
+            // It has never started, and its release has failed.
+            slots.edit(draft, &task, Task::confirm_stop);
         } else {
             others.iter().for_each(|replacement| slots.remove_task(draft, replacement));
             slots.edit(draft, &task, |task| *task = task.without_stop());

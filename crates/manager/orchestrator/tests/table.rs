@@ -1109,8 +1109,9 @@ mod replicated_job {
         runs(
             "node a | sums job=1/2 : 0→a complete to-complete, 1→a running to-complete",
             &[
-                ("service sums job=1/2 v2", "-sums.0→a | sums.1→a to-remove"),
-                ("sums.1→a shutdown", "-sums.1→a | +sums.0 ready v2"),
+                ("service sums job=1/2 v2", "-sums.0→a | sums.1→a to-remove | +sums.0 ready v2"),
+                ("sums.0 @a ready", ""),
+                ("sums.1→a shutdown", "-sums.1→a | sums.0→a to-complete"),
             ],
         );
     }

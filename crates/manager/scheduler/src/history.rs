@@ -32,7 +32,12 @@ impl ServiceHistory {
     /// Collects the nodes with tasks of the spec's service, or with failures of this version.
     pub(crate) fn new(view: &View, spec: TaskTemplateId, now: Timestamp) -> Self {
         let mut failures = recent_failures(view, spec, now);
-        failures.retain(|_, count| *count >= FAILURES_MIN);
+        // The last attempt takes another node.
+        let attempts = view
+            .template(spec)
+            .and_then(|spec| spec.task.restart.as_ref())
+            .map_or(0, |policy| policy.max_attempts);
+        failures.retain(|_, count| *count >= FAILURES_MIN || (1..=u64::from(*count)).contains(&attempts));
         // A restarting daemon would start its tasks late.
         for node in view.restarting_nodes() {
             failures.entry(node.id).or_insert(1);
@@ -96,7 +101,7 @@ fn recent_failures(view: &View, spec: TaskTemplateId, now: Timestamp) -> BTreeMa
     let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
     for task in newest.filter(|_| !mutant::is_active("node-failures-forgotten")) {
         // A replica that fails only after minutes would otherwise alternate between two such nodes.
-        let is_failing = task.node.is_none() && task.restarts.consecutive > 0;
+        let is_failing = task.node.is_none() && (task.restarts.consecutive > 0 || task.run.is_some());
         for NodeFailures { node, count, last_at } in NodeFailures::after(task) {
             if is_failing || last_at >= window_start {
                 let total = counts.entry(node).or_default();

@@ -32,7 +32,15 @@ fn reason(view: &View, node: &Node, task: &Task) -> String {
         .map(|service| &service.spec.mode);
     match (mode, node.drain_mode) {
         (Some(Mode::Replicated { .. }), _) => {
-            replacement_status(view, task).unwrap_or_else(|| "it has not been replaced yet".to_owned())
+            let job = || {
+                Some(format!(
+                    "it stops after job {}",
+                    name(view, orchestrator::jobs_using(view, task).next()?)
+                ))
+            };
+            replacement_status(view, task)
+                .or_else(job)
+                .unwrap_or_else(|| "it has not been replaced yet".to_owned())
         }
         (None, _) | (Some(_), DrainMode::Immediate) => "it is stopping".to_owned(),
         (Some(Mode::ReplicatedJob { .. } | Mode::GlobalJob), DrainMode::Graceful) => {
@@ -44,9 +52,9 @@ fn reason(view: &View, node: &Node, task: &Task) -> String {
 
 /// Describes the latest replacement of a task, with the latest error of any of them.
 fn replacement_status(view: &View, task: &Task) -> Option<String> {
-    let is_replacement =
-        |other: &&Arc<Task>| other.slot == task.slot && other.meta.created_at > task.meta.created_at;
-    let mut replacements: Vec<_> = view.tasks_of_service(task.service).filter(is_replacement).collect();
+    let is_replacement = |other: &&Arc<Task>| other.meta.created_at > task.meta.created_at;
+    let mut replacements: Vec<_> =
+        view.tasks_of_slot(task.service, task.slot).filter(is_replacement).collect();
     replacements.sort_by_key(|other| other.meta.created_at);
     let place = |task: &Task| {
         task.node
@@ -93,6 +101,10 @@ mod tests {
                 "web.1: a replacement on b has failed: oom",
             ),
             ("sums job=1/1 : 0→a running to-complete", "sums: the job is running"),
+            (
+                "db : 1→a running | sums job drover.depends_on=db : 0→b running to-complete made=99999s",
+                "db.1: it stops after job sums",
+            ),
             ("logs global : 0→a running, 0→b running", "logs: global services stop last"),
         ] {
             let view = notation::parse(&format!("node a drain graceful | node b | {service}"));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{GenericResource, Subnet};
+use model::{EndCause, GenericResource, Subnet, TaskState};
 
 pub(super) fn gpu(text: &str) -> GenericResource {
     match text.parse() {
@@ -40,6 +40,10 @@ pub(super) fn split_pair(word: &str) -> (&str, &str) {
     word.split_once('=').unwrap_or((word, ""))
 }
 
-pub(crate) fn end_cause(name: &str) -> model::EndCause {
-    model::EndCause::ALL.into_iter().find(|cause| cause.as_str() == name).expect(name)
+pub(crate) fn end_cause(name: &str) -> EndCause {
+    EndCause::ALL.into_iter().find(|cause| cause.as_str() == name).expect(name)
+}
+
+pub(crate) fn state_of(word: &str) -> TaskState {
+    TaskState::ALL.into_iter().find(|state| state.as_str() == word).unwrap_or_else(|| panic!("state: {word}"))
 }

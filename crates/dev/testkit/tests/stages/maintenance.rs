@@ -155,8 +155,17 @@ fn attempt_and_new_version_wait_for_a_task_that_may_still_run() {
     assert_eq!(drained.after("sums.0→a shutdown"), "sums→b ready/complete");
 
     let mut updated = Cluster::new(JOB);
-    assert_eq!(updated.after("node a down, service sums job v2, pass 59s"), "");
-    assert_eq!(updated.after("pass 1s"), "sums→b assigned/ready");
+    assert_eq!(
+        updated.after("node a down, service sums job v2, sums.0→b ready, pass 59s"),
+        "sums→b ready/ready"
+    );
+    assert_eq!(updated.after("pass 1s"), "sums→b ready/complete");
+
+    let mut returned = Cluster::new(JOB);
+    assert_eq!(
+        returned.after("node a down, pass 60s, service sums job v2, node a, sums.0→b ready"),
+        "sums→b ready/ready"
+    );
 }
 
 #[test]
@@ -220,7 +229,11 @@ fn graceful_drain_keeps_a_replica_whose_replacements_have_used_all_attempts() {
 
     assert_eq!(cluster.after("web.1→b failed, web.1→b failed"), "web→a running/running");
 
-    assert_eq!(cluster.after("node a"), "web→a running/running");
+    assert_eq!(
+        cluster.after("node a, node a drain graceful"),
+        "web→a running/running, web→b assigned/running"
+    );
+    assert_eq!(cluster.after("web.1→b failed, node a drain"), "web→b assigned/ready");
 }
 
 #[test]
@@ -251,4 +264,50 @@ fn graceful_drain_lets_jobs_end_and_stops_global_services_last() {
     apply_event(&mut cluster.0, "sums.0 complete");
 
     assert_eq!(cluster.after("pass 1s"), "");
+}
+
+#[test]
+fn graceful_drain_keeps_a_database_until_its_jobs_have_ended() {
+    for job in ["sums job : 0→a", "sums job drover.depends_on=db : 0→b"] {
+        let mut cluster = Cluster::new(&format!(
+            "node a | node b | db bind=/srv : 1→a running | {job} running to-complete"
+        ));
+        assert!(
+            cluster.after("node a drain graceful, pass 3600s").starts_with("db→a running/running"),
+            "{job}"
+        );
+
+        apply_event(&mut cluster.0, "sums.0 complete");
+
+        assert_eq!(cluster.after("pass 1s"), "db→b assigned/ready");
+    }
+}
+
+#[test]
+fn awaited_job_is_not_repeated_after_the_removal_of_its_node_or_a_loss_during_its_stop() {
+    let [mut removed, mut lost] = [(); 2].map(|()| Cluster::new(&format!("{JOB} | {RELEASE}")));
+    apply_event(&mut removed.0, "sums.0 orphaned");
+
+    assert_eq!(removed.after("remove node a"), "web→b assigned/ready");
+    assert_eq!(
+        lost.after("node a drain, sums.0→b ready, node a drain down, pass 60s"),
+        "web→b assigned/ready"
+    );
+}
+
+#[test]
+fn abandoned_job_is_kept_only_if_it_has_started() {
+    for (state, is_kept) in [("running", true), ("ready", false)] {
+        let mut cluster = Cluster::new(&format!("{} | {RELEASE}", JOB.replace("running", state)));
+
+        assert_eq!(cluster.after("node a down, pass 60s, node a").contains("sums"), is_kept);
+    }
+}
+
+#[test]
+fn last_attempt_takes_another_node() {
+    let mut cluster =
+        Cluster::new("node a | node b | web x2 attempts=2 delay=0s : 1→a assigned, 2→b running");
+
+    assert_eq!([(); 2].map(|()| cluster.after("web.1 failed").contains("→a")), [true, false]);
 }

@@ -269,7 +269,10 @@ fn failed_task_is_retried_only_up_to_a_stated_maximum() {
         for minute in (60..65).chain(120..125) {
             job.run_until(minute * 60);
             job.exit(3);
-            assert_eq!(job.live(), [], "an attempt waits for its delay");
+            assert!(
+                job.live().iter().all(|task| task.desired_state == TaskState::Ready),
+                "an attempt waits for its delay"
+            );
         }
 
         job.expect("1 Failed, 2 Failed");
@@ -423,11 +426,11 @@ fn started_task_waits_a_minute_for_its_node_and_is_not_repeated() {
 
 #[test]
 fn fencing_delays_the_run_after_one_on_a_lost_node() {
-    let mut job = Job::new("fencing=30s .overlap=replace");
+    let mut job = Job::new("fencing=120s .overlap=replace");
     job.run_until(2 * HOUR - 1);
 
     job.set_node(&job.node(), NodeState::Down);
-    job.run_until(2 * HOUR + 29);
+    job.run_until(2 * HOUR + 119);
     assert_eq!(job.live()[0].node, None);
     job.run_until(2 * HOUR + 600);
 

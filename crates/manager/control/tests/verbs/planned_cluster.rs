@@ -178,6 +178,7 @@ fn next_state(task: &Task, image: &str, now: Timestamp) -> Option<TaskState> {
     Some(match task.desired_state {
         TaskState::Remove if image == "slow-stop" && !is_due => return None,
         desired if desired.is_stop() => TaskState::Shutdown,
+        TaskState::Ready if task.is_job => TaskState::Ready,
         TaskState::Ready => return None,
         _ if image == "unhealthy" => TaskState::Starting,
         _ if is_due && image.starts_with("bad") => TaskState::Failed,

@@ -305,6 +305,23 @@ async fn job_on_a_node_that_is_down_has_not_failed() {
 }
 
 #[tokio::test]
+async fn release_stays_failed_although_its_lost_job_completes() {
+    let mut cluster = PlannedCluster::with(&[&migrate("v1"), &web("image=v1")]).await;
+    cluster.deploy(&[&migrate("v2"), &web("image=v2")]).await;
+    cluster.run(1).await;
+
+    for state in [NodeState::Down, NodeState::Ready] {
+        cluster.set_node_state(state).await;
+        cluster.run(70).await;
+        assert_eq!(cluster.status("web"), "update paused: it waits for migrate, which has failed");
+    }
+
+    cluster.deploy(&[&web("image=v2")]).await;
+    cluster.run(20).await;
+    assert_eq!(cluster.running("web"), "v2");
+}
+
+#[tokio::test]
 async fn new_version_of_a_job_starts_after_the_old_one_has_stopped() {
     let mut cluster = PlannedCluster::with(&[]).await;
     cluster.deploy(&[&migrate("slow-stop")]).await;

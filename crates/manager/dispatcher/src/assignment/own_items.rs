@@ -2,6 +2,7 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use model::{Attachment, NetworkId, NodeId, SecretId, Task, TaskTemplateId};
 use store::View;
@@ -46,11 +47,7 @@ impl<'a> OwnItems<'a> {
             ItemKey::Task(id) => {
                 let task = view.task(id).filter(|task| self.has_task(task))?;
                 self.used_templates.borrow_mut().insert(task.template_id());
-                Some(AssignmentItem::Task(if task.has_provisional_stop() {
-                    task.without_stop().into()
-                } else {
-                    task.clone()
-                }))
+                Some(AssignmentItem::Task(without_provisional_stop(task)))
             }
             ItemKey::TaskTemplate(id) => view
                 .template(id)
@@ -129,6 +126,15 @@ impl<'a> OwnItems<'a> {
             let own_tasks = view.tasks_on_node(self.node).filter(|task| is_active(task));
             own_tasks.flat_map(|task| secrets_of(view, task)).collect()
         })
+    }
+}
+
+/// Returns a task as its node gets it. A job that has not started yet waits for the decision on its stop.
+fn without_provisional_stop(task: &Arc<Task>) -> Arc<Task> {
+    match task.has_provisional_stop() {
+        true if task.is_job => Task { desired_state: model::TaskState::Ready, ..task.without_stop() }.into(),
+        true => task.without_stop().into(),
+        false => Arc::clone(task),
     }
 }
 

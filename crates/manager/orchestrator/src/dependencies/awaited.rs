@@ -32,7 +32,7 @@ pub(super) fn missing_success(
         return (!is_deployed_without_replicas).then_some(Failed);
     }
     // A job can complete on a node that was given up. The release has been reported as failed by then.
-    if service.spec.mode.is_job() && last_reason == Failed && state::changed_at(view, service) < since {
+    if service.spec.mode.is_job() && last_reason == Failed && state::changed_at(view, service) <= since {
         return Some(Failed);
     }
     let is_monitored = !service.spec.mode.is_job()

@@ -39,6 +39,6 @@ pub(super) fn edges<'a>(view: &'a View, id: ServiceId, spec: &'a ServiceSpec) ->
 }
 
 /// Returns `true` if a service depends on another one, directly or not.
-pub(super) fn depends_on(view: &View, service: &Service, other: ServiceId) -> bool {
+pub(crate) fn depends_on(view: &View, service: &Service, other: ServiceId) -> bool {
     edges(view, service.id, service.requested_spec()).iter().any(|edge| edge.leads_to(other))
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{StopCause, Task, TaskId, TaskState, Timestamp};
+use model::{StopCause, StopRequest, Task, TaskId, TaskState, Timestamp};
 use store::{Draft, ServiceExtent, Touched, View};
 
 use super::desired_slots::DesiredSlots;
@@ -27,7 +27,9 @@ enum Step {
     WaitUntil(Timestamp),
     /// It starts once the tasks before it have stopped.
     Start,
-    Stop(StopCause),
+    Stop,
+    /// It is stopped, and not repeated.
+    Abandon,
     /// It is removed, and does not count as an attempt.
     Withdraw,
 }
@@ -39,9 +41,15 @@ pub(crate) fn plan(
     excess_tasks: &BTreeSet<TaskId>,
 ) -> usize {
     run.evictions = eviction::find_evictions(run.view(), &run.service, &run.slots, excess_tasks);
+    // Two versions of a migration must not overlap, nor two runs.
+    let tasks = run.view().tasks_of_service(run.service.id).filter(|task| !task.status.state.is_terminal());
+    let earlier: Vec<_> = tasks
+        .filter(|task| task.desired_state == TaskState::Remove || task.run != run.run)
+        .cloned()
+        .collect();
     let mut active_count = 0;
     for key in run.slots.keys() {
-        plan_slot(run, key, desired);
+        plan_slot(run, key, desired, &earlier);
         let tasks = run.slots.get(key).map_or(&[][..], Slot::tasks);
         let is_desired = run.slots.get(key).is_some_and(|slot| slot.desired_tasks().next().is_some());
         active_count += usize::from(is_desired || !have_stopped(run.draft, tasks, run.env.now));
@@ -51,7 +59,7 @@ pub(crate) fn plan(
     active_count + next.len()
 }
 
-fn plan_slot(run: &mut ServicePlan<'_, '_>, key: SlotKey, desired: &DesiredSlots) {
+fn plan_slot(run: &mut ServicePlan<'_, '_>, key: SlotKey, desired: &DesiredSlots, earlier: &[Arc<Task>]) {
     let tasks: Vec<Arc<Task>> =
         run.slots.get(key).into_iter().flat_map(Slot::desired_tasks).cloned().collect();
     for task in &tasks {
@@ -64,12 +72,9 @@ fn plan_slot(run: &mut ServicePlan<'_, '_>, key: SlotKey, desired: &DesiredSlots
         match step {
             Step::Keep => {}
             Step::WaitUntil(time) => run.wake_at(time),
-            Step::Start => {
-                if have_stopped(run.draft, slot.before(task.id), run.env.now) {
-                    run.start(task);
-                }
-            }
-            Step::Stop(cause) => run.stop_for(task, cause),
+            Step::Start => start(run, task, earlier),
+            Step::Stop => run.stop_for(task, StopCause::Cluster),
+            Step::Abandon => abandon(run, task),
             Step::Withdraw => run.slots.remove_task(run.draft, task),
         }
     }
@@ -78,6 +83,35 @@ fn plan_slot(run: &mut ServicePlan<'_, '_>, key: SlotKey, desired: &DesiredSlots
     if is_open && run.slots.get(key).is_some_and(|slot| needs_attempt(run.view(), slot)) {
         run.create(key, TaskState::Ready);
     }
+}
+
+/// Starts a task once those before it in its slot, and the `earlier` ones of other versions and runs, have stopped.
+fn start(run: &mut ServicePlan<'_, '_>, task: &Task, earlier: &[Arc<Task>]) {
+    let before = run.slots.get(run.slots.key_of(task)).map_or(&[][..], |slot| slot.before(task.id));
+    if !have_stopped(run.draft, earlier, run.env.now) || !have_stopped(run.draft, before, run.env.now) {
+        return;
+    }
+    // Its node was lost while it was stopping.
+    let lost = before.first().filter(|old| old.may_be_running() && !old.is_stopped_for(StopCause::Withdrawn));
+    match lost.filter(|old| is_awaited(run.view(), old)).cloned() {
+        Some(old) => {
+            run.slots.remove_task(run.draft, task);
+            abandon(run, &old);
+        }
+        None => run.start(task),
+    }
+}
+
+fn is_awaited(view: &View, task: &Task) -> bool {
+    task.run.is_none() && dependencies::is_awaited(view, task.service)
+}
+
+fn abandon(run: &mut ServicePlan<'_, '_>, task: &Task) {
+    run.stop(task);
+    run.slots.edit(run.draft, task, |task| {
+        task.stop_request =
+            Some(StopRequest { cause: StopCause::Abandoned, is_provisional: task.has_provisional_stop() });
+    });
 }
 
 fn unstarted_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
@@ -96,19 +130,18 @@ fn unstarted_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
 
 /// Returns the step of a task that may have started, or has failed before that.
 fn started_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
-    let (view, stop) = (run.view(), Step::Stop(StopCause::Cluster));
+    let view = run.view();
+    if let Some(time) = loss_deadline(view, task).filter(|_| task.may_be_running() || task.is_live()) {
+        return step_at(run, time, if is_awaited(view, task) { Step::Abandon } else { Step::Stop });
+    }
     if task.status.state.is_terminal() {
         // A task that is rejected during its own delay would otherwise be replaced in a busy loop.
         let is_delayed = task.desired_state == TaskState::Ready;
         return if is_delayed {
-            step_at(run, delayed_start::delay_end(view, slot, task), stop)
+            step_at(run, delayed_start::delay_end(view, slot, task), Step::Stop)
         } else {
-            stop
+            Step::Stop
         };
-    }
-    if let Some(time) = loss_deadline(view, task) {
-        let is_awaited = task.run.is_none() && dependencies::is_awaited(view, task.service);
-        return step_at(run, time, if is_awaited { Step::Stop(StopCause::Abandoned) } else { stop });
     }
     let must_stop = match run.evictions.get(&task.id) {
         Some(Reason::Overcommitted) => true,
@@ -118,7 +151,7 @@ fn started_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
         None => false,
     };
     // A task on a lost node may complete after its replacement has started.
-    if must_stop || slot.has_completed() { stop } else { Step::Keep }
+    if must_stop || slot.has_completed() { Step::Stop } else { Step::Keep }
 }
 
 fn step_at(run: &ServicePlan<'_, '_>, time: Timestamp, step: Step) -> Step {
