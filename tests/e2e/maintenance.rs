@@ -57,6 +57,41 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
     job.wait_until("it completes", |tasks| tasks.iter().any(|task| task.state.starts_with("Complete")));
     db.wait_until_running(1);
     assert_eq!([causes(&lab, "db"), causes(&lab, "migrate")], ["user", "exit user"]);
+
+    check_signals(&lab, &dir);
+}
+
+/// Without a handler, a signal has no effect. An init process awaits it, and passes it on.
+fn check_signals(lab: &Lab, dir: &tempfile::TempDir) {
+    for (name, flags, script, cause) in
+        [("deaf", "", "", "exit"), ("init", "--init", "trap \"exit 0\" TERM;", "user")]
+    {
+        lab.sh("m1", &format!("mkfifo {}/{name}", dir.path().display())).success();
+        let flags = format!(
+            "--no-resolve-image --constraint node.hostname==m1 --mode replicated-job --restart-condition none {flags}"
+        );
+        let mount = format!("--mount type=bind,source={},target=/shared", dir.path().display());
+        let job = Service::create(
+            lab,
+            "m1",
+            name,
+            &format!("{flags} {mount} test/box:1 sh -c '{script} read line </shared/{name}'"),
+        );
+        job.wait_until("it runs", |tasks| tasks.iter().any(|task| task.state.starts_with("Running")));
+        let pid = lab.sh("m1", "drover inspect --format {{.State.Pid}} $(drover ps --quiet)").success();
+        eventually(60, "it sleeps", || {
+            let function = fs::read_to_string(format!("/proc/{pid}/wchan")).unwrap();
+            if function == "0" { Err(function) } else { Ok(()) }
+        });
+        lab.sh("m1", "drover kill --signal TERM $(drover ps --quiet)").success();
+        if cause == "exit" {
+            fs::write(dir.path().join(name), "\n").unwrap();
+        }
+        let (found, _) = eventually(60, "it ends", || {
+            Some(causes(lab, name)).filter(|it| !it.is_empty()).ok_or_else(String::new)
+        });
+        assert_eq!(found, cause);
+    }
 }
 
 /// Returns the causes of the ended tasks of a service, newest first.

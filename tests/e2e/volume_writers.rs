@@ -23,6 +23,8 @@ fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
     let stop_daemon = || {
         lab.run_lab("kill", &["--daemon", "w1"]).success();
         service.wait_for_error("not available for new tasks");
+        // Without an update, the task would be kept.
+        lab.drover("m1", "service update --detach --force db").success();
         lab.run_lab("start", &["w1"]).success();
     };
     let scale = || {

@@ -113,6 +113,7 @@ fn starts(lab: &Lab) -> Vec<Failure<'_>> {
             .says(&["unable to find user missing"])
             .repair("--user", update(lab, "--user 1000 user")),
         service("missing bind source", "start-failed", "bind", &format!("{mount} {IDLE}"))
+            .says(&["the source of a bind mount does not exist"])
             .remedy_on("w1", "mkdir"),
     ]
 }

@@ -12,7 +12,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{BlockReason, Blocker, Condition, PendingUpdate, Service, ServiceId, ServiceSpec, Timestamp};
+use model::{
+    BlockReason, Blocker, Condition, PendingUpdate, Service, ServiceId, ServiceSpec, TaskState, Timestamp,
+};
 use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::rollout;
@@ -62,6 +64,25 @@ pub(crate) fn affected_waiting_services(view: &View, services: &BTreeSet<Service
             || graph::edges(view, service.id, service.requested_spec()).iter().any(is_affected)
     });
     affected.map(|service| service.id).collect()
+}
+
+/// Returns a dependency of a job that is being replaced without having failed, as in a drain or a reboot. The job would use up its
+/// attempts meanwhile.
+pub fn interrupted_dependency<'a>(view: &'a View, job: &Service) -> Option<&'a Arc<Service>> {
+    job.spec.labels.extensions().dependencies.iter().find_map(|dependency| {
+        let required = match dependency.condition {
+            Condition::Started => TaskState::Starting,
+            Condition::Healthy => TaskState::Running,
+            Condition::Completed => return None,
+        };
+        view.service_by_name(&dependency.service).filter(|service| {
+            let live = || view.tasks_of_service(service.id).filter(|task| task.is_live());
+            !service.spec.mode.is_job()
+                && !service.is_awaiting_dependencies
+                && live().all(|task| task.status.state < required)
+                && live().any(|task| task.restarts.consecutive == 0)
+        })
+    })
 }
 
 /// Returns `true` if a first start or an update waits for the completion of this job.

@@ -90,7 +90,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         let (can_restart, is_moving) = (restart::can_restart(view, slot, &task), moving_task(slot).is_some());
         let is_held = match starts_first && can_restart {
             true => is_given_up,
-            false => graceful_drain::waits_for_jobs(service_plan, &task),
+            false => graceful_drain::is_in_use(service_plan, &task),
         };
         if is_held {
             continue;

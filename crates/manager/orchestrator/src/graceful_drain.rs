@@ -1,19 +1,18 @@
-//! Graceful drains: stateless replicas stop after their replacements have started, other replicas after jobs, and global
-//! services last.
+//! Graceful drains, in three steps:
+//!
+//! 1. Stateless replicas move, each by starting its replacement first. Jobs run to their end.
+//! 2. Replicas that become unavailable stop, once no work in progress [may need them](users_of).
+//! 3. Global services stop.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use model::{DrainMode, Mode, Node, Task, TaskState};
+use model::{DrainMode, Mode, Node, RestartCondition, Service, Task, TaskState};
 use store::View;
 
 use crate::eviction::SCHEDULING_TIMEOUT;
 use crate::node_loss::{self, NodeLoss};
-use crate::service_plan::ServicePlan;
-use crate::{dependencies, readiness};
-
-/// The interval at which a service checks the tasks of other services, whose changes do not cause a pass for it.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+use crate::service_plan::{POLL_INTERVAL, ServicePlan};
+use crate::{dependencies, readiness, restart, rollout};
 
 /// Returns `true` if the node of the task is up, and drained gracefully.
 pub(crate) fn is_draining(view: &View, task: &Task) -> bool {
@@ -29,52 +28,79 @@ pub(crate) fn starts_first(view: &View, task: &Task) -> bool {
         && view.template(task.template_id()).is_some_and(|spec| spec.is_stateless())
 }
 
-/// Stops the replicas whose replacements have started, or find no node.
+/// Stops the replicas whose replacements have passed the monitoring period, or find no node.
 pub(crate) fn stop_replaced(service_plan: &mut ServicePlan<'_, '_>) {
-    let (view, now) = (service_plan.view(), service_plan.env.now);
+    let (view, env, now) = (service_plan.view(), &service_plan.env, service_plan.env.now);
+    let monitor = rollout::monitor(&rollout::config_of(&service_plan.service));
     let mut stops = Vec::new();
     for (_, slot) in service_plan.slots.iter() {
-        let can_stay = |task: &&Arc<Task>| !service_plan.evictions.contains_key(&task.id);
-        let replacements = || slot.desired_tasks().filter(can_stay);
-        let has_started = replacements().any(|new| readiness::has_started(slot, new));
-        let deadline = replacements()
-            .find(|new| new.node.is_none())
-            .map(|new| new.meta.created_at.plus(SCHEDULING_TIMEOUT));
+        let Some(new) = slot.desired_tasks().find(|task| !service_plan.evictions.contains_key(&task.id))
+        else {
+            continue;
+        };
+        let trusted_at = rollout::running_since(new).plus(monitor);
+        let time = match new.node {
+            None => new.meta.created_at.plus(SCHEDULING_TIMEOUT),
+            Some(_) if !readiness::has_started(slot, new) => continue,
+            Some(_) if env.is_stale(new, trusted_at) => now.plus(POLL_INTERVAL),
+            Some(_) => trusted_at,
+        };
         let old = slot.desired_tasks().filter(|old| is_draining(view, old));
-        stops.extend(old.map(|old| (Arc::clone(old), has_started, deadline)));
+        stops.extend(old.map(|old| (Arc::clone(old), time, new.node.is_some())));
     }
-    for (old, has_started, deadline) in stops {
-        if has_started || deadline.is_some_and(|time| time <= now) && !waits_for_jobs(service_plan, &old) {
-            service_plan.stop(&old);
-        } else if let Some(time) = deadline.filter(|time| *time > now) {
+    for (old, time, is_replaced) in stops {
+        if time > now {
             service_plan.wake_at(time);
+        } else if is_replaced || !is_in_use(service_plan, &old) {
+            service_plan.stop(&old);
         }
     }
 }
 
-/// Returns `true` while a replica that would be unavailable stays for [jobs](jobs_using), such as a database for a migration.
-pub(crate) fn waits_for_jobs(service_plan: &mut ServicePlan<'_, '_>, task: &Task) -> bool {
-    let is_waiting = jobs_using(service_plan.view(), task).next().is_some();
+/// Returns `true` while a replica that would be unavailable stays for its [users](users_of).
+pub(crate) fn is_in_use(service_plan: &mut ServicePlan<'_, '_>, replica: &Task) -> bool {
+    let is_waiting = users_of(service_plan.view(), replica).next().is_some();
     if is_waiting {
         service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
     }
     is_waiting
 }
 
-/// Returns the started jobs that may need a replica of a gracefully drained node: those on that node, and those from before
-/// the drain that depend on its service.
-pub fn jobs_using<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &'a Arc<Task>> {
+/// Returns the services whose work in progress could fail without a replica of a gracefully drained node, such as a database:
+/// the jobs and moving replicas of that node, the updates of dependent services, and their jobs from before the drain.
+pub fn users_of<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &'a Arc<Service>> {
     let is_serving = replica.status.state == TaskState::Running && is_draining(view, replica);
     let node = replica.node.and_then(|node| view.node(node)).filter(|_| is_serving);
-    let tasks = node.into_iter().flat_map(move |node| {
-        let jobs = view
-            .services()
-            .filter(|job| job.spec.mode.is_job() && dependencies::depends_on(view, job, replica.service));
-        let dependent = jobs.flat_map(|job| view.tasks_of_service(job.id));
-        view.tasks_on_node(node.id)
-            .chain(dependent.filter(|task| task.meta.created_at <= node.meta.updated_at))
+    let users = node.into_iter().flat_map(move |node| {
+        let local = view.tasks_on_node(node.id).filter(|task| is_started_job(task) || is_moving(view, task));
+        let is_busy = |service: &Service| {
+            let is_early_job =
+                |task: &Arc<Task>| is_started_job(task) && task.meta.created_at <= node.meta.updated_at;
+            service.pending.as_ref().is_some_and(|pending| !pending.has_failed())
+                || service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
+                || view.tasks_of_service(service.id).any(is_early_job)
+        };
+        let dependents = view.services().filter(move |service| {
+            dependencies::depends_on(view, service, replica.service) && is_busy(service)
+        });
+        local.filter_map(|task| view.service(task.service)).chain(dependents)
     });
-    tasks.filter(|task| task.is_live() && task.desired_state == TaskState::Complete)
+    users.filter(|service| service.id != replica.service)
+}
+
+fn is_started_job(task: &Task) -> bool {
+    task.is_live() && task.desired_state == TaskState::Complete
+}
+
+/// Returns `true` for a stateless replica that has not left its node yet, unless its replacement finds no other one.
+fn is_moving(view: &View, task: &Task) -> bool {
+    task.is_live()
+        && starts_first(view, task)
+        && view.service(task.service).is_some_and(|service| service.spec.replicas().is_some())
+        && restart::policy_of(view, task).condition != RestartCondition::None
+        && !view
+            .tasks_of_slot(task.service, task.slot)
+            .any(|new| new.is_live() && new.node.is_none() && !new.status.err.is_empty())
 }
 
 /// Returns `true` while the tasks of a global service stay on a drained node. They may collect the logs of the others.

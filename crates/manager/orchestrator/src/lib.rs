@@ -5,7 +5,7 @@
 //! * [`delayed_starts`]: returns the tasks whose start is delayed, and until when.
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
-//! * [`jobs_using`]: returns the jobs for which a replica stays on a drained node.
+//! * [`users_of`]: returns the services for which a replica stays on a drained node.
 //! * [`start_version`]: puts a new spec into effect.
 //! * [`revision`]: the revisions of services and stacks, and the steps that restore one.
 //!
@@ -42,9 +42,9 @@ use model::{Mode, ServiceId, StopCause, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
 pub use crate::delayed_start::delayed_starts;
-pub use crate::dependencies::{start_blockers, update_blockers};
+pub use crate::dependencies::{interrupted_dependency, start_blockers, update_blockers};
 pub use crate::global::eligible_nodes;
-pub use crate::graceful_drain::jobs_using;
+pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{has_unfinished_update, start_version};
 use crate::scope::Scope;
 
@@ -110,6 +110,8 @@ fn plan_service(
         }
         None => remove_tasks(draft, id, scope),
     }
+    // A task that was stopped just now may have a replacement already.
+    node_return::plan(draft, id, scope, env);
     node_loss::orphan_tasks(draft, id, scope, env.now);
     readiness::plan(draft, id, scope, env.now);
     reaper::plan(draft, id, scope, env.now);

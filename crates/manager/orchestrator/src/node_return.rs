@@ -1,8 +1,9 @@
 //! The tasks of a node that returns after it was down.
 //!
-//! Their stop is provisional until `scheduler` has given a node to their replacements. A task that nothing has replaced,
+//! Their stop is provisional until a replacement has started. A task that nothing has replaced,
 //! such as a database with its volume, is kept.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use model::{FormatVersion, NodeState, Service, ServiceId, StopCause, Task, TaskState, TaskVolume};
@@ -29,22 +30,27 @@ pub(crate) fn may_return(view: &View, task: &Task) -> bool {
         && !mutant::is_active("returned-task-stopped")
 }
 
-/// Cancels or confirms the provisional stops on nodes that have returned.
+/// Cancels or confirms the provisional stops of a service.
 pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
     let view = draft.view();
-    let has_returned = |task: &&Arc<Task>| scheduler::has_returned(view, task);
-    let mut returned: Vec<Arc<Task>> = scope.tasks(view, id).filter(has_returned).cloned().collect();
-    let Some(service) = view.service(id).filter(|_| !returned.is_empty()).cloned() else { return };
+    let mut stopped: Vec<Arc<Task>> =
+        scope.tasks(view, id).filter(|task| task.has_provisional_stop()).cloned().collect();
+    let Some(service) = view.service(id).filter(|_| !stopped.is_empty()).cloned() else { return };
     let mut slots = Slots::of(view, &service, scope);
-    returned.sort_by_key(|task| task.meta.created_at);
-    for task in returned {
+    stopped.sort_by_key(|task| Reverse(task.meta.created_at));
+    for task in stopped {
         let slot = slots.get(slots.key_of(&task)).expect("the task is in this slot");
-        let others: Vec<Arc<Task>> = slot.desired_tasks().cloned().collect();
-        let is_replaced = slot.has_completed() && task.is_job
-            || others.iter().any(|other| {
-                other.status.state >= TaskState::Assigned || other.spec_version != task.spec_version
-            });
-        if is_replaced || !can_stay(draft.view(), &service, &task) {
+        let newer = slot.tasks().iter().take_while(|other| other.id != task.id);
+        let others: Vec<Arc<Task>> =
+            newer.chain(slot.before(task.id).iter().filter(|old| old.is_live())).cloned().collect();
+        let is_replaced = others.iter().any(|other| has_started(other));
+        if !is_replaced && !scheduler::has_returned(draft.view(), &task) {
+            continue;
+        }
+        let is_superseded = |other: &Arc<Task>| {
+            other.spec_version != task.spec_version || other.desired_state == TaskState::Complete
+        };
+        if is_replaced || others.iter().any(is_superseded) || !can_stay(draft.view(), &service, &task) {
             slots.edit(draft, &task, Task::confirm_stop);
         } else if env.is_stale(&task, env.now) {
             // After a reboot, the node is about to report the end of the task.
@@ -57,6 +63,10 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env
             slots.edit(draft, &task, |task| *task = task.without_stop());
         }
     }
+}
+
+fn has_started(task: &Task) -> bool {
+    task.running_since.is_some() || (TaskState::Starting..=TaskState::Complete).contains(&task.status.state)
 }
 
 /// Returns `false` if a user has meanwhile drained the node, or bound a volume of the task to another one.

@@ -23,7 +23,7 @@ pub(crate) use failure_check::check_failures;
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
-pub(crate) use progress::monitor;
+pub(crate) use progress::{monitor, running_since};
 pub use version::{has_unfinished_update, start_version};
 
 /// Finishes slots whose new task runs, updates further slots within the parallelism limit, and maintains the update

@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{
     ExpectedPorts, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause, Task, TaskId,
@@ -13,7 +14,10 @@ use store::{Draft, Env, ServiceExtent, Touched, View};
 use crate::eviction::Evictions;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
-use crate::{node_loss, node_return, readiness, rollout};
+use crate::{graceful_drain, node_loss, node_return, readiness, rollout};
+
+/// The interval at which a service checks the tasks of other services, whose changes do not cause a pass for it.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The planning state of one service. Changes are written to the draft and applied to the slots.
 #[derive(Debug)]
@@ -163,6 +167,12 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             self.slots.get(key).and_then(Slot::newest).is_some_and(|task| task.spec_version == *spec_version)
         };
         let is_empty = || self.slots.get(key).is_none_or(|slot| slot.desired_tasks().next().is_none());
+        let mut tasks = self.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
+        if update_status.as_ref().is_some_and(|status| status.state.is_paused())
+            && let Some(moving) = tasks.find(|task| graceful_drain::starts_first(self.view(), task))
+        {
+            return moving.spec_version;
+        }
         match update_status {
             Some(status) if rollout::keeps_old_version(&self.service) && is_empty() => {
                 self.serving_version(status.state).unwrap_or(*spec_version)

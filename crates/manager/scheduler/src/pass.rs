@@ -57,7 +57,6 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     }
     pass.explain_unassigned();
     let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
-    let has_assigned = decisions.iter().any(|(_, decision)| matches!(decision, Decision::Assign { .. }));
     bindings.write(draft);
     wakeups.into_iter().for_each(|time| draft.wake_at(time, Touched::empty()));
     draft.change_tasks(decisions, |task, decision| match decision {
@@ -72,9 +71,6 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
         }
         Decision::Wait(reason) => task.status.err = reason,
     });
-    if has_assigned {
-        provisional_stop::confirm_replaced(draft);
-    }
 }
 
 /// Returns the tasks to schedule by their specs, oldest first. The first user of a volume chooses its node, and that

@@ -75,6 +75,7 @@ pub(crate) struct Shared {
     trash: AtomicU64,
     /// Those that the usage of all containers is read from.
     pub control_files: Mutex<ControlFiles>,
+    has_host_restarted: bool,
 }
 
 impl Containers {
@@ -84,8 +85,14 @@ impl Containers {
         Containers::open_with(config, RuntimeOptions::default()).await
     }
 
+    /// Returns `true` if this is the first daemon since the boot of the host, which empties the run directory.
+    pub fn has_host_restarted(&self) -> bool {
+        self.shared.has_host_restarted
+    }
+
     /// Does the same as [`Containers::open`], with the options of a host.
     pub async fn open_with(config: Config, options: RuntimeOptions) -> Result<Containers, Error> {
+        let has_host_restarted = !config.run.exists();
         for dir in [&config.root, &config.run] {
             fs::create_dir_all(dir).map_err(Error::io("create directory", dir))?;
         }
@@ -93,6 +100,7 @@ impl Containers {
             shim_binary: ShimBinary::new(&config.shim),
             config,
             options,
+            has_host_restarted,
             table: Mutex::default(),
             unreadable: Mutex::default(),
             trash: AtomicU64::new(u64::from(std::process::id()) << 32),

@@ -258,7 +258,8 @@ fn check_bind_source(path: &str) -> Result<(), Error> {
     }
     Err(Error::invalid(format!(
         "invalid mount config for type \"bind\": bind source path does not exist: {path}"
-    )))
+    ))
+    .with_start_failure(model::EndCause::MissingBindSource))
 }
 
 /// Creates the missing source of a bind mount, or returns an error if that was not requested.

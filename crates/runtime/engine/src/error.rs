@@ -64,6 +64,10 @@ impl Error {
         Error { text: format!("{operation}: {}", self.text), ..self }
     }
 
+    pub(crate) fn with_start_failure(self, cause: EndCause) -> Error {
+        Error { start_failure: Some(cause), ..self }
+    }
+
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }

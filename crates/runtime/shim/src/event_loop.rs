@@ -20,6 +20,7 @@ use crate::paths::{self, LaunchConfig};
 use crate::prepare::PreparedContainer;
 use crate::protocol::{Failure, Message, Request, setup_failure};
 use crate::setup_channel::SetupMonitor;
+use crate::signal_disposition;
 use crate::signal_watch::{SignalWatch, reap_children};
 use crate::stdio_relay::{StdinClose, StdioRelay, StreamEventSource};
 use crate::{
@@ -42,6 +43,8 @@ struct Shim {
     start_failure: Option<Failure>,
     /// The first to have asked the container to stop.
     stopped_by: Option<ExitInitiator>,
+    /// The last stop signal of the daemon that had no handler. It kills the program, or has no effect.
+    unhandled_signal: Option<Signal>,
     /// The channel to the init process until the start.
     monitor: Option<SetupMonitor>,
     /// The daemon exited before it knew of this container.
@@ -72,6 +75,7 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         started: None,
         start_failure: None,
         stopped_by: None,
+        unhandled_signal: None,
         monitor: Some(monitor),
         is_abandoned: false,
         listener,
@@ -277,9 +281,14 @@ impl Shim {
     }
 
     fn signal(&mut self, signal: Signal) -> Result<(), Failure> {
+        let is_stop = [libc::SIGINT, libc::SIGTERM, libc::SIGKILL].contains(&signal.number())
+            || self.launch.spec.stop_signal == Some(signal);
+        let is_handled = is_stop && !signal_disposition::is_unhandled(self.pid, signal);
         self.process.signal(signal.number()).map_err(|_| Failure::NotRunning)?;
-        if [Signal::TERM, Signal::KILL].contains(&signal) || self.launch.spec.stop_signal == Some(signal) {
+        if is_handled {
             self.stopped_by.get_or_insert(ExitInitiator::Daemon);
+        } else if is_stop {
+            self.unhandled_signal = Some(signal);
         }
         Ok(())
     }
@@ -412,7 +421,9 @@ impl Shim {
             }
             Some(Failure::NotRunning | Failure::NoExec | Failure::ExecExists) | None => (code, None),
         };
-        let initiator = Some(self.stopped_by.unwrap_or(ExitInitiator::Program));
+        let is_killed = self.unhandled_signal.is_some_and(|signal| code == 128 + signal.number());
+        let initiator =
+            self.stopped_by.or(Some(if is_killed { ExitInitiator::Daemon } else { ExitInitiator::Program }));
         Exit { code, oom_killed, finished_at: SystemTime::now(), error, initiator }
     }
 }

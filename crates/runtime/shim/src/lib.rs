@@ -51,6 +51,7 @@ mod setup;
 mod setup_channel;
 pub mod shim_lock;
 mod signal;
+mod signal_disposition;
 mod signal_watch;
 mod spawn;
 mod spec;

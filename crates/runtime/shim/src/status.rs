@@ -24,7 +24,7 @@ pub struct Exit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExitInitiator {
     Program,
-    /// The daemon has sent it the stop signal, SIGTERM or SIGKILL.
+    /// The daemon has sent it the stop signal, SIGINT, SIGTERM or SIGKILL, which has reached its program.
     Daemon,
     /// The host was shut down, or has lost its power.
     Host,

@@ -21,7 +21,7 @@ use crate::lease::Leases;
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_state::JOURNAL_INDEX;
-use crate::recovery::recover_status;
+use crate::recovery::{cause_after_reboot, recover_status};
 use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
@@ -408,8 +408,10 @@ impl Agent {
         {
             status.clone_from(saved);
         }
-        let is_changed =
-            recover_status(&mut status, self.existing_containers.remove(&task), (self.config.clock)());
+        let container = self.existing_containers.remove(&task);
+        let recovered_cause = cause_after_reboot(&assignment.task, container.as_ref())
+            .filter(|_| self.runtime.has_host_restarted());
+        let is_changed = recover_status(&mut status, container, (self.config.clock)());
         let lease = self.leases.add(&assignment);
         // The lease waits for the next write, also if the journal has the task already.
         self.is_dirty |= lease.is_some();
@@ -418,6 +420,7 @@ impl Agent {
             runtime: self.runtime.clone(),
             assignments,
             status: status.clone(),
+            recovered_cause,
             reports: self.reports.0.clone(),
             permits: self.permits.clone(),
             volume_gate: self.volume_gate.clone(),

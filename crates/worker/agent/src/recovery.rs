@@ -1,6 +1,6 @@
 //! Recovery of task statuses from the containers that exist on the host when the agent starts.
 
-use model::{ContainerStatus, EndCause, TaskState, TaskStatus, Timestamp};
+use model::{ContainerStatus, EndCause, Task, TaskState, TaskStatus, Timestamp};
 
 use crate::runtime::{ContainerPhase, TaskContainer};
 
@@ -43,6 +43,13 @@ pub(crate) fn recover_status(
     status.container = container;
     // A container that has exited may never have been healthy, so that only its exit is reported.
     has_changed && !(is_further && state == TaskState::Running)
+}
+
+/// Returns the cause for a replica that has exited between the last daemon and a reboot. Its shim may not know it: it can be
+/// of an older version, and the program can get a signal from elsewhere. A job keeps its own result, so that it is not repeated.
+pub(crate) fn cause_after_reboot(task: &Task, container: Option<&TaskContainer>) -> Option<EndCause> {
+    let is_replica = !task.is_job && task.desired_state == TaskState::Running;
+    (is_replica && matches!(container?.phase, ContainerPhase::Exited(_))).then_some(EndCause::HostShutdown)
 }
 
 fn fail(status: &mut TaskStatus, err: &str, now: Timestamp) {

@@ -55,6 +55,8 @@ pub(crate) struct Runner {
     pub runtime: Arc<dyn Runtime>,
     pub assignments: watch::Receiver<TaskAssignment>,
     pub status: TaskStatus,
+    /// The cause of an exit before this agent, if the agent knows it better than the runtime.
+    pub recovered_cause: Option<EndCause>,
     pub reports: mpsc::UnboundedSender<StatusReport>,
     /// Limits the number of containers that are created or started concurrently on this node.
     pub permits: Arc<Semaphore>,
@@ -348,6 +350,7 @@ impl Runner {
             container.pid = 0;
             container.exit_code = exit.code;
         }
+        let exit = exit.map(|exit| Exit { cause: self.recovered_cause.or(exit.cause), ..exit });
         let Outcome { state, cause, err } = exit::outcome(exit);
         self.status.cause = Some(cause);
         self.report(state, if state == TaskState::Complete { "finished" } else { "started" }, &err);

@@ -58,11 +58,16 @@ pub trait Runtime: Send + Sync + 'static {
     /// Keeps the last output of a task that has ended without a request, as evidence. This is idempotent.
     async fn record_failure(&self, _task: &Task) {}
 
-    /// Removes the container with its files and logs. This is idempotent.
+    /// Removes the container with its files; the host may archive its log. This is idempotent.
     async fn remove(&self, task: TaskId) -> Result<(), Error>;
 
     /// Returns the task containers on this host, including those created before a restart.
     async fn list_containers(&self) -> Result<Vec<TaskContainer>, Error>;
+
+    /// Returns `true` if the host has restarted since the previous daemon.
+    fn has_host_restarted(&self) -> bool {
+        false
+    }
 
     /// Returns the running containers of tasks that mount one of the named volumes of this task.
     async fn volume_users(&self, assignment: &TaskAssignment) -> Result<Vec<VolumeUser>, Error>;

@@ -27,7 +27,7 @@ pub(crate) fn exit(exit: &container::Exit) -> Exit {
 /// the exit code lacks.
 pub(crate) fn exit_or_error(ended: container::Exit) -> Result<Exit, RuntimeError> {
     let Exit { code, cause } = exit(&ended);
-    match ended.error {
+    match ended.error.filter(|_| cause != Some(EndCause::HostShutdown)) {
         Some(message) if code == 0 => Err(RuntimeError { message, cause }),
         Some(reason) => {
             Err(RuntimeError { message: format!("task: non-zero exit ({code}): {reason}"), cause })

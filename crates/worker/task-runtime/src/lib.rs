@@ -213,6 +213,10 @@ impl agent::Runtime for Runtime {
         Ok(containers.collect())
     }
 
+    fn has_host_restarted(&self) -> bool {
+        self.engine.containers().has_host_restarted()
+    }
+
     async fn volume_users(
         &self,
         assignment: &TaskAssignment,

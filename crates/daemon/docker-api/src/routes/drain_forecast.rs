@@ -44,8 +44,13 @@ fn change(view: &View, service: &Service, mode: DrainMode) -> Option<String> {
         spec.update.as_ref().is_some_and(|update| update.order == model::UpdateOrder::StartFirst)
             || mode == DrainMode::Graceful
                 && view.template(service.template_id()).is_some_and(|template| template.is_stateless());
+    let is_writable_bind =
+        |mount: &model::Mount| matches!(mount.kind, model::MountKind::Bind(_)) && !mount.read_only;
     let effect = match spec.mode {
         Mode::Replicated { .. } if starts_first => "moves; its replacements start first",
+        Mode::Replicated { .. } if spec.task.container.mounts.iter().any(is_writable_bind) => {
+            "moves without the files of its bind mounts, and is unavailable until its replacement is ready"
+        }
         Mode::Replicated { .. } => "moves; each replica is unavailable until its replacement is ready",
         Mode::Global => "keeps running on the other nodes",
         Mode::ReplicatedJob { .. } | Mode::GlobalJob => return None,
@@ -174,7 +179,7 @@ mod tests {
     #[test]
     fn only_an_immediate_drain_interrupts_jobs_and_stateless_replicas() {
         let view = notation::parse(
-            "node a drain | node b | web : 1→a running | files bind=/srv : 1→a running
+            "node a drain | node b | web : 1→a running | files fencing=30s : 1→a running
              sums job=1/1 : 0→a running to-complete | done job=1/1 : 0→a complete to-complete",
         );
         let stops_first = |name| {

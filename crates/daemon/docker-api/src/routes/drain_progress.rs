@@ -32,14 +32,11 @@ fn reason(view: &View, node: &Node, task: &Task) -> String {
         .map(|service| &service.spec.mode);
     match (mode, node.drain_mode) {
         (Some(Mode::Replicated { .. }), _) => {
-            let job = || {
-                Some(format!(
-                    "it stops after job {}",
-                    name(view, orchestrator::jobs_using(view, task).next()?)
-                ))
+            let user = || {
+                Some(format!("{} may still need it", orchestrator::users_of(view, task).next()?.spec.name))
             };
             replacement_status(view, task)
-                .or_else(job)
+                .or_else(user)
                 .unwrap_or_else(|| "it has not been replaced yet".to_owned())
         }
         (None, _) | (Some(_), DrainMode::Immediate) => "it is stopping".to_owned(),
@@ -66,8 +63,9 @@ fn replacement_status(view: &View, task: &Task) -> Option<String> {
     let with_error = replacements.iter().rfind(|other| !other.status.err.is_empty());
     Some(match with_error {
         _ if latest.is_awaiting_ports() => {
-            format!("its replacement{} does not listen on port {}", place(latest), latest.awaited_ports())
+            format!("its replacement{} does not listen on {}", place(latest), latest.awaited_ports())
         }
+        _ if latest.is_ready() => format!("its replacement is monitored{}", place(latest)),
         Some(failed) if failed.status.state.is_terminal() => {
             format!("a replacement{} has failed: {}", place(failed), failed.status.err)
         }
@@ -103,7 +101,7 @@ mod tests {
             ("sums job=1/1 : 0→a running to-complete", "sums: the job is running"),
             (
                 "db : 1→a running | sums job drover.depends_on=db : 0→b running to-complete made=99999s",
-                "db.1: it stops after job sums",
+                "db.1: sums may still need it",
             ),
             ("logs global : 0→a running, 0→b running", "logs: global services stop last"),
         ] {

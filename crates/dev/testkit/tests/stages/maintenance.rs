@@ -108,8 +108,8 @@ fn task_that_nothing_has_replaced_is_kept_when_its_node_returns() {
 #[test]
 fn task_is_not_kept_after_a_replacement_an_update_or_a_drain_or_with_fencing() {
     let cases = [
-        ("", "node b, node a", "db→b assigned/running"),
-        ("", "node b, node b down, node a", "db→a assigned/running"),
+        ("", "node b, db.1→b running, node a", "db→b running/running"),
+        ("", "node b, db.1→b running, db.1→b failed, pass 5s, node b down, node a", "db→a assigned/running"),
         ("", "service db v2, node a", "db→a assigned/running"),
         ("", "node a drain", "db→ pending/running"),
         ("fencing=30s", "node a", "db→ pending/running"),
@@ -220,7 +220,8 @@ fn graceful_drain_keeps_a_replica_until_its_replacement_runs() {
     let events = "node a drain graceful, web.1→b failed, pass 3600s";
     assert_eq!(cluster.after(events), "web→a running/running, web→b assigned/running");
 
-    assert_eq!(cluster.after("web.1→b running"), "web→b running/running");
+    assert_eq!(cluster.after("web.1→b running, pass 4s"), "web→a running/running, web→b running/running");
+    assert_eq!(cluster.after("pass 1s"), "web→b running/running");
 }
 
 #[test]
@@ -310,4 +311,52 @@ fn last_attempt_takes_another_node() {
         Cluster::new("node a | node b | web x2 attempts=2 delay=0s : 1→a assigned, 2→b running");
 
     assert_eq!([(); 2].map(|()| cluster.after("web.1 failed").contains("→a")), [true, false]);
+}
+
+#[test]
+fn replacements_that_cannot_start_neither_end_a_task_nor_use_its_attempts() {
+    let mut cluster = Cluster::new("node a down | node b | db attempts=1 delay=0s : 1→a running");
+    assert_eq!(cluster.after("db.1→b rejected, db.1→b rejected"), "");
+
+    assert_eq!(cluster.after("node a"), "db→a running/running");
+
+    assert_eq!(cluster.0.view.tasks().count(), 1);
+}
+
+#[test]
+fn graceful_drain_keeps_a_database_during_the_moves_and_updates_of_its_users() {
+    for web in ["web : 1→a running", "web v2 order=start-first drover.depends_on=db : 1→b running v1"] {
+        let mut cluster = Cluster::new(&format!("node a | node b | db bind=/srv : 1→a running | {web}"));
+        assert!(cluster.after("node a drain graceful, pass 100s, web.1 running").contains("db→a"), "{web}");
+
+        for _ in 0..2 {
+            apply_event(&mut cluster.0, "pass 5s");
+            let plan = cluster.0.plan_stages(crate::STAGES, &Touched::Everything);
+            cluster.0.apply(&plan);
+        }
+
+        assert_eq!(notation::live_task(&cluster.0.view, "db", 1).desired_state, TaskState::Ready, "{web}");
+    }
+}
+
+#[test]
+fn graceful_drain_moves_the_working_version_of_a_paused_update() {
+    let mut cluster = Cluster::new(
+        "node a drain graceful | node b | web v2 status=paused order=start-first delay=0s : 1→a running v1, 1→b starting made=9s",
+    );
+
+    assert_eq!(cluster.after("web.1→b failed, web.1→b running, pass 5s"), "web→b running/running");
+
+    assert_eq!(notation::live_task(&cluster.0.view, "web", 1).spec_version.0, 1);
+}
+
+#[test]
+fn job_waits_for_a_drained_dependency_but_not_for_a_failing_one() {
+    for (db, desired) in
+        [("1 pending", "ready"), ("1 pending restarts=1", "complete"), ("1→a running", "complete")]
+    {
+        let mut cluster = Cluster::new(&format!("node a | db : {db} | sums job drover.depends_on=db"));
+
+        assert!(cluster.after("sums.0 ready").ends_with(desired), "{db}");
+    }
 }

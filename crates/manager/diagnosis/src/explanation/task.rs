@@ -60,6 +60,10 @@ impl<'a> TaskInspector<'a> {
         let err = &task.status.err;
         let mut nodes = Vec::new();
         let (reason, help) = match task.status.state {
+            _ if task.is_job && node().is_some_and(|node| node.status.state == NodeState::Down) => (
+                format!("{} is down, so its result is unknown; it is given up after 60 s", name()),
+                "check that node's daemon and network".into(),
+            ),
             TaskState::Pending | TaskState::Ready if err.is_empty() && self.waiting_reason.is_some() => (
                 format!("it {}", self.waiting_reason.as_deref().unwrap_or_default()),
                 "`drover service ls` shows the state of those services; this one then starts by itself"
@@ -121,6 +125,11 @@ impl<'a> TaskInspector<'a> {
 
     /// Returns the time at which a prepared task starts.
     fn start_reason(&self, task: &Task) -> String {
+        if task.is_job
+            && let Some(dependency) = orchestrator::interrupted_dependency(self.view, self.service)
+        {
+            return format!("it waits until {} runs again", dependency.spec.name);
+        }
         match self.delayed_starts.get(&task.id) {
             Some(start) if *start > self.now => {
                 format!(

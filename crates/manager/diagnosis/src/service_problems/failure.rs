@@ -51,7 +51,10 @@ impl<'a> Failure<'a> {
             (EndCause::UnknownUser, _) => "its user or group does not exist in the image".to_owned(),
             (EndCause::MissingBindSource, _) => "the source of a bind mount does not exist".to_owned(),
             (EndCause::HostPortInUse, _) => "a port that it publishes with mode=host is taken".to_owned(),
-            (EndCause::User, _) => "it was stopped by a user".to_owned(),
+            (EndCause::User, _) => format!(
+                "it was stopped by a user, and exited with status {}",
+                status.container.map_or(0, |container| container.exit_code)
+            ),
             (EndCause::Cluster, _) => "it was stopped by the cluster".to_owned(),
             (EndCause::HostShutdown, _) => "its host was shut down".to_owned(),
             (EndCause::Fenced, _) => "it was stopped by fencing".to_owned(),

@@ -101,6 +101,16 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
             format!("{}, and it is not restarted", failure.describe()),
             fix_and_start_again(replicas, failure.remedy(reports)),
         ),
+        (None, true) if tasks[0].is_job && tasks[0].is_stopping() => {
+            let node = replicas.node_name(tasks[0]);
+            let text = format!(
+                "bring {node} back, which then reports the result; or switch it off, remove the node, and run the job again"
+            );
+            (
+                format!("its task on {node} may still run, or may have completed"),
+                Remedy::new(text, "a repetition may apply its work twice"),
+            )
+        }
         (None, true) => (
             "a task was stopped or lost with its node, and it is not restarted".to_owned(),
             start_again(replicas, "start it again"),

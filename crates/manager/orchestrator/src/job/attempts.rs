@@ -14,7 +14,7 @@ use store::{Draft, ServiceExtent, Touched, View};
 
 use super::desired_slots::DesiredSlots;
 use crate::eviction::{self, Reason};
-use crate::service_plan::ServicePlan;
+use crate::service_plan::{POLL_INTERVAL, ServicePlan};
 use crate::slots::{Slot, SlotKey};
 use crate::{delayed_start, dependencies, graceful_drain, node_loss, restart};
 
@@ -124,6 +124,9 @@ fn unstarted_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
     }
     if task.status.state < TaskState::Ready || run.service.is_awaiting_dependencies {
         return Step::Keep;
+    }
+    if dependencies::interrupted_dependency(run.view(), &run.service).is_some() {
+        return Step::WaitUntil(run.env.now.plus(POLL_INTERVAL));
     }
     step_at(run, delayed_start::delay_end(run.view(), slot, task), Step::Start)
 }

@@ -61,7 +61,11 @@ pub(super) fn remaining(
     replacement: Replacement<'_>,
 ) -> Overlap {
     let (Replacement { old, new }, now) = (replacement, service_plan.env.now);
-    if config.order == UpdateOrder::StopFirst && !graceful_drain::starts_first(service_plan.view(), old) {
+    if graceful_drain::starts_first(service_plan.view(), old) {
+        // The drain stops it.
+        return Overlap::Open;
+    }
+    if config.order == UpdateOrder::StopFirst {
         return Overlap::Over;
     }
     if new.status.state != TaskState::Running {

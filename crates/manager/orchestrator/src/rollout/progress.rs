@@ -93,7 +93,7 @@ impl UpdateProgress {
 
 /// Returns the time at which a task started to run, or at which it ended without having run. The time comes from the node,
 /// whose clock may be wrong, and is limited to the period between the creation and the last write of the task.
-pub(super) fn running_since(task: &Task) -> Timestamp {
+pub(crate) fn running_since(task: &Task) -> Timestamp {
     let reported = task.running_since.unwrap_or(task.status.at);
     reported.min(task.meta.updated_at).max(task.meta.created_at)
 }

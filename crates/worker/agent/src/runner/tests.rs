@@ -32,6 +32,7 @@ impl Scenario {
         let (report_sender, reports) = mpsc::unbounded_channel();
         let (applied_sender, applied) = watch::channel(1);
         let runner = Runner {
+            recovered_cause: None,
             runtime: fake.clone(),
             assignments,
             status,

@@ -38,7 +38,9 @@ impl Failures {
                 || is_restarted_by_default(task) && task.status.timestamp.since(task.created_at) < STABLE_AGE
         };
         let failures = slots(service, tasks).into_iter().filter_map(|((number, node), slot)| {
-            if let Some(task) = slot.first().filter(|task| is_interrupted(task) && has_no_restarts(service)) {
+            if let Some(task) = slot.first().filter(|task| {
+                is_interrupted(service, task) && slot.iter().all(|task| task.status.state != "complete")
+            }) {
                 return Some(Failure { task, is_retried: false, count: 1 });
             }
             let newest = slot.iter().position(|task| is_failure(task))?;
@@ -68,7 +70,7 @@ impl Failure<'_> {
         };
         let error = format::escape::line(&self.task.status.err);
         let cause = match self.count {
-            _ if is_interrupted(self.task) => {
+            _ if is_interrupted(service, self.task) => {
                 "its task was stopped or lost with its node, and is not retried".to_owned()
             }
             count if !has_failed(self.task) => {
@@ -84,19 +86,15 @@ impl Failure<'_> {
     }
 }
 
-/// Returns `true` if the shutdown of its host has ended a task, or if the cluster has stopped a job.
-fn is_interrupted(task: &Task) -> bool {
+/// Returns `true` if a task has not failed, but has been stopped or lost. As the newest one of its slot, it has no
+/// replacement: managers create that in the same step. The slots of nodes get theirs when the node returns.
+fn is_interrupted(service: &Service, task: &Task) -> bool {
+    let mode = &service.spec.mode;
     task.desired_state == "shutdown"
         && match task.status.cause.as_str() {
-            // A global service gets another task whatever its policy.
-            "host-shutdown" => task.job_iteration.is_some() || task.slot > 0,
-            "cluster" => task.job_iteration.is_some(),
-            _ => false,
+            "host-shutdown" => mode.replicated.is_some() || mode.replicated_job.is_some(),
+            _ => mode.replicated_job.is_some() && !has_failed(task) && task.status.state != "complete",
         }
-}
-
-fn has_no_restarts(service: &Service) -> bool {
-    service.spec.task_template.restart_policy.as_ref().is_some_and(|policy| policy.condition == "none")
 }
 
 fn has_unlimited_restarts(service: &Service) -> bool {
