@@ -108,10 +108,15 @@ fn reboot(lab: &Lab, host: &str) {
         status.lines().find_map(|line| Some(line.strip_prefix(name)?.trim().to_owned()))
     };
     let pids = lab.sh(host, "drover inspect --format {{.State.Pid}} $(drover ps --quiet)").success();
+    // Its shim does not learn of the shutdown, as one of an earlier version.
+    let database = lab
+        .sh(host, "drover inspect --format {{.State.Pid}} $(drover ps --quiet --filter name=^db)")
+        .success();
     let shims: Vec<String> = pids.lines().map(|pid| field(pid, "PPid:").unwrap()).collect();
     lab.run_lab("kill", &["--daemon", host]).success();
-    for shim in shims {
-        CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -TERM {shim}")])).success();
+    for (pid, shim) in pids.lines().zip(shims) {
+        let target = if pid == database { pid } else { &shim };
+        CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -TERM {target}")])).success();
         eventually(60, "the shim exits", || {
             field(&shim, "State:").filter(|state| !state.starts_with('Z')).map_or(Ok(()), Err)
         });

@@ -69,6 +69,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         return;
     }
     shut_down_redundant(service_plan);
+    move_new_tasks(service_plan);
     let mut left: Vec<(Reason, SlotKey)> = Vec::new();
     for (key, slot) in service_plan.slots.iter() {
         let reasons: Option<Vec<Reason>> =
@@ -134,6 +135,23 @@ fn is_move_given_up(view: &View, slot: &Slot, task: &Task) -> bool {
             && Some(last.meta.created_at) >= changed_at
             && !restart::can_restart(view, slot, last)
     })
+}
+
+/// Moves the new tasks of a start-first update off drained nodes at once, if the old ones can stay meanwhile.
+fn move_new_tasks(service_plan: &mut ServicePlan<'_, '_>) {
+    let ServicePlan { slots, evictions, .. } = &*service_plan;
+    let drained = slots.iter().filter_map(|(key, slot)| {
+        let new =
+            slot.desired_tasks().next().filter(|new| evictions.get(&new.id) == Some(&Reason::Drained))?;
+        let has_old = slot
+            .desired_tasks()
+            .any(|old| old.spec_version != new.spec_version && !evictions.contains_key(&old.id));
+        has_old.then(|| (key, Arc::clone(new)))
+    });
+    for (key, new) in drained.collect::<Vec<_>>() {
+        service_plan.stop(&new);
+        service_plan.create(key, TaskState::Running);
+    }
 }
 
 /// Shuts down tasks on overcommitted nodes if their slots have another task.

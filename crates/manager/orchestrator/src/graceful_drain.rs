@@ -69,15 +69,15 @@ pub(crate) fn is_in_use(service_plan: &mut ServicePlan<'_, '_>, replica: &Task) 
 /// Returns the services whose work in progress could fail without a replica of a gracefully drained node, such as a database:
 /// the jobs and moving replicas of that node, the updates of dependent services, and their jobs from before the drain.
 pub fn users_of<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &'a Arc<Service>> {
-    let is_serving = replica.status.state == TaskState::Running && is_draining(view, replica);
+    let is_serving =
+        replica.status.state == TaskState::Running && is_draining(view, replica) && !is_moving(view, replica);
     let node = replica.node.and_then(|node| view.node(node)).filter(|_| is_serving);
     let users = node.into_iter().flat_map(move |node| {
         let local = view.tasks_on_node(node.id).filter(|task| is_started_job(task) || is_moving(view, task));
         let is_busy = |service: &Service| {
             let is_early_job =
                 |task: &Arc<Task>| is_started_job(task) && task.meta.created_at <= node.meta.updated_at;
-            service.pending.as_ref().is_some_and(|pending| !pending.has_failed())
-                || service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
+            has_progressing_update(view, service, replica)
                 || view.tasks_of_service(service.id).any(is_early_job)
         };
         let dependents = view.services().filter(move |service| {
@@ -86,6 +86,38 @@ pub fn users_of<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &
         local.filter_map(|task| view.service(task.service)).chain(dependents)
     });
     users.filter(|service| service.id != replica.service)
+}
+
+/// Returns `true` for an update that can end while this replica stays: it waits neither for a node, nor for that replica.
+fn has_progressing_update(view: &View, service: &Service, replica: &Task) -> bool {
+    let can_progress = |service: &Service| {
+        service.id != replica.service
+            && !view
+                .tasks_of_service(service.id)
+                .any(|task| is_unschedulable(task) || is_held(view, service, task))
+    };
+    let Some(pending) = &service.pending else {
+        return service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
+            && can_progress(service);
+    };
+    !pending.has_failed()
+        && pending
+            .blockers
+            .iter()
+            .filter_map(|blocker| view.service_by_name(&blocker.service))
+            .all(|blocker| can_progress(blocker))
+}
+
+/// Returns `true` for a replica that an update leaves to the drain, which stops it after its users.
+pub(crate) fn is_held(view: &View, service: &Service, task: &Task) -> bool {
+    task.is_live()
+        && task.spec_version != service.spec_version
+        && is_draining(view, task)
+        && !starts_first(view, task)
+}
+
+fn is_unschedulable(task: &Task) -> bool {
+    task.is_live() && task.status.state < TaskState::Assigned && !task.status.err.is_empty()
 }
 
 fn is_started_job(task: &Task) -> bool {
@@ -98,9 +130,7 @@ fn is_moving(view: &View, task: &Task) -> bool {
         && starts_first(view, task)
         && view.service(task.service).is_some_and(|service| service.spec.replicas().is_some())
         && restart::policy_of(view, task).condition != RestartCondition::None
-        && !view
-            .tasks_of_slot(task.service, task.slot)
-            .any(|new| new.is_live() && new.node.is_none() && !new.status.err.is_empty())
+        && !view.tasks_of_slot(task.service, task.slot).any(|new| is_unschedulable(new))
 }
 
 /// Returns `true` while the tasks of a global service stay on a drained node. They may collect the logs of the others.

@@ -1,6 +1,6 @@
 //! The tasks of a node that returns after it was down.
 //!
-//! Their stop is provisional until a replacement has started. A task that nothing has replaced,
+//! Their stop is provisional until a replacement has taken over. A task that nothing has replaced,
 //! such as a database with its volume, is kept.
 
 use std::cmp::Reverse;
@@ -43,8 +43,11 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env
         let newer = slot.tasks().iter().take_while(|other| other.id != task.id);
         let others: Vec<Arc<Task>> =
             newer.chain(slot.before(task.id).iter().filter(|old| old.is_live())).cloned().collect();
-        let is_replaced = others.iter().any(|other| has_started(other));
-        if !is_replaced && !scheduler::has_returned(draft.view(), &task) {
+        // Any replacement may have changed the data, whereas a stateless one counts only while it lives.
+        let is_stateless =
+            !task.is_job && draft.view().template(task.template_id()).is_some_and(|spec| spec.is_stateless());
+        let is_replaced = others.iter().any(|other| has_started(other) && (other.is_live() || !is_stateless));
+        if (is_stateless || !is_replaced) && !scheduler::has_returned(draft.view(), &task) {
             continue;
         }
         let is_superseded = |other: &Arc<Task>| {

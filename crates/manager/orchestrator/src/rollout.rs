@@ -17,6 +17,7 @@ use model::{
 };
 use store::Env;
 
+use crate::graceful_drain;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 pub(crate) use failure_check::check_failures;
@@ -51,7 +52,10 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         service_plan.wake_at(time);
     }
     for key in progress.next_slots(config.parallelism) {
-        update_slot(service_plan, key, config.order);
+        let old = service_plan.slots.get(key).and_then(|slot| slot.desired_tasks().next());
+        if !old.is_some_and(|old| graceful_drain::is_held(service_plan.view(), &service_plan.service, old)) {
+            update_slot(service_plan, key, config.order);
+        }
     }
     if let (false, Some(time)) = (progress.dirty.is_empty(), progress.delay_end) {
         service_plan.wake_at(time);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -96,6 +97,9 @@ impl Containers {
         for dir in [&config.root, &config.run] {
             fs::create_dir_all(dir).map_err(Error::io("create directory", dir))?;
         }
+        // It has the sockets of shims.
+        fs::set_permissions(&config.run, fs::Permissions::from_mode(0o700))
+            .map_err(Error::io("set the mode of", &config.run))?;
         let shared = Shared {
             shim_binary: ShimBinary::new(&config.shim),
             config,

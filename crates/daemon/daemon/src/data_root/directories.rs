@@ -7,7 +7,8 @@ use crate::data_root::error::Error;
 
 /// The directories in the data root and in the run directory that only root may access.
 const PRIVATE_DATA_DIRS: &[&str] = &["containers", "engine", "images", "networks", "registry", "volumes"];
-const PRIVATE_RUN_DIRS: &[&str] = &["c", "net"];
+/// The container runtime creates its own, whose absence shows it a reboot.
+const PRIVATE_RUN_DIRS: &[&str] = &["net"];
 
 /// Creates the data root, as a link if it has a `target`. `sockets` are those of the Engine API.
 pub fn create(data_root: &Path, target: Option<&Path>, sockets: &[&Path]) -> Result<(), Error> {

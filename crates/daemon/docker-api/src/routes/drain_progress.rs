@@ -100,7 +100,7 @@ mod tests {
             ),
             ("sums job=1/1 : 0→a running to-complete", "sums: the job is running"),
             (
-                "db : 1→a running | sums job drover.depends_on=db : 0→b running to-complete made=99999s",
+                "db bind=/srv : 1→a running | sums job drover.depends_on=db : 0→b running to-complete made=99999s",
                 "db.1: sums may still need it",
             ),
             ("logs global : 0→a running, 0→b running", "logs: global services stop last"),

@@ -109,7 +109,11 @@ fn task_that_nothing_has_replaced_is_kept_when_its_node_returns() {
 fn task_is_not_kept_after_a_replacement_an_update_or_a_drain_or_with_fencing() {
     let cases = [
         ("", "node b, db.1→b running, node a", "db→b running/running"),
-        ("", "node b, db.1→b running, db.1→b failed, pass 5s, node b down, node a", "db→a assigned/running"),
+        (
+            "bind=/srv",
+            "node b, db.1→b running, db.1→b failed, pass 5s, node b down, node a",
+            "db→a assigned/running",
+        ),
         ("", "service db v2, node a", "db→a assigned/running"),
         ("", "node a drain", "db→ pending/running"),
         ("fencing=30s", "node a", "db→ pending/running"),
@@ -358,5 +362,44 @@ fn job_waits_for_a_drained_dependency_but_not_for_a_failing_one() {
         let mut cluster = Cluster::new(&format!("node a | db : {db} | sums job drover.depends_on=db"));
 
         assert!(cluster.after("sums.0 ready").ends_with(desired), "{db}");
+    }
+}
+
+#[test]
+fn stateless_task_is_kept_if_its_replacements_have_crashed() {
+    let mut cluster = Cluster::new("node a down | node b | web attempts=1 delay=0s : 1→a running");
+
+    assert_eq!(
+        cluster.after("web.1→b running, web.1→b failed, web.1→b failed, node a"),
+        "web→a running/running"
+    );
+}
+
+#[test]
+fn update_does_not_stop_a_database_that_a_drain_keeps() {
+    let mut cluster = Cluster::new(
+        "node a drain graceful | node b | db bind=/srv : 1→a running | sums job : 0→a running to-complete",
+    );
+
+    assert_eq!(cluster.after("service db bind=/srv v2"), "db→a running/running, sums→a running/complete");
+}
+
+#[test]
+fn drain_does_not_wait_for_an_update_that_needs_its_node() {
+    let web =
+        "web v2 status=updating drover.depends_on=db : 1→a shutdown to-shutdown v1, 1 pending made=9s err=no";
+    let mut cluster = Cluster::new(&format!("node a drain graceful | db bind=/srv : 1→a running | {web}"));
+
+    assert!(!cluster.after("pass 1s").contains("db→a"));
+}
+
+#[test]
+fn new_task_of_an_update_leaves_a_drained_node_while_the_old_one_serves() {
+    for drain in ["node a drain", "node a drain graceful"] {
+        let mut cluster = Cluster::new(
+            "node a | node b | web v2 status=updating order=start-first : 1→b running v1, 1→a starting made=9s",
+        );
+
+        assert_eq!(cluster.after(drain), "web→b assigned/running, web→b running/running");
     }
 }
