@@ -38,7 +38,7 @@ test-release: root test-arm64 packages-test ## Run the long tests, and those wit
 	@./tests/minimal-root.sh trixie
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
-	@$(CARGO) xtask vm
+	@$(CARGO) xtask vm --release
 
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
 	@CARGO="$(CARGO)" ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege

@@ -22,7 +22,7 @@ const SERVICES: [&str; 5] = [
     "db restart=failure attempts=1 where=node.hostname==h4",
     "web x2 publish=80:80 restart=failure attempts=1",
     "agent global restart=failure attempts=1",
-    "selective x3 delay=0s",
+    "selective x3 delay=1s",
 ];
 const LIMIT: Duration = Duration::from_secs(45);
 

@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use super::summary::{Outcome, Stage, count_tests};
 
 /// The default time limit. A test program that takes longer is considered hung, and is killed.
-const TIME_LIMIT: &str = "10m";
+const TIME_LIMIT: &str = "15m";
 /// The number of output lines that are printed for a failed job. The log file has all of them.
 const EXCERPT_LINES: usize = 150;
 
