@@ -32,7 +32,7 @@ pub(super) struct ScheduleFlags {
 
 /// The effect of `--schedule none` on a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OnNone {
+pub(super) enum DisableAction {
     Pause,
     /// Leaves a plain job, which runs at once.
     Remove,
@@ -40,11 +40,11 @@ pub(super) enum OnNone {
 
 impl ScheduleFlags {
     /// Applies the flags to an existing service, and records the origin of a pause.
-    pub(super) fn update(&self, labels: &mut Labels, on_none: OnNone) -> Result<()> {
+    pub(super) fn update(&self, labels: &mut Labels, disable_action: DisableAction) -> Result<()> {
         if self.schedule.is_some() && pause::awaits_expression(labels) {
             labels.remove(label::SCHEDULE_PAUSED.name);
         }
-        self.apply(labels, on_none)?;
+        self.apply(labels, disable_action)?;
         if self.schedule.as_deref() == Some("none") && labels.contains_key(label::SCHEDULE.name) {
             pause::set(labels, pause::BY_NONE);
         } else if self.schedule_paused == Some(true) {
@@ -55,7 +55,7 @@ impl ScheduleFlags {
         Ok(())
     }
 
-    pub(super) fn apply(&self, labels: &mut Labels, on_none: OnNone) -> Result<()> {
+    pub(super) fn apply(&self, labels: &mut Labels, disable_action: DisableAction) -> Result<()> {
         let is_converted = labels.contains_key(label::SCHEDULE_SOURCE.name);
         // The removal runs the job, so neither an unset shell variable nor `off` may cause it.
         match self.schedule.as_deref() {
@@ -65,7 +65,8 @@ impl ScheduleFlags {
                     "the schedule is in the label swarm.cronjob.schedule: use --label-rm, or --schedule-paused",
                 );
             }
-            Some("none") if on_none == OnNone::Pause && labels.contains_key(label::SCHEDULE.name) => {}
+            Some("none")
+                if disable_action == DisableAction::Pause && labels.contains_key(label::SCHEDULE.name) => {}
             Some("none") => {
                 for label in label::SCHEDULE_OPTIONS.into_iter().chain([&label::SCHEDULE]) {
                     labels.remove(label.name);

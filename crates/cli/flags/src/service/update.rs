@@ -8,7 +8,7 @@ use image_reference::familiar;
 
 use super::edit::ListFlags;
 use super::scalars::ScalarFlags;
-use super::schedule::OnNone;
+use super::schedule::DisableAction;
 
 /// The flags of `service update`.
 #[derive(Debug, Args)]
@@ -33,8 +33,8 @@ impl UpdateFlags {
     pub fn apply(&self, spec: &mut ServiceSpec, environment: Environment<'_>) -> Result<()> {
         self.edits.apply(spec, environment)?;
         self.scalars.apply(spec)?;
-        let on_none = if self.force { OnNone::Remove } else { OnNone::Pause };
-        self.scalars.schedule.update(&mut spec.labels, on_none)?;
+        let disable_action = if self.force { DisableAction::Remove } else { DisableAction::Pause };
+        self.scalars.schedule.update(&mut spec.labels, disable_action)?;
         let container = spec.task_template.container_spec.get_or_insert_default();
         if let Some(image) = &self.image {
             container.image = familiar(image);
