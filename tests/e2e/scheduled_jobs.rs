@@ -75,7 +75,9 @@ fn runs_are_reported_with_result_and_output() {
         if text == "dump: idle; next run: paused" { Ok(()) } else { Err(text) }
     });
 
-    drover.run("service update --schedule none --force dump").success();
+    let updated = drover.run("service update --schedule none dump");
+    assert!(updated.stderr.contains("is a plain job and runs now"), "{}", updated.stderr);
+    updated.prints(&["job complete"]);
     drover.run("service run dump").fails_with(&["has no schedule"]);
 }
 
@@ -134,7 +136,7 @@ services:
 
     drover.wait_for_output(30, "service logs shop_adopted", "tick");
     drover.run("service run shop_own").fails_with(&["run 1 failed"]);
-    drover.run("service update --schedule none shop_own").prints(&["job scheduled"]);
+    drover.run("service update --schedule-paused shop_own").prints(&["job scheduled"]);
     stack("plan").prints(&["keep   service shop_adopted", "keep   service shop_own"]);
     let deployed = stack("deploy --detach=false");
     assert!(deployed.stderr.contains("shop_own stays paused"), "{}", deployed.stderr);

@@ -13,7 +13,6 @@ use image_reference::familiar;
 
 use super::port::{self, Ports};
 use super::scalars::ScalarFlags;
-use super::schedule::DisableAction;
 use super::{capability, host, pairs, secret};
 
 /// The flags of `service create`.
@@ -144,7 +143,7 @@ impl CreateFlags {
             engine_json::move_host_ips_to_labels(&mut endpoint.ports, &mut spec.labels);
         }
         self.scalars.apply(&mut spec)?;
-        self.scalars.schedule.apply(&mut spec.labels, DisableAction::Remove)?;
+        self.scalars.schedule.apply(&mut spec.labels)?;
         let is_job = spec.mode.replicated_job.is_some() || spec.mode.global_job.is_some();
         if is_job && (spec.update_config.is_some() || spec.rollback_config.is_some()) {
             return refuse("update and rollback configuration is not supported for jobs");

@@ -7,7 +7,6 @@ use engine_json::{Labels, ServiceLabels};
 pub const ORIGIN_LABEL: &str = "drover-paused-by";
 
 pub(super) const BY_PAUSE: &str = "schedule-paused";
-pub(super) const BY_NONE: &str = "schedule-none";
 
 /// Returns the origin of a pause. Other clients leave its label behind when they resume a schedule.
 pub(super) fn origin(labels: &Labels) -> Option<&str> {
@@ -18,11 +17,6 @@ pub(super) fn origin(labels: &Labels) -> Option<&str> {
 pub(super) fn set(labels: &mut Labels, origin: &str) {
     labels.insert(label::SCHEDULE_PAUSED.name.to_owned(), true.to_string());
     labels.insert(ORIGIN_LABEL.to_owned(), origin.to_owned());
-}
-
-/// Returns `true` if `--schedule none` has paused the schedule, so that the next expression resumes it.
-pub fn awaits_expression(labels: &Labels) -> bool {
-    origin(labels) == Some(BY_NONE)
 }
 
 /// Copies the pause of a command to the labels of a file that has a schedule, and no setting for its pause. Returns
@@ -65,7 +59,6 @@ mod tests {
             "true" | "false" => (label::SCHEDULE_PAUSED.name, word),
             "1h" => (label::SCHEDULE_TIMEOUT.name, word),
             "by-pause" => (ORIGIN_LABEL, BY_PAUSE),
-            "by-none" => (ORIGIN_LABEL, BY_NONE),
             "cronjob" => ("swarm.cronjob.schedule", "@daily"),
             "converted" => (label::SCHEDULE_SOURCE.name, "swarm-cronjob"),
             _ => panic!("unknown word {word}"),
@@ -74,16 +67,12 @@ mod tests {
     }
 
     #[test]
-    fn schedule_is_removed_only_with_force() {
+    fn flags_pause_resume_and_remove_a_schedule() {
         for (before, flags, after) in [
-            ("@daily 1h", "--schedule none", "@daily 1h true by-none"),
-            ("@daily", "--schedule none --schedule-paused=false", "@daily true by-none"),
-            ("@daily 1h true by-none", "--schedule none --force", ""),
+            ("@daily 1h", "--schedule none", ""),
+            ("@daily true by-pause", "--schedule none", ""),
             ("", "--schedule none", ""),
-            ("@daily true by-none", "--force", "@daily true by-none"),
-            ("@daily true by-none", "--schedule @hourly", "@hourly"),
-            ("@daily true by-none", "--schedule @hourly --schedule-paused", "@hourly true by-pause"),
-            ("@daily true by-none", "--schedule-paused=false", "@daily"),
+            ("@daily true by-pause", "--schedule-paused=false", "@daily"),
             ("@daily", "--schedule-paused", "@daily true by-pause"),
             ("@daily true by-pause", "--schedule @hourly", "@hourly true by-pause"),
             ("@daily true", "--schedule-timeout 1h", "@daily true 1h"),
@@ -102,7 +91,6 @@ mod tests {
     fn deployment_keeps_only_the_pause_of_a_command() {
         for (current, file, expected) in [
             ("@daily true by-pause", "@hourly", "@hourly true by-pause"),
-            ("@daily true by-none", "@daily", "@daily true by-none"),
             ("@daily true by-pause", "@daily false", "@daily false"),
             ("@daily true by-pause", "@daily true", "@daily true"),
             ("@daily true by-pause", "", ""),

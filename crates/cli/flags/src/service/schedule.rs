@@ -10,7 +10,7 @@ use crate::{Result, refuse};
 /// The flags for the schedule of a job.
 #[derive(Debug, Args)]
 pub(super) struct ScheduleFlags {
-    /// Run as a job at the times of a cron expression, such as "0 3 * * *"; `none` pauses an existing schedule; with `--force`, it leaves a plain job, which runs at once
+    /// Run as a job at the times of a cron expression, such as "0 3 * * *"; `none` makes it a plain job, which runs at once
     #[arg(long, value_name = "CRON")]
     pub(super) schedule: Option<String>,
     /// Time zone of the schedule, such as Europe/Berlin [default: UTC]
@@ -30,24 +30,11 @@ pub(super) struct ScheduleFlags {
     schedule_paused: Option<bool>,
 }
 
-/// The effect of `--schedule none` on a schedule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DisableAction {
-    Pause,
-    /// Leaves a plain job, which runs at once.
-    Remove,
-}
-
 impl ScheduleFlags {
     /// Applies the flags to an existing service, and records the origin of a pause.
-    pub(super) fn update(&self, labels: &mut Labels, disable_action: DisableAction) -> Result<()> {
-        if self.schedule.is_some() && pause::awaits_expression(labels) {
-            labels.remove(label::SCHEDULE_PAUSED.name);
-        }
-        self.apply(labels, disable_action)?;
-        if self.schedule.as_deref() == Some("none") && labels.contains_key(label::SCHEDULE.name) {
-            pause::set(labels, pause::BY_NONE);
-        } else if self.schedule_paused == Some(true) {
+    pub(super) fn update(&self, labels: &mut Labels) -> Result<()> {
+        self.apply(labels)?;
+        if self.schedule_paused == Some(true) {
             pause::set(labels, pause::BY_PAUSE);
         } else if pause::origin(labels).is_none() {
             labels.remove(pause::ORIGIN_LABEL);
@@ -55,7 +42,7 @@ impl ScheduleFlags {
         Ok(())
     }
 
-    pub(super) fn apply(&self, labels: &mut Labels, disable_action: DisableAction) -> Result<()> {
+    pub(super) fn apply(&self, labels: &mut Labels) -> Result<()> {
         let is_converted = labels.contains_key(label::SCHEDULE_SOURCE.name);
         // The removal runs the job, so neither an unset shell variable nor `off` may cause it.
         match self.schedule.as_deref() {
@@ -65,8 +52,6 @@ impl ScheduleFlags {
                     "the schedule is in the label swarm.cronjob.schedule: use --label-rm, or --schedule-paused",
                 );
             }
-            Some("none")
-                if disable_action == DisableAction::Pause && labels.contains_key(label::SCHEDULE.name) => {}
             Some("none") => {
                 for label in label::SCHEDULE_OPTIONS.into_iter().chain([&label::SCHEDULE]) {
                     labels.remove(label.name);

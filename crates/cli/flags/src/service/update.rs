@@ -8,7 +8,6 @@ use image_reference::familiar;
 
 use super::edit::ListFlags;
 use super::scalars::ScalarFlags;
-use super::schedule::DisableAction;
 
 /// The flags of `service update`.
 #[derive(Debug, Args)]
@@ -29,12 +28,19 @@ pub struct UpdateFlags {
 }
 
 impl UpdateFlags {
+    /// Returns `true` if the flags remove a schedule, which runs the job, and do not ask for a run with `--force`.
+    pub fn runs_job_implicitly(&self, current: &ServiceSpec) -> bool {
+        self.scalars.schedule.schedule.as_deref() == Some("none")
+            && current.labels.contains_key(label::SCHEDULE.name)
+            && !current.labels.contains_key(label::SCHEDULE_SOURCE.name)
+            && !self.force
+    }
+
     /// Applies the flags to a spec, except networks, which specs refer to by id.
     pub fn apply(&self, spec: &mut ServiceSpec, environment: Environment<'_>) -> Result<()> {
         self.edits.apply(spec, environment)?;
         self.scalars.apply(spec)?;
-        let disable_action = if self.force { DisableAction::Remove } else { DisableAction::Pause };
-        self.scalars.schedule.update(&mut spec.labels, disable_action)?;
+        self.scalars.schedule.update(&mut spec.labels)?;
         let container = spec.task_template.container_spec.get_or_insert_default();
         if let Some(image) = &self.image {
             container.image = familiar(image);

@@ -1,16 +1,21 @@
 //! `service update`
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 use clap::Args;
 use client::Context;
 use engine_json::ServiceSpec;
-use flags::service::{UpdateFlags, pause};
+use flags::service::UpdateFlags;
 
 use super::create::network_id;
 use super::{
     ConvergeOptions, RegistryOptions, UpdateKind, converge, environment_variable, fetch_existing, image,
     mounted_image, rollback, secret, submit_update,
 };
+
+/// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
+const CANCEL_PERIOD: Duration = Duration::from_secs(10);
 
 /// Arguments of `service update`.
 #[derive(Debug, Args)]
@@ -39,6 +44,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.rollback {
         return rollback::roll_back(context, &arguments.service, &arguments.waiting).await;
     }
+    if arguments.change.runs_job_implicitly(&service.spec) {
+        announce_run(context, &spec.name).await;
+    }
     secret::resolve(context, &mut spec).await?;
     let mut unresolved_image = None;
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
@@ -56,18 +64,25 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
     submit_update(context, &service, &spec, kind).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
-    if pause::awaits_expression(&spec.labels) {
-        context.console.write_error_line(&format!(
-            "service {}: its schedule is paused until the next --schedule; `--schedule none --force` makes it a plain \
-             job, which runs at once",
-            spec.name
-        ));
-    }
     context.console.write_line(&arguments.service)?;
     if arguments.waiting.is_detached() {
         return Ok(());
     }
     converge::wait_after_change(context, &arguments.service, &service, &arguments.waiting).await
+}
+
+/// Warns that the removal of a schedule runs the job, before anything is changed.
+async fn announce_run(context: &mut Context, name: &str) {
+    context.console.write_error_line(&format!(
+        "WARNING: without its schedule, {name} is a plain job and runs now; --schedule-paused stops a schedule without a run"
+    ));
+    if context.console.is_input_terminal() && context.console.is_error_terminal() {
+        let seconds = CANCEL_PERIOD.as_secs();
+        context.console.write_error_line(&format!(
+            "Press Ctrl-C within {seconds} s to cancel; --force skips this wait."
+        ));
+        tokio::time::sleep(CANCEL_PERIOD).await;
+    }
 }
 
 async fn networks(context: &Context, spec: &mut ServiceSpec, change: &UpdateFlags) -> Result<()> {
