@@ -1,7 +1,7 @@
 //! Routes for logs of stacks, services and tasks, from all nodes.
 
 mod archived;
-mod origin;
+mod producer;
 mod tail;
 
 use std::collections::BTreeMap;
@@ -25,10 +25,10 @@ use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
 use archived::{Excerpt, Listing};
-use origin::Origin;
+use producer::Producer;
 
 pub(super) use archived::find_deleted_task;
-pub use origin::DeletedTasks;
+pub use producer::DeletedTasks;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -62,8 +62,8 @@ async fn of_task(app: App, Name(id): Name, query: Query, version: Version) -> Ro
     let task = match find::task(&view, &id) {
         Ok(task) => task,
         Err(error) => {
-            let origin = find_deleted_task(&app, &view, &id).await.ok_or(error)?;
-            return logs(&app, &control, LogSource::DeletedTask(origin), &query, version).await;
+            let producer = find_deleted_task(&app, &view, &id).await.ok_or(error)?;
+            return logs(&app, &control, LogSource::DeletedTask(producer), &query, version).await;
         }
     };
     let tty = view.template(task.template_id()).is_some_and(|spec| spec.task.container.tty);
@@ -76,7 +76,7 @@ enum LogSource {
     Stack(String),
     Service { service: ServiceId, tty: bool },
     Task { task: TaskId, tty: bool },
-    DeletedTask(Origin),
+    DeletedTask(Producer),
 }
 
 impl LogSource {
@@ -90,8 +90,8 @@ impl LogSource {
     }
 
     async fn archived_logs(&self, app: &App, view: &View, request: &LogsRequest) -> Listing {
-        if let Self::DeletedTask(origin) = self {
-            return Listing { tasks: vec![origin.clone()], missing_nodes: Vec::new() };
+        if let Self::DeletedTask(producer) = self {
+            return Listing { tasks: vec![producer.clone()], missing_nodes: Vec::new() };
         }
         let services: Vec<String> = self.services(view).iter().map(ServiceId::to_string).collect();
         if services.is_empty() || !archived::is_requested(request) {
@@ -124,7 +124,7 @@ async fn logs(
     let tty = match source {
         LogSource::Stack(_) => false,
         LogSource::Service { tty, .. } | LogSource::Task { tty, .. } => tty,
-        LogSource::DeletedTask(ref origin) => origin.tty,
+        LogSource::DeletedTask(ref producer) => producer.tty,
     };
     let line_format =
         LineFormat { frames: !tty, timestamps: query.flag("timestamps"), details: query.flag("details") };
@@ -138,7 +138,7 @@ async fn logs(
         line_format,
         view_index: None,
         archived,
-        origins: BTreeMap::new(),
+        producers: BTreeMap::new(),
         lines: SelectAll::new(),
     };
     Ok(respond::stream(content_type, stream::unfold(reader, next)))
@@ -183,7 +183,7 @@ struct LogReader {
     /// The archived logs, which are read before the first tasks.
     archived: Listing,
     /// The tasks that are read. Removed tasks are kept.
-    origins: BTreeMap<TaskId, Origin>,
+    producers: BTreeMap<TaskId, Producer>,
     lines: SelectAll<BoxStream<'static, LogLine>>,
 }
 
@@ -235,8 +235,8 @@ impl LogReader {
         }
         let tasks = self.add_new_tasks(view);
         let Listing { tasks: mut deleted, missing_nodes } = std::mem::take(&mut self.archived);
-        deleted.retain(|origin| view.task(origin.task).is_none());
-        self.origins.extend(deleted.iter().map(|origin| (origin.task, origin.clone())));
+        deleted.retain(|producer| view.task(producer.task).is_none());
+        self.producers.extend(deleted.iter().map(|producer| (producer.task, producer.clone())));
         self.report_missing(view, &missing_nodes);
         if tasks.is_empty() && deleted.is_empty() {
             return;
@@ -244,8 +244,10 @@ impl LogReader {
         // Tasks that are created later are read from their beginning.
         let tail = self.request.tail.filter(|_| previous_index.is_none());
         let request = LogsRequest { tail, ..self.request.clone() };
-        let excerpts =
-            deleted.iter().map(|origin| Excerpt { node: origin.node, task: origin.task, tail }).collect();
+        let excerpts = deleted
+            .iter()
+            .map(|producer| Excerpt { node: producer.node, task: producer.task, tail })
+            .collect();
         self.lines.push(match tail.filter(|count| *count > 0) {
             Some(count) => tail::read(self.app.clone(), tail::by_slot(view, tasks, &deleted), request, count),
             None => {
@@ -256,7 +258,7 @@ impl LogReader {
         });
     }
 
-    /// Records the origins of the tasks that may have output and are not read yet, and returns these tasks.
+    /// Records the producers of the tasks that may have output and are not read yet, and returns these tasks.
     fn add_new_tasks<'a>(&mut self, view: &'a View) -> Vec<&'a Arc<Task>> {
         let mut tasks: Vec<&Arc<Task>> = self
             .source
@@ -270,21 +272,22 @@ impl LogReader {
         tasks.retain(|task| {
             task.node.is_some()
                 && task.status.state >= TaskState::Ready
-                && !self.origins.contains_key(&task.id)
+                && !self.producers.contains_key(&task.id)
         });
-        self.origins
-            .extend(tasks.iter().filter_map(|task| Some((task.id, Origin::of_task(view, task, task.node?)))));
+        self.producers.extend(
+            tasks.iter().filter_map(|task| Some((task.id, Producer::of_task(view, task, task.node?)))),
+        );
         tasks
     }
 
     fn report_missing(&mut self, view: &View, nodes: &[NodeId]) {
         let Some(node) = nodes.first() else { return };
-        if self.origins.is_empty()
+        if self.producers.is_empty()
             && let Some(service) = self.source.services(view).first()
         {
             // The messages need the details of some task.
             let task = TaskId::from_bits(0);
-            self.origins.insert(task, Origin::new(task, *service, *node, &json::Labels::new()));
+            self.producers.insert(task, Producer::new(task, *service, *node, &json::Labels::new()));
         }
         let messages: Vec<LogLine> =
             nodes.iter().map(|node| archived::missing_node_message(view, *node)).collect();
@@ -293,27 +296,27 @@ impl LogReader {
 
     /// Encodes a line. Messages without a task get the details of any task, since clients reject lines without details.
     fn encode(&self, line: &LogLine) -> Bytes {
-        let origin =
-            line.task.and_then(|task| self.origins.get(&task)).or_else(|| self.origins.values().next());
-        if let Some(origin) = origin
+        let producer =
+            line.task.and_then(|task| self.producers.get(&task)).or_else(|| self.producers.values().next());
+        if let Some(producer) = producer
             && self.line_format.details
-            && self.views.borrow().task(origin.task).is_none()
+            && self.views.borrow().task(producer.task).is_none()
         {
-            self.app.deleted_tasks.insert(origin, Instant::now());
+            self.app.deleted_tasks.insert(producer, Instant::now());
         }
-        encode_line(line, origin.map_or("", |origin| &origin.details), self.line_format)
+        encode_line(line, producer.map_or("", |producer| &producer.details), self.line_format)
     }
 }
 
 /// Encodes a line with its time and details, as requested; as a frame unless it comes from a terminal.
-fn encode_line(line: &LogLine, origin: &str, line_format: LineFormat) -> Bytes {
+fn encode_line(line: &LogLine, details: &str, line_format: LineFormat) -> Bytes {
     let mut text = Vec::with_capacity(line.line.len() + 160);
     if line_format.timestamps {
         text.extend_from_slice(json::Time::from(line.at).to_fixed_width().as_bytes());
         text.push(b' ');
     }
     if line_format.details {
-        text.extend_from_slice(origin.as_bytes());
+        text.extend_from_slice(details.as_bytes());
         text.push(b' ');
     }
     text.extend_from_slice(&line.line);

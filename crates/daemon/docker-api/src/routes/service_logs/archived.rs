@@ -9,7 +9,7 @@ use model::{NodeId, NodeState, TaskId, Timestamp};
 use node_client::{ArchivedLines, NodeClient};
 use store::View;
 
-use super::origin::Origin;
+use super::producer::Producer;
 use super::{LineFormat, encode_line, parse_logs_request};
 use crate::backend::{LogLine, LogsRequest};
 use crate::request::{App, Name, Query, RouteResult, Version};
@@ -47,7 +47,7 @@ pub(super) fn is_requested(request: &LogsRequest) -> bool {
 #[derive(Default)]
 pub(super) struct Listing {
     /// The tasks, in the order in which they ended.
-    pub tasks: Vec<Origin>,
+    pub tasks: Vec<Producer>,
     /// The nodes that may have further logs.
     pub missing_nodes: Vec<NodeId>,
 }
@@ -65,7 +65,7 @@ pub(super) async fn list(client: &NodeClient, view: &View, filter: &ArchiveFilte
     for (node, logs) in client.archived_logs(asked, filter).await {
         match logs {
             Ok(logs) => tasks.extend(logs.into_iter().filter_map(|log| {
-                Some(((log.ended_at, log.task.clone()), Origin::of_archived_log(node, log)?))
+                Some(((log.ended_at, log.task.clone()), Producer::of_archived_log(node, log)?))
             })),
             Err(error) => {
                 tracing::debug!(%node, %error, "cannot list the archived logs of a node");
@@ -77,7 +77,7 @@ pub(super) async fn list(client: &NodeClient, view: &View, filter: &ArchiveFilte
 }
 
 /// Finds a deleted task by its id, or the short form of it.
-pub(in crate::routes) async fn find_deleted_task(app: &App, view: &View, id: &str) -> Option<Origin> {
+pub(in crate::routes) async fn find_deleted_task(app: &App, view: &View, id: &str) -> Option<Producer> {
     if !ArchiveFilter::is_task_prefix(id) {
         return None;
     }

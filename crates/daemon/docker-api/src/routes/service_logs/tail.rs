@@ -14,7 +14,7 @@ use store::View;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::archived::{self, Excerpt};
-use super::origin::Origin;
+use super::producer::Producer;
 use crate::backend::{Backend, LogLine, LogsRequest};
 use crate::request::App;
 
@@ -32,7 +32,7 @@ pub(super) struct Slot {
 }
 
 /// Groups tasks by their slot, or by their node in a global service. `deleted` begins with the oldest.
-pub(super) fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>, deleted: &[Origin]) -> Vec<Slot> {
+pub(super) fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>, deleted: &[Producer]) -> Vec<Slot> {
     let key = |service: ServiceId, slot: u32, node: Option<NodeId>| {
         let has_slots = view.service(service).is_some_and(|service| service.spec.mode.has_slots());
         (service, slot, node.filter(|_| !has_slots))
@@ -42,7 +42,7 @@ pub(super) fn by_slot(view: &View, mut tasks: Vec<&Arc<Task>>, deleted: &[Origin
     for task in tasks {
         slots.entry(key(task.service, task.slot, task.node)).or_default().tasks.push(Arc::clone(task));
     }
-    for &Origin { task, service, node, slot, .. } in deleted.iter().rev() {
+    for &Producer { task, service, node, slot, .. } in deleted.iter().rev() {
         slots.entry(key(service, slot, Some(node))).or_default().deleted.push(Excerpt {
             node,
             task,

@@ -18,7 +18,7 @@ const DELETED_TASKS_MAX: usize = 20_000;
 
 /// The task that has written a log.
 #[derive(Debug, Clone)]
-pub(in crate::routes) struct Origin {
+pub(in crate::routes) struct Producer {
     pub task: TaskId,
     pub service: ServiceId,
     pub node: NodeId,
@@ -28,7 +28,7 @@ pub(in crate::routes) struct Origin {
     pub details: String,
 }
 
-impl Origin {
+impl Producer {
     pub fn new(task: TaskId, service: ServiceId, node: NodeId, attributes: &json::Labels) -> Self {
         let [node_key, service_key, task_key] = ID_KEYS;
         let mut details = format!("{node_key}={node},{service_key}={service},{task_key}={task}");
@@ -85,19 +85,19 @@ pub struct DeletedTasks(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    tasks: BTreeMap<TaskId, (Instant, Origin)>,
+    tasks: BTreeMap<TaskId, (Instant, Producer)>,
     by_time: BTreeSet<(Instant, TaskId)>,
 }
 
 impl DeletedTasks {
-    pub(super) fn insert(&self, origin: &Origin, now: Instant) {
+    pub(super) fn insert(&self, producer: &Producer, now: Instant) {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((previous, _)) =
-            table.tasks.insert(origin.task, (now, Origin { details: String::new(), ..*origin }))
+            table.tasks.insert(producer.task, (now, Producer { details: String::new(), ..*producer }))
         {
-            table.by_time.remove(&(previous, origin.task));
+            table.by_time.remove(&(previous, producer.task));
         }
-        table.by_time.insert((now, origin.task));
+        table.by_time.insert((now, producer.task));
         if table.tasks.len() > DELETED_TASKS_MAX
             && let Some((_, oldest)) = table.by_time.pop_first()
         {
@@ -105,10 +105,10 @@ impl DeletedTasks {
         }
     }
 
-    pub(in crate::routes) fn get(&self, id: &str, now: Instant) -> Option<Origin> {
+    pub(in crate::routes) fn get(&self, id: &str, now: Instant) -> Option<Producer> {
         let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (named_at, origin) = table.tasks.get(&id.parse::<TaskId>().ok()?)?;
-        (now.duration_since(*named_at) < LIFETIME).then(|| origin.clone())
+        let (named_at, producer) = table.tasks.get(&id.parse::<TaskId>().ok()?)?;
+        (now.duration_since(*named_at) < LIFETIME).then(|| producer.clone())
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn deleted_tasks_are_forgotten_by_age_and_number() {
         let (tasks, now) = (DeletedTasks::default(), Instant::now());
-        let origin = Origin::new(
+        let producer = Producer::new(
             TaskId::from_bits(0),
             ServiceId::from_bits(1),
             NodeId::from_bits(1),
@@ -127,7 +127,7 @@ mod tests {
         );
 
         for bits in 0..=DELETED_TASKS_MAX as u128 {
-            tasks.insert(&Origin { task: TaskId::from_bits(bits), ..origin.clone() }, now);
+            tasks.insert(&Producer { task: TaskId::from_bits(bits), ..producer.clone() }, now);
         }
 
         let has = |bits, at| tasks.get(&TaskId::from_bits(bits).to_string(), at).is_some();
