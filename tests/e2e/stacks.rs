@@ -6,7 +6,7 @@ mod shop;
 mod usage;
 
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::support::{Client, CommandOutput, Lab, Site, eventually, format_duration, stack_dir};
 
@@ -29,6 +29,8 @@ const STACKS: [(&str, &str); 11] = [
     ("logs", "drover"),
     ("strict", "drover"),
 ];
+/// The stacks with a service `db`. Beside all other stacks, its initialization would get too little CPU time.
+const WITH_DATABASE: [&str; 3] = ["blog", "guestbook", "voting"];
 
 #[test]
 fn stacks_are_deployed_updated_and_removed() {
@@ -46,6 +48,9 @@ fn stacks_are_deployed_updated_and_removed() {
     lab.drover("m1", "node update --label-add disk=ssd m1").success();
     for (stack, client) in STACKS {
         stacks.deploy(client, stack, "").success();
+        if WITH_DATABASE.contains(&stack) {
+            stacks.wait_for_database(stack);
+        }
     }
     print_elapsed("all stacks are deployed");
 
@@ -101,6 +106,15 @@ impl Stacks<'_> {
             socket.display()
         );
         self.lab.sh("m1", &line)
+    }
+
+    fn wait_for_database(&self, stack: &str) {
+        eventually(300, &format!("{stack}_db is healthy"), || {
+            thread::sleep(Duration::from_secs(1));
+            let list =
+                self.lab.drover("m1", &format!("service ls --filter name={stack}_db")).into_result()?;
+            if list.contains(" 1/1 ") { Ok(()) } else { Err(list) }
+        });
     }
 
     /// Returns a published port of a stack on the worker, which may run no task of it.

@@ -11,7 +11,7 @@ services:
     healthcheck:
       test: mariadb-admin ping -h 127.0.0.1 --silent
       interval: 5s
-      retries: 10
+      retries: 60
     deploy: &home
       placement: {constraints: ["node.labels.disk == ssd"]}
       restart_policy: {condition: any, delay: 2s}

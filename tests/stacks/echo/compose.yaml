@@ -13,7 +13,7 @@ services:
     # A replica gets requests only when it is healthy.
     healthcheck:
       test: [CMD, /drover, whoami, --get, "http://127.0.0.1:8080/"]
-      interval: 500ms
+      interval: 2s
     deploy:
       replicas: 3
       update_config: {order: start-first, monitor: 1s}

@@ -1,8 +1,8 @@
 # Pages, an API, a database and a cache. The API starts when the other two are healthy.
 x-patient: &patient
-  interval: 1s
-  start_interval: 200ms
-  start_period: 60s
+  interval: 10s
+  start_interval: 1s
+  start_period: 5m
   retries: 5
 
 services:

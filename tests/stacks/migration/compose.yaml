@@ -34,7 +34,7 @@ services:
       test: [CMD, pg_isready, -h, 127.0.0.1]
       interval: 1s
       start_interval: 200ms
-      start_period: 60s
+      start_period: 5m
     deploy:
       placement:
         constraints: [node.labels.disk == fast]

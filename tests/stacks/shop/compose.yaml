@@ -42,7 +42,7 @@ services:
       test: [CMD, pg_isready, -U, postgres]
       interval: 1s
       start_interval: 200ms
-      start_period: 30s
+      start_period: 5m
     deploy:
       placement:
         constraints: [node.role == manager]

@@ -20,7 +20,8 @@ services:
     # A replica gets requests only when it is healthy.
     healthcheck:
       test: [CMD, python3, -c, "import urllib.request as r; r.urlopen('http://127.0.0.1/')"]
-      interval: 1s
+      interval: 5s
+      start_period: 1m
     deploy:
       replicas: 2
       update_config: {parallelism: 1, order: start-first, monitor: 1s}
@@ -46,8 +47,8 @@ services:
     networks: [back]
     healthcheck:
       test: pg_isready -h 127.0.0.1 -U postgres
-      interval: 1s
-      start_period: 60s
+      interval: 2s
+      start_period: 5m
     deploy: *manager
 
   result:
