@@ -95,6 +95,17 @@ catalogue! {
         example: "1m",
         summary: "how long the load has to be low before replicas are removed; 5 min by default",
     };
+    AUTOSCALE_WARM_UP = Label {
+        name: "drover.autoscale.warm_up",
+        object: Object::Service,
+        value: Type::Duration,
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "30s",
+        summary: "how long the CPU and memory of a replica do not count after it has begun to listen; 5 s by default",
+    };
     MAX_CONCURRENCY = Label {
         name: "drover.max_concurrency",
         object: Object::Service,

@@ -1,6 +1,6 @@
 //! Autoscaled services: the decisions that were made, and what the settings mean for a spec.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     ForwardingMode, Invalid, LoadSignal, LoadTarget, Mode, Protocol, ReplicaBounds, Service, ServiceSpec,
@@ -22,6 +22,8 @@ pub struct ScalingDecision {
     pub from: u64,
     pub to: u64,
     pub reason: String,
+    /// The slots whose replicas had no work, and are removed first. Only the latest decision has them.
+    pub idle_slots: BTreeSet<u32>,
 }
 
 impl Service {
@@ -32,16 +34,23 @@ impl Service {
 
     /// Sets the number of replicas as the autoscaler does. This is no update: it conflicts with none, and changes neither
     /// the target of a rollback nor the update status.
-    pub fn autoscale(&mut self, to: u64, reason: String, at: Timestamp) {
+    pub fn autoscale(&mut self, to: u64, reason: String, idle_slots: BTreeSet<u32>, at: Timestamp) {
         let Mode::Replicated { replicas } = &mut self.spec.mode else { return };
         let from = std::mem::replace(replicas, to);
+        self.scaling_decisions.iter_mut().for_each(|decision| decision.idle_slots.clear());
         self.scaling_decisions
-            .insert(0, ScalingDecision { based_on: self.meta.version, at, from, to, reason });
+            .insert(0, ScalingDecision { based_on: self.meta.version, at, from, to, reason, idle_slots });
         self.scaling_decisions.truncate(DECISIONS_MAX);
         if let Some(pending) = &mut self.pending {
             // A new version starts with a replica, which shows whether it works.
             pending.spec.keep_autoscaled_replicas(Some(to.max(1)));
         }
+    }
+
+    /// Returns the decision of the autoscaler that has set the number of replicas, unless a user has written the spec since.
+    pub fn current_scaling_decision(&self) -> Option<&ScalingDecision> {
+        let latest = self.scaling_decisions.first()?;
+        (latest.based_on > self.spec_based_on && self.spec.replicas() == Some(latest.to)).then_some(latest)
     }
 
     /// Returns the number of replicas that a client has read with a version of the present spec, if that is still known.

@@ -92,6 +92,8 @@ pub enum StopCause {
     Withdrawn,
     /// The node of a job was lost while a release waited for it. The job is not repeated.
     Abandoned,
+    /// The autoscaler has removed the task, and nothing needs its end, so that long requests may finish.
+    Autoscaler,
 }
 
 impl Task {
@@ -125,8 +127,9 @@ impl Task {
     }
 
     /// Advances the desired state to `Shutdown` or `Remove`. The cause of an earlier request stays, which becomes final.
+    /// Only that of the autoscaler is replaced.
     pub fn request_stop(&mut self, desired_state: TaskState, cause: StopCause) {
-        if self.is_live() {
+        if self.is_live() || self.has_extended_drain() {
             let is_withdrawn = self.is_job && self.desired_state == TaskState::Ready;
             let cause = if is_withdrawn { StopCause::Withdrawn } else { cause };
             self.stop_request = Some(StopRequest { cause, is_provisional: false });
@@ -138,6 +141,11 @@ impl Task {
     /// Returns `true` if the task was stopped for this cause.
     pub fn is_stopped_for(&self, cause: StopCause) -> bool {
         self.stop_request.is_some_and(|request| request.cause == cause)
+    }
+
+    /// Returns `true` if the task is stopping, and may finish its requests beyond the default drain timeout.
+    pub fn has_extended_drain(&self) -> bool {
+        self.is_stopping() && self.is_stopped_for(StopCause::Autoscaler)
     }
 
     /// Returns `true` if the request to stop the task can still be cancelled.

@@ -100,6 +100,7 @@ components:
       properties:
         Proxy: {type: boolean, description: Measures its traffic through the proxy.}
         Sockets: {type: boolean, description: Measures the connections of its tasks.}
+        ActiveConnections: {type: boolean, description: Measures the connections of its tasks that are not idle.}
         Cgroups: {type: boolean, description: Measures the CPU and memory of its tasks.}
 
     LoadReport:
@@ -130,6 +131,7 @@ components:
       description: The load of a task. Values that were not measured are absent.
       properties:
         Connections: {type: number}
+        ActiveConnections: {type: integer, description: Connections that await a response or carry data.}
         IsReceiving: {type: boolean, description: A client has just sent data to a port.}
         Cpu: {type: number, description: Number of busy CPUs.}
         MemoryBytes: {type: number}

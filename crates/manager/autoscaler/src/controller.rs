@@ -1,6 +1,6 @@
 //! The loop of the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use store::{Change, View};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::idle::IdleQuery;
 use crate::observation::{self, Observer, REPORT_AGE_MAX, ReceivedReport};
 use crate::scaler::{Decision, Scaler};
 use crate::status::{Status, Statuses};
@@ -43,7 +44,7 @@ pub async fn run(proposer: Proposer, client: NodeClient, statuses: Arc<Statuses>
 async fn lead(proposer: &Proposer, client: NodeClient, statuses: &Statuses) {
     let (epoch, mut views) = (Instant::now(), proposer.views());
     let (sender, mut arrivals) = mpsc::channel(REPORT_QUEUE_CAPACITY);
-    let mut streams = Streams::new(client, sender, epoch);
+    let mut streams = Streams::new(client.clone(), sender, epoch);
     let (mut services, mut reports) = (Services::default(), BTreeMap::<NodeId, ReceivedReport>::new());
     let mut known_index = None;
     loop {
@@ -54,8 +55,11 @@ async fn lead(proposer: &Proposer, client: NodeClient, statuses: &Statuses) {
             streams.reconcile(&view, services.query());
             reports.retain(|_, received| now < received.at + REPORT_AGE_MAX);
         }
-        let changes = services
-            .decide(&Observer { view: &view, reports: &reports, now, log_time: proposer.now() }, statuses);
+        let changes = services.decide(
+            &Observer { view: &view, reports: &reports, now, log_time: proposer.now() },
+            &client,
+            statuses,
+        );
         drop(view);
         if !changes.is_empty()
             && let Err(error) = proposer.propose_in_parts(changes).await
@@ -91,6 +95,8 @@ struct AutoscaledService {
     service: Arc<Service>,
     scaler: Scaler,
     unplaceable_until: Duration,
+    /// Present while a step down waits for it.
+    idle_query: Option<IdleQuery>,
 }
 
 impl Services {
@@ -105,6 +111,7 @@ impl Services {
                     scaler: Scaler::new(&service.spec, now)?,
                     service,
                     unplaceable_until: now,
+                    idle_query: None,
                 },
             };
             Some((key, tracked))
@@ -116,14 +123,17 @@ impl Services {
         LoadQuery { services: services.map(|it| (it.id.to_string(), observation::sources(it))).collect() }
     }
 
-    fn decide(&mut self, observer: &Observer<'_>, published: &Statuses) -> Vec<Change> {
+    fn decide(&mut self, observer: &Observer<'_>, client: &NodeClient, published: &Statuses) -> Vec<Change> {
         let (mut changes, mut statuses) = (Vec::new(), BTreeMap::new());
         for tracked in self.0.values_mut() {
             let observation = observer.observe(&tracked.service);
             let decision = tracked.scaler.decide(&observation, observer.now);
-            if let Some(Decision { replicas, reason }) = decision.and_then(|it| tracked.fit(it, observer)) {
+            let query = tracked.idle_query.take();
+            if let Some(Decision { replicas, reason }) = decision.and_then(|it| tracked.fit(it, observer))
+                && let Some(idle_slots) = tracked.idle_slots(replicas, query, observer, client)
+            {
                 let mut service = Service::clone(&tracked.service);
-                service.autoscale(replicas, reason, observer.log_time);
+                service.autoscale(replicas, reason, idle_slots, observer.log_time);
                 changes.push(Change::Put(service.into()));
             }
             let loads = tracked.scaler.loads().collect();
@@ -138,7 +148,24 @@ impl Services {
 }
 
 impl AutoscaledService {
-    /// Limits a decision to the replicas that the cluster can place: an update would not get past a pending one.
+    /// Returns the slots to remove first on the way to this number of replicas, or `None` while nodes are being asked.
+    fn idle_slots(
+        &mut self,
+        replicas: u64,
+        query: Option<IdleQuery>,
+        observer: &Observer<'_>,
+        client: &NodeClient,
+    ) -> Option<BTreeSet<u32>> {
+        if !(1..self.service.spec.replicas()?).contains(&replicas) {
+            return Some(BTreeSet::new());
+        }
+        let mut query = query.unwrap_or_else(|| IdleQuery::start(client, observer.view, self.service.id));
+        let slots = query.poll(observer, &self.service);
+        self.idle_query = slots.is_none().then_some(query);
+        slots
+    }
+
+    /// Limits a decision to the replicas that the cluster can place.
     fn fit(&mut self, decision: Decision, observer: &Observer<'_>) -> Option<Decision> {
         let current = self.service.spec.replicas()?;
         if decision.replicas <= current.max(1) {

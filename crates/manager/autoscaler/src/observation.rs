@@ -10,10 +10,12 @@ use model::{
 };
 use store::View;
 
+use crate::warm_up::WarmUp;
+
 /// The age at which a report counts as missing.
 pub(crate) const REPORT_AGE_MAX: Duration = LOAD_HEARTBEAT.saturating_mul(3);
-/// The time after it has become ready for which a replica may still be busy with its start.
-const WARM_UP: Duration = Duration::from_secs(5);
+/// Keeps a program that exits at once from being started in a busy loop.
+const EXITED_AGE_MIN: Duration = Duration::from_secs(5);
 /// Workers are not trusted, and one infinite value would stay in an average for ever.
 const VALUE_MAX: f64 = 1e15;
 
@@ -68,6 +70,7 @@ pub(crate) fn sources(service: &Service) -> LoadSources {
         sockets: has(LoadSignal::Connections) || scales_from_zero && bypasses_proxy,
         http_ports,
         cgroups: has(LoadSignal::Cpu) || has(LoadSignal::Memory),
+        active_connections: false,
     }
 }
 
@@ -110,12 +113,13 @@ impl Observer<'_> {
         let replicas = service.spec.replicas().unwrap_or_default();
         let mut observation = Observation { replicas, measured_at: self.now, ..Observation::default() };
         let is_up = |node: &&Arc<Node>| node.status.state != NodeState::Down;
+        let warm_up = WarmUp::of(self.view, service, self.log_time);
         let mut has_ready_task = false;
         let tasks = self.view.tasks_of_service(service.id);
         for task in tasks.filter(|task| task.is_live() && task.is_ready()) {
             let Some(node) = task.node.and_then(|node| self.view.node(node)).filter(is_up) else { continue };
             has_ready_task = true;
-            self.add_task(&mut observation, task, node, &sources, &targets);
+            self.add_task(&mut observation, task, node, &sources, &targets, &warm_up);
         }
         // Clients may reach the proxy of any node.
         for node in self.view.nodes().take_while(|_| sources.proxy).filter(is_up) {
@@ -132,9 +136,9 @@ impl Observer<'_> {
 
     fn has_exited(&self, service: &Service) -> bool {
         let tasks = || self.view.tasks_of_service(service.id);
-        // The minimum age keeps a program that exits at once from being started in a busy loop.
         let is_over = |task: &Arc<Task>| {
-            task.desired_state.is_stop() && self.log_time.duration_since(task.meta.created_at) >= WARM_UP
+            task.desired_state.is_stop()
+                && self.log_time.duration_since(task.meta.created_at) >= EXITED_AGE_MIN
         };
         let newest = tasks().max_by_key(|task| task.meta.created_at);
         tasks().all(is_over) && newest.is_some_and(|task| task.status.state == TaskState::Complete)
@@ -147,8 +151,9 @@ impl Observer<'_> {
         node: &Node,
         sources: &LoadSources,
         targets: &BTreeMap<LoadSignal, f64>,
+        warm_up: &WarmUp,
     ) {
-        let is_warm = self.log_time.duration_since(task.meta.updated_at) >= WARM_UP;
+        let is_warm = warm_up.is_over(task);
         observation.warm_replicas += u64::from(is_warm);
         if !sources.sockets && !sources.cgroups {
             return;

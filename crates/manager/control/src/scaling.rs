@@ -12,10 +12,11 @@ const PROXY_OPTIONS: &str = "a route, a tcp port published with ingress mode, or
 const HTTP_PROXY_OPTIONS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
 
 /// The labels that set the number of replicas, and how the load is distributed among them.
-const LABELS: [&label::Label; 10] = [
+const LABELS: [&label::Label; 11] = [
     &label::AUTOSCALE,
     &label::AUTOSCALE_TARGET,
     &label::AUTOSCALE_DOWN_DELAY,
+    &label::AUTOSCALE_WARM_UP,
     &label::MAX_CONCURRENCY,
     &label::QUEUE_LENGTH,
     &label::QUEUE_TIMEOUT,
@@ -85,6 +86,7 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     for (label, has_effect, need) in [
         (&label::AUTOSCALE_TARGET, bounds.is_some(), "--autoscale"),
         (&label::AUTOSCALE_DOWN_DELAY, bounds.is_some(), "--autoscale"),
+        (&label::AUTOSCALE_WARM_UP, bounds.is_some(), "--autoscale"),
         (&label::MAX_CONCURRENCY, is_http, HTTP_PROXY_OPTIONS),
         (&label::RETRIES, spec.is_proxied() || scales_from_zero, PROXY_OPTIONS),
         (&label::OUTLIER_ERRORS, is_http, HTTP_PROXY_OPTIONS),

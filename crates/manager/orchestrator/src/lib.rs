@@ -120,7 +120,9 @@ fn plan_service(
 
 fn remove_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     let tasks: Vec<_> = scope.tasks(draft.view(), id).cloned().collect();
-    for task in tasks.into_iter().filter(|task| task.desired_state < TaskState::Remove) {
+    for task in
+        tasks.into_iter().filter(|task| task.desired_state < TaskState::Remove || task.has_extended_drain())
+    {
         let mut task = (*task).clone();
         task.request_stop(TaskState::Remove, StopCause::User);
         draft.put(task);

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use model::{NodeId, TaskState};
+use model::{Availability, NodeId, NodeState, StopCause, Task, TaskState};
 use store::View;
 
 use crate::restart;
-use crate::service_plan::ServicePlan;
+use crate::service_plan::{POLL_INTERVAL, ServicePlan};
 use crate::slots::{Slot, SlotKey, Slots};
 
 /// Fills the lowest free slots, or removes surplus ones. The history of unused slots is deleted.
@@ -28,7 +28,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
             false => slots_to_remove(service_plan, &occupied, desired_count),
         };
         for victim in victims {
-            service_plan.remove(SlotKey::Slot(victim));
+            remove(service_plan, SlotKey::Slot(victim));
         }
     } else {
         filled = free_numbers(&occupied).take(desired_count - occupied.len()).collect();
@@ -36,6 +36,51 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
     }
     for number in ended.into_iter().filter(|number| filled.binary_search(number).is_err()) {
         service_plan.remove(SlotKey::Slot(number));
+    }
+    end_extended_drains(service_plan);
+}
+
+/// Removes a surplus slot. A decision of the autoscaler is not urgent, so its running tasks get an extended drain.
+fn remove(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey) {
+    let slot = service_plan.service.current_scaling_decision().and_then(|_| service_plan.slots.get(key));
+    let tasks = slot.into_iter().flat_map(Slot::desired_tasks);
+    let running: Vec<Task> =
+        tasks.filter(|task| task.status.state == TaskState::Running).map(|task| Task::clone(task)).collect();
+    service_plan.remove(key);
+    for mut task in running {
+        task.request_stop(TaskState::Remove, StopCause::Autoscaler);
+        service_plan.draft.put(task);
+    }
+}
+
+/// Ends the extended drains that are in the way: of a replica that waits, of an update, of the drain of a node, or of a user
+/// who has stopped the service or its autoscaling.
+fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
+    let (view, service) = (service_plan.view(), &service_plan.service);
+    if service.scaling_decisions.is_empty() {
+        return;
+    }
+    let tasks = || view.tasks_of_service(service.id);
+    let has_waiting_replica = tasks()
+        .any(|task| task.is_live() && task.status.state < TaskState::Starting && !task.status.err.is_empty());
+    let is_stopped = service.spec.replicas() == Some(0) && service.current_scaling_decision().is_none();
+    let ends_all = has_waiting_replica || is_stopped || service.spec.autoscale_bounds().is_none();
+    let is_in_the_way = |task: &Task| {
+        let node = task.node.and_then(|node| view.node(node));
+        let may_stay = node.is_some_and(|node| {
+            node.spec.availability != Availability::Drain && node.status.state != NodeState::Down
+        });
+        ends_all || !may_stay || task.spec_version != service.spec_version
+    };
+    let draining = tasks().filter(|task| task.has_extended_drain()).map(|task| Task::clone(task));
+    let (ended, kept): (Vec<Task>, Vec<Task>) = draining.partition(is_in_the_way);
+    for mut task in ended {
+        task.request_stop(TaskState::Remove, StopCause::Cluster);
+        service_plan.draft.put(task);
+    }
+    if !kept.is_empty() {
+        // A replica that begins to wait causes a pass only over its own slot.
+        service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
     }
 }
 
@@ -81,7 +126,8 @@ fn free_numbers(occupied: &[u32]) -> impl Iterator<Item = u32> {
 ///
 /// Slots that are not ready go first, wherever they are, then those with the version of a paused update, which may only be
 /// between two crashes. Otherwise the order is Swarm's: slots without a node or with two tasks, then the highest slots of
-/// the nodes with the most tasks.
+/// the nodes with the most tasks. Slots that the autoscaler has found idle precede busy ones, but the last one of each node
+/// goes last, so that a passing request does not leave all replicas on one node.
 fn slots_to_remove(service_plan: &ServicePlan<'_, '_>, occupied: &[u32], kept_count: usize) -> Vec<u32> {
     let ServicePlan { service, slots, .. } = service_plan;
     let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
@@ -89,8 +135,10 @@ fn slots_to_remove(service_plan: &ServicePlan<'_, '_>, occupied: &[u32], kept_co
         |slot: &Slot| is_paused && slot.desired_tasks().all(|task| task.spec_version == service.spec_version);
     let slot =
         |number: &u32| slots.get(SlotKey::Slot(*number)).expect("occupied slots were taken from these");
+    let decision = service.current_scaling_decision();
+    let is_idle = |number: &u32| decision.is_some_and(|decision| decision.idle_slots.contains(number));
     let mut order: Vec<u32> = occupied.to_vec();
-    order.sort_by_key(|number| Reverse(is_ready(slot(number))));
+    order.sort_by_key(|number| (Reverse(is_ready(slot(number))), is_idle(number)));
     let mut on_node: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut ranked: Vec<(usize, u32)> = Vec::with_capacity(order.len());
     for number in order {
@@ -105,7 +153,7 @@ fn slots_to_remove(service_plan: &ServicePlan<'_, '_>, occupied: &[u32], kept_co
         ranked.push((rank, number));
     }
     ranked.sort_by_cached_key(|(rank, number)| {
-        (!is_ready(slot(number)), has_failed_version(slot(number)), *rank)
+        (!is_ready(slot(number)), has_failed_version(slot(number)), *rank > 1, is_idle(number), *rank)
     });
     ranked[kept_count..].iter().rev().map(|(_, number)| *number).collect()
 }

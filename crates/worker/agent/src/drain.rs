@@ -4,12 +4,14 @@
 //! the wait is an outage, and the idle connections of a pool would extend it to the whole timeout.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{ForwardingMode, Protocol, Task, TaskId};
+use tokio::sync::watch;
 use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
 
-use crate::runtime::TaskAssignment;
+use crate::runtime::{Runtime, TaskAssignment};
 
 /// The connections for which a stopping task waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,10 +32,14 @@ pub enum DrainScope {
 impl DrainScope {
     /// Returns the scope for a task that is withdrawn in `items`.
     pub(crate) fn of(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
-        let task = &assignment.task;
-        if ready_replicas(task, items).next().is_some() {
-            return Self::Used;
+        match ready_replicas(&assignment.task, items).next() {
+            Some(_) => Self::Used,
+            None => Self::active(assignment, items),
         }
+    }
+
+    fn active(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
+        let task = &assignment.task;
         let mut ports = items
             .range(ItemKey::Port(0, Protocol::Tcp)..)
             .map_while(|(_, item)| if let AssignmentItem::Port(port) = item { Some(port) } else { None });
@@ -45,6 +51,27 @@ impl DrainScope {
         };
         let idle_timeout = assignment.spec.service_labels.extensions().drain_idle_timeout;
         Self::Active { idle_timeout, has_http_ingress, balanced_ports }
+    }
+}
+
+/// Waits for the requests that have outlasted the drain, as long as managers [allow](Task::has_extended_drain) it. Idle
+/// connections do not count, since a pool would keep the task until the timeout.
+pub(crate) async fn extend(
+    runtime: &dyn Runtime,
+    mut assignments: watch::Receiver<TaskAssignment>,
+    items: &AssignmentItems,
+) {
+    let mut assignment = assignments.borrow().clone();
+    if !assignment.task.has_extended_drain() {
+        return;
+    }
+    let Some(labels) = assignment.spec.service_labels.with_extended_drain() else { return };
+    Arc::make_mut(&mut assignment.spec).service_labels = labels;
+    let scope = DrainScope::active(&assignment, items);
+    let revoked = async { drop(assignments.wait_for(|it| !it.task.has_extended_drain()).await) };
+    tokio::select! {
+        () = runtime.drain(&assignment, &scope) => {}
+        () = revoked => {}
     }
 }
 
@@ -64,8 +91,6 @@ fn ready_replicas<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use model::{NodeId, PortTimeouts, ServiceId, TaskState, TrafficPolicy};
     use testkit::notation::{self, id_bits};
     use wire::assignment::{AssignedPolicy, AssignedPort};

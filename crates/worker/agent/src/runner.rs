@@ -10,7 +10,7 @@ use model::{
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::backoff;
-use crate::drain::DrainScope;
+use crate::drain::{self, DrainScope};
 use crate::exit::{self, Outcome};
 use crate::lease::Lease;
 use crate::network_reconciler::NetworkSnapshot;
@@ -343,6 +343,7 @@ impl Runner {
         }
         let items = self.networks.borrow().items.clone();
         self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
+        drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }
 
     fn report_exit(&mut self, exit: Result<Exit, Error>) {

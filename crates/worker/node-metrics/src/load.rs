@@ -87,7 +87,7 @@ impl Reporter {
             let counters = spawn_blocking(move || dataplane.load()).await.ok().and_then(Result::ok);
             self.report.proxy = counters.map(|counters| self.proxy.measure(counters));
         }
-        let reads_tasks = self.query.services.values().any(|sources| sources.sockets || sources.cgroups);
+        let reads_tasks = self.query.services.values().any(|sources| sources.has_task_source());
         if reads_tasks && Instant::now() >= self.tasks_due_at {
             self.report.tasks = self.tasks.measure(&self.engine, &self.query).await;
             self.tasks_due_at = Instant::now() + TASK_INTERVAL;

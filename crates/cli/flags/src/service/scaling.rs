@@ -47,6 +47,7 @@ impl ScalingFlags {
         if self.autoscale.as_deref().is_some_and(|text| is_off(&label::AUTOSCALE, text)) {
             labels.remove(label::AUTOSCALE_TARGET.name);
             labels.remove(label::AUTOSCALE_DOWN_DELAY.name);
+            labels.remove(label::AUTOSCALE_WARM_UP.name);
         }
         let rebalance = self.rebalance.map(|is_on| if is_on { "true" } else { "" });
         for (label, text) in [

@@ -28,6 +28,15 @@ pub struct LoadSources {
     pub http_ports: BTreeSet<u16>,
     /// Set for the CPU and memory of its tasks.
     pub cgroups: bool,
+    /// Set for the connections of its tasks that are not idle.
+    pub active_connections: bool,
+}
+
+impl LoadSources {
+    /// Returns `true` if anything is measured for each task.
+    pub fn has_task_source(&self) -> bool {
+        self.sockets || self.cgroups || self.active_connections
+    }
 }
 
 /// The present load on one node. It replaces the previous report.
@@ -59,6 +68,9 @@ pub struct ProxyLoad {
 pub struct TaskLoad {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<f64>,
+    /// The connections to any port that await a response, or carry data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub active_connections: Option<u64>,
     /// Set if a client has just sent data to any port.
     pub is_receiving: bool,
     /// The number of busy CPUs.

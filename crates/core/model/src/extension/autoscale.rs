@@ -10,6 +10,7 @@ use crate::LabelError;
 /// As in Kubernetes.
 const DOWN_DELAY_DEFAULT: Duration = Duration::from_secs(5 * 60);
 const DOWN_DELAY_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+const WARM_UP_DEFAULT: Duration = Duration::from_secs(5);
 const REPLICAS_MAX: u64 = 10_000;
 /// A smaller target is most likely a size without its unit.
 const MEMORY_MIN_BYTES: u64 = 1 << 20;
@@ -23,6 +24,8 @@ pub struct AutoscaleSettings {
     pub targets: BTreeMap<LoadSignal, LoadTarget>,
     /// The time for which the load has to be low before replicas are removed.
     pub down_delay: Duration,
+    /// The time for which a replica that is ready and listens may still be busy with its start.
+    pub warm_up: Duration,
 }
 
 /// The inclusive range of the number of replicas. `max` is at least 1, and at least `min`.
@@ -97,6 +100,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> AutoscaleSettings {
         bounds: reader.parse(&label::AUTOSCALE, bounds),
         targets: reader.parse(&label::AUTOSCALE_TARGET, targets).unwrap_or_default(),
         down_delay: reader.parse(&label::AUTOSCALE_DOWN_DELAY, down_delay).unwrap_or(DOWN_DELAY_DEFAULT),
+        warm_up: reader.value(&label::AUTOSCALE_WARM_UP, label::value::duration).unwrap_or(WARM_UP_DEFAULT),
     }
 }
 

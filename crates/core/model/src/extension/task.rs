@@ -7,6 +7,8 @@ use crate::ServiceLabels;
 
 /// Long enough for most requests, and short enough to wait for.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// Bounds the time for which an endless stream keeps a replica that the autoscaler has removed.
+const EXTENDED_DRAIN_TIMEOUT: &str = "1h";
 /// Short, because the service takes no new connections during this wait.
 const DRAIN_IDLE_TIMEOUT_DEFAULT: Duration = Duration::from_millis(200);
 
@@ -42,6 +44,14 @@ impl Extensions for TaskExtensions {
 }
 
 impl TemplateLabels {
+    /// Returns these labels with the timeout of an [extended drain](crate::Task::has_extended_drain), or `None` if the user
+    /// has set a drain timeout.
+    pub fn with_extended_drain(&self) -> Option<Self> {
+        let mut labels = self.clone();
+        let own = labels.insert(label::DRAIN_TIMEOUT.name.to_owned(), EXTENDED_DRAIN_TIMEOUT.to_owned());
+        own.is_none().then_some(labels)
+    }
+
     /// Returns these labels with the service's values of those that update tasks, or `None` if they have them already.
     pub fn updated_from(&self, service: &ServiceLabels) -> Option<Self> {
         let updating = label::CATALOGUE.iter().filter(|label| label.change == label::Change::UpdatesTasks);

@@ -44,7 +44,7 @@ enums! {
     RevisionOutcome { Pending, Succeeded, Failed, Superseded }
     Role { Worker, Manager }
     SecretKind { Secret, Config }
-    StopCause { User, Cluster, Withdrawn, Abandoned }
+    StopCause { User, Cluster, Withdrawn, Abandoned, Autoscaler }
     TunnelImplementation { Kernel, UserSpace }
     UserRole { View, Deploy, Admin }
     UpdateOrder { StopFirst, StartFirst }

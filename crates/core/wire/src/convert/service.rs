@@ -135,15 +135,29 @@ impl From<pb::MiddlewareOrigin> for MiddlewareOrigin {
 
 impl From<&ScalingDecision> for pb::ScalingDecision {
     fn from(decision: &ScalingDecision) -> Self {
-        let ScalingDecision { based_on, at, from, to, reason } = decision;
-        Self { based_on: based_on.0, at: at.0, from: *from, to: *to, reason: reason.clone() }
+        let ScalingDecision { based_on, at, from, to, reason, idle_slots } = decision;
+        Self {
+            based_on: based_on.0,
+            at: at.0,
+            from: *from,
+            to: *to,
+            reason: reason.clone(),
+            idle_slots: idle_slots.iter().copied().collect(),
+        }
     }
 }
 
 impl From<pb::ScalingDecision> for ScalingDecision {
     fn from(decision: pb::ScalingDecision) -> Self {
-        let pb::ScalingDecision { based_on, at, from, to, reason } = decision;
-        Self { based_on: Version(based_on), at: Timestamp(at), from, to, reason }
+        let pb::ScalingDecision { based_on, at, from, to, reason, idle_slots } = decision;
+        Self {
+            based_on: Version(based_on),
+            at: Timestamp(at),
+            from,
+            to,
+            reason,
+            idle_slots: idle_slots.into_iter().collect(),
+        }
     }
 }
 

@@ -102,6 +102,7 @@ fn scaling_decision() -> BoxedStrategy<model::ScalingDecision> {
             from,
             to,
             reason,
+            idle_slots: [from as u32, to as u32].into(),
         })
         .boxed()
 }

@@ -20,7 +20,7 @@ struct Decision<'a> {
 
 impl<'a> From<&'a model::ScalingDecision> for Decision<'a> {
     fn from(decision: &'a model::ScalingDecision) -> Self {
-        let model::ScalingDecision { based_on: _, at, from, to, reason } = decision;
+        let model::ScalingDecision { based_on: _, at, from, to, reason, idle_slots: _ } = decision;
         Self { at: (*at).into(), from: *from, to: *to, reason }
     }
 }

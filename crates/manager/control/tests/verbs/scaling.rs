@@ -11,7 +11,7 @@ async fn cluster_with(words: &str) -> Cluster {
 
 async fn autoscale(cluster: &Cluster, replicas: u64) {
     let mut service = cluster.service("web");
-    service.autoscale(replicas, "load".into(), Timestamp(0));
+    service.autoscale(replicas, "load".into(), [].into(), Timestamp(0));
     cluster.put(vec![Change::Put(service.into())]).await;
 }
 

@@ -66,7 +66,7 @@ async fn restarts_and_scaling_use_the_old_version_after_a_failure() {
         .update(&web("image=v2 publish=82:90 x2 drover.autoscale=1..5 drover.autoscale.target=cpu=1"))
         .await;
     let mut scaled = cluster.manager.service("web");
-    scaled.autoscale(3, String::new(), Timestamp(0));
+    scaled.autoscale(3, String::new(), [].into(), Timestamp(0));
     cluster.manager.put(vec![Change::Put(scaled.into())]).await;
     cluster.run(1).await;
     assert_eq!(cluster.running("web"), "v1 v1 v1");

@@ -168,7 +168,7 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         restarts: _,
         node_failures: _,
         is_job: _,
-        stop_request: _,
+        stop_request,
         // The node reads only the targets, which never change.
         expected_ports: _,
     } = after;
@@ -177,6 +177,7 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         && before.spec_version == *spec_version
         && before.slot == *slot
         && before.desired_state == *desired
+        && before.stop_request == *stop_request
         && before.has_provisional_stop() == after.has_provisional_stop()
         && before.node == *node
         && before.addresses == *addresses

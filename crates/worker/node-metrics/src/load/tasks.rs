@@ -1,16 +1,19 @@
 //! The CPU, memory and connections of tasks.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use blocking_task::spawn_blocking;
 use engine::Engine;
 use engine_json::extension::{LoadQuery, TaskLoad};
+use network::DrainedWhen;
 
 use crate::container_metrics::working_set;
 
 /// The age up to which received data is reported, so that none falls between two readings.
 const RECENT_MS: u32 = 2 * super::TASK_INTERVAL.as_millis() as u32;
+/// The time without data after which a connection with a response is idle.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The last reading of the CPU time of each task, in nanoseconds.
 #[derive(Default)]
@@ -23,7 +26,7 @@ impl TaskSampler {
             query
                 .services
                 .get(labels.get(engine_json::container::SERVICE_LABEL)?)
-                .filter(|sources| sources.sockets || sources.cgroups)
+                .filter(|sources| sources.has_task_source())
         };
         let containers = engine.metrics_of(|labels| sources_of(labels).is_some()).await;
         let (previous, now, mut loads) = (std::mem::take(&mut self.0), Instant::now(), BTreeMap::new());
@@ -48,6 +51,12 @@ impl TaskSampler {
                     sockets.iter().filter(|socket| !sources.http_ports.contains(&socket.local_port));
                 load.connections = Some(counted.count() as f64);
                 load.is_receiving = sockets.iter().any(|socket| socket.last_received_ms < RECENT_MS);
+            }
+            if sources.active_connections
+                && let Ok(sockets) = engine.network().container_sockets(&container.id).await
+            {
+                let active = sockets.in_flight(|_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT)).await;
+                load.active_connections = active.ok().map(|count| count as u64);
             }
             loads.insert(task.clone(), load);
         }
