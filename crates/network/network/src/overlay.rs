@@ -101,6 +101,8 @@ impl OverlayNamespace {
     fn new(id: &str, path: PathBuf, namespace: NamespaceHandle) -> Result<OverlayNamespace, Error> {
         let socket =
             Socket::open(Protocol::Route).map_err(Error::kernel(format!("open a socket in network {id}")))?;
+        // Without it, the proxy's connections in TIME_WAIT use up its ports to a backend, and each search for one is slow.
+        namespace::set_sysctl("net/ipv4/tcp_tw_reuse", "1")?;
         let watch = ChangeMonitor::open(MonitorScope::Switching)
             .map_err(Error::kernel(format!("subscribe to changes in network {id}")))?;
         Ok(OverlayNamespace {
