@@ -380,7 +380,12 @@ impl NetworkController {
         }
         for (interface, outside) in interfaces.iter().zip(&outside_names) {
             let links = check.outside.get(outside).map_or(&[][..], |listing| &listing.links);
-            let differences = drift::diff_interface(interface, &monitored.snapshot, links);
+            let mut differences = drift::diff_interface(interface, &monitored.snapshot, links);
+            if !differences.is_empty() {
+                // The shared listing may be older than the container, or have skipped a link while another was removed.
+                let links = link::links(build.outside_socket(outside))?;
+                differences = drift::diff_interface(interface, &monitored.snapshot, &links);
+            }
             if !differences.is_empty() {
                 wrong.push(interface.clone());
             }

@@ -175,7 +175,9 @@ impl NetworkController {
             attached.collect()
         };
         let update = |(filter, links): (Arc<ContainerFilter>, ContainerLinks)| {
-            links.return_path().map_or(Ok(()), |path| filter.set_return_path(path))
+            links
+                .return_path()
+                .map_or(Ok(()), |path| self.unless_detached(&filter, filter.set_return_path(path)))
         };
         desired.into_iter().map(update).fold(Ok(()), Result::and)
     }

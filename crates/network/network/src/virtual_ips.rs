@@ -16,7 +16,7 @@ type FilterAndOverlays = (Arc<ContainerFilter>, Vec<Arc<OverlayNamespace>>);
 impl NetworkController {
     /// Updates the virtual IPs in all containers, even if some fail, and returns the first error.
     pub(crate) fn update_all_virtual_ips(&self) -> Result<(), Error> {
-        self.containers_on_overlays().iter().map(apply_virtual_ips).fold(Ok(()), Result::and)
+        self.update_containers(apply_virtual_ips)
     }
 
     /// Does the same for the redirects to the proxy.
@@ -25,7 +25,27 @@ impl NetworkController {
         destinations: BTreeMap<String, ProxiedDestinations>,
     ) -> Result<(), Error> {
         self.redirects.set(destinations);
-        self.containers_on_overlays().iter().map(|entry| self.apply_redirect(entry)).fold(Ok(()), Result::and)
+        self.update_containers(|entry| self.apply_redirect(entry))
+    }
+
+    fn update_containers(
+        &self,
+        update: impl Fn(&FilterAndOverlays) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let containers = self.containers_on_overlays();
+        containers.iter().map(|entry| self.unless_detached(&entry.0, update(entry))).fold(Ok(()), Result::and)
+    }
+
+    /// Drops the error of an operation on a container that has been detached since it was listed.
+    pub(crate) fn unless_detached<T: Default>(
+        &self,
+        filter: &Arc<ContainerFilter>,
+        result: Result<T, Error>,
+    ) -> Result<T, Error> {
+        let is_same = |entry: &ContainerEntry| matches!(entry, ContainerEntry::Attached(it) if Arc::ptr_eq(&it.filter, filter));
+        result.or_else(|error| {
+            if self.state().containers.values().any(is_same) { Err(error) } else { Ok(T::default()) }
+        })
     }
 
     fn apply_redirect(&self, (inside, overlays): &FilterAndOverlays) -> Result<(), Error> {
@@ -33,7 +53,7 @@ impl NetworkController {
         inside.redirect(&networks, &self.redirects)
     }
 
-    fn containers_on_overlays(&self) -> Vec<FilterAndOverlays> {
+    pub(crate) fn containers_on_overlays(&self) -> Vec<FilterAndOverlays> {
         let state = self.state();
         let attached = state.containers.values().filter_map(|slot| match slot {
             ContainerEntry::Attached(resources) => Some(filter_and_overlays(resources)),
