@@ -36,6 +36,8 @@ const FLOWS_PER_SEND: usize = 128;
 pub struct Flow {
     /// The IP protocol number.
     pub protocol: u8,
+    /// The source of the original direction, before NAT.
+    pub original_source: SocketAddrV4,
     /// The destination of the original direction, before NAT.
     pub original_destination: SocketAddrV4,
     /// The source of the reply direction: the destination after NAT.
@@ -140,6 +142,7 @@ fn flow(payload: &[u8]) -> Option<Flow> {
     let protocol = field(0, field(0, key, CTA_TUPLE_PROTO)?, CTA_PROTO_NUM)?;
     Some(Flow {
         protocol: *protocol.first()?,
+        original_source: SocketAddrV4::new(addresses(key)?.0, port(key, CTA_PROTO_SRC_PORT)),
         original_destination: SocketAddrV4::new(addresses(key)?.1, port(key, CTA_PROTO_DST_PORT)),
         reply_source: SocketAddrV4::new(addresses(reply)?.0, port(reply, CTA_PROTO_SRC_PORT)),
         key: key.to_vec(),

@@ -1,16 +1,21 @@
 //! The TCP sockets of a network namespace, by sock_diag(7) and `linux/inet_diag.h`.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use crate::reader::{Attributes, u16_at, u32_at};
 use crate::socket::Socket;
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
+const SOCK_DESTROY: u16 = 21;
+const NLM_F_REQUEST_AND_ACK: u16 = 0x5;
 const NLM_F_REQUEST_AND_DUMP: u16 = 0x301;
 const MESSAGE_BYTES: u32 = 72;
 /// The size of `inet_diag_msg`.
 const SOCKET_BYTES: usize = 72;
+/// The size of `inet_diag_sockid`.
+const ID_BYTES: usize = 48;
 /// Requests the attribute `INET_DIAG_INFO`, a `tcp_info`.
 const WITH_INFO: u8 = 1 << (INFO - 1);
 const INFO: u16 = 2;
@@ -32,6 +37,7 @@ const STATES: u32 =
     1 << ESTABLISHED | 1 << FIN_WAIT1 | 1 << CLOSE_WAIT | 1 << LAST_ACK | 1 << LISTEN | 1 << CLOSING;
 const ESTABLISHED: u8 = 1;
 const FIN_WAIT1: u8 = 4;
+const FIN_WAIT2: u8 = 5;
 const CLOSE_WAIT: u8 = 8;
 const LAST_ACK: u8 = 9;
 const LISTEN: u8 = 10;
@@ -71,36 +77,81 @@ pub struct TcpSocket {
     pub last_received_ms: u32,
 }
 
+/// A connection that was established, and has not ended yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Connection {
+    pub local: SocketAddr,
+    /// The address that the program has connected to, before NAT.
+    pub peer: SocketAddr,
+    /// `true` if no process has the socket.
+    pub is_orphan: bool,
+    /// `true` if this side has not closed its half.
+    pub can_send: bool,
+    /// `true` if the peer's FIN has not arrived.
+    pub can_receive: bool,
+    /// A FIN counts as one byte.
+    pub unacknowledged_bytes: u32,
+    /// The time since data was last received, or since the connection was established.
+    pub silent_for: Duration,
+    family: u8,
+    /// It includes the socket's cookie, so that it never matches a later connection with the same addresses.
+    id: [u8; ID_BYTES],
+}
+
+/// Lists the connections of the namespace that `socket` was opened in.
+pub fn connections(socket: &Socket) -> io::Result<Vec<Connection>> {
+    list(socket, (STATES | 1 << FIN_WAIT2) & !(1 << LISTEN), read_connection)
+}
+
+/// Aborts a connection, as `ss --kill` does: the peer gets a reset, and the program `ECONNABORTED` after the data that
+/// has arrived. The kernel needs `CONFIG_INET_DIAG_DESTROY`. A connection that has ended is no error.
+pub fn abort(socket: &Socket, connection: &Connection) -> io::Result<()> {
+    let Connection { family, id, .. } = connection;
+    let destroy = |sequence| request((SOCK_DESTROY, NLM_F_REQUEST_AND_ACK), sequence, *family, 0, id);
+    match socket.list(destroy, |_, _| {}) {
+        Err(error) if matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => Ok(()),
+        result => result,
+    }
+}
+
 /// Lists the TCP sockets of the namespace that `socket` was opened in.
 pub fn sockets(socket: &Socket) -> io::Result<Vec<TcpSocket>> {
-    list(socket, STATES)
+    list(socket, STATES, read)
 }
 
 /// Lists only the listening sockets, which spares the kernel a scan of all connections of the host.
 pub fn listeners(socket: &Socket) -> io::Result<Vec<TcpSocket>> {
-    list(socket, 1 << LISTEN)
+    list(socket, 1 << LISTEN, read)
 }
 
-fn list(socket: &Socket, states: u32) -> io::Result<Vec<TcpSocket>> {
+fn list<T>(socket: &Socket, states: u32, read: fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
     let mut found = Vec::new();
     for family in [libc::AF_INET as u8, libc::AF_INET6 as u8] {
-        socket
-            .list(|sequence| request(sequence, family, states), |_, payload| found.extend(read(payload)))?;
+        // The zeros match any address and port.
+        let dump = |sequence| {
+            request((SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST_AND_DUMP), sequence, family, states, &[0; ID_BYTES])
+        };
+        socket.list(dump, |_, payload| found.extend(read(payload)))?;
     }
     Ok(found)
 }
 
-fn request(sequence: u32, family: u8, states: u32) -> Vec<u8> {
+fn request(
+    (kind, flags): (u16, u16),
+    sequence: u32,
+    family: u8,
+    states: u32,
+    id: &[u8; ID_BYTES],
+) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(MESSAGE_BYTES as usize);
     bytes.extend(MESSAGE_BYTES.to_ne_bytes());
-    bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-    bytes.extend(NLM_F_REQUEST_AND_DUMP.to_ne_bytes());
+    bytes.extend(kind.to_ne_bytes());
+    bytes.extend(flags.to_ne_bytes());
     bytes.extend(sequence.to_ne_bytes());
     bytes.extend(0u32.to_ne_bytes());
     bytes.extend([family, libc::IPPROTO_TCP as u8, WITH_INFO, 0]);
     bytes.extend(states.to_ne_bytes());
-    // The zeros match any address and port.
-    bytes.resize(MESSAGE_BYTES as usize, 0);
+    bytes.extend(id);
     bytes
 }
 
@@ -129,6 +180,26 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
         has_sent_data: count_at(info, BYTES_SENT_AT) > 0,
         last_sent_ms: u32_at(info, LAST_DATA_SENT_AT).unwrap_or(u32::MAX),
         last_received_ms: u32_at(info, LAST_DATA_RECEIVED_AT).unwrap_or(u32::MAX),
+    })
+}
+
+fn read_connection(payload: &[u8]) -> Option<Connection> {
+    let (state, unacknowledged_bytes) = (*payload.get(1)?, u32_at(payload, 60)?);
+    // The remains of a closed socket have no such attribute.
+    let (_, info) = Attributes::after(SOCKET_BYTES, payload).find(|(kind, _)| *kind == INFO)?;
+    let address = |at, port_at| {
+        Some(SocketAddr::new(address_at(payload, at)?, u16::from_be(u16_at(payload, port_at)?)))
+    };
+    Some(Connection {
+        local: address(LOCAL_ADDRESS_AT, 4)?,
+        peer: address(PEER_ADDRESS_AT, 6)?,
+        is_orphan: u32_at(payload, INODE_AT)? == 0,
+        can_send: matches!(state, ESTABLISHED | CLOSE_WAIT),
+        can_receive: matches!(state, ESTABLISHED | FIN_WAIT1 | FIN_WAIT2),
+        unacknowledged_bytes,
+        silent_for: Duration::from_millis(u32_at(info, LAST_DATA_RECEIVED_AT)?.into()),
+        family: *payload.first()?,
+        id: *payload.get(4..)?.first_chunk()?,
     })
 }
 

@@ -242,6 +242,12 @@ impl ContainerFilter {
         return_path.reconcile(scope, action, || self.namespace(), socket)
     }
 
+    /// Lists the conntrack entries; none if the container has never had a table.
+    pub(crate) fn flows(&self) -> Result<Vec<conntrack::Flow>, Error> {
+        let flows = self.filter().socket.as_ref().map_or(Ok(Vec::new()), conntrack::flows);
+        flows.map_err(Error::kernel("list the conntrack entries of a container"))
+    }
+
     pub(crate) fn namespace(&self) -> Result<NamespaceHandle, Error> {
         let not_found = || Error::kernel("open a container's namespace")(std::io::ErrorKind::NotFound.into());
         NamespaceHandle::open(&self.path)?.ok_or_else(not_found)

@@ -17,6 +17,7 @@
 mod adopt;
 mod bridge;
 mod bridge_address;
+mod connection_reset;
 mod container;
 mod container_filter;
 mod container_sockets;
@@ -56,6 +57,7 @@ mod unreadable;
 mod virtual_ips;
 
 pub use crate::tunnel::SUBNET as TUNNEL_SUBNET;
+pub use connection_reset::{Loss, Losses};
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use container_sockets::{ContainerSockets, DrainedWhen};

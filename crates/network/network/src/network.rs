@@ -7,6 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use netlink::TableMonitor;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use crate::connection_reset::{Losses, flush_or_reset};
 use crate::controller::NetworkController;
 use crate::namespace::{NamespaceHandle, run_on_thread};
 use crate::transparent_proxy::listen_on_unused_port;
@@ -88,11 +93,28 @@ impl Network {
         run_on_thread(self.controller.namespace(), "attach a container", operation).await
     }
 
-    /// Removes a container's namespace and published ports; idempotent.
+    /// Removes a container's namespace and published ports; idempotent. Its connections get a second to deliver their
+    /// data, and are then reset.
     pub async fn detach(&self, container_id: &str) -> Result<(), Error> {
         let (controller, id) = (self.controller.clone(), container_id.to_owned());
-        let operation = move || controller.detach_local(&id).and(controller.detach(&id));
+        let operation = move || {
+            if let Err(error) = flush_or_reset(&controller.namespace_of(&id)?) {
+                tracing::warn!(
+                    error = &error as &dyn std::error::Error,
+                    "cannot end a container's connections"
+                );
+            }
+            controller.detach_local(&id).and(controller.detach(&id))
+        };
         run_on_thread(self.controller.namespace(), "detach a container", operation).await
+    }
+
+    /// Resets the TCP connections that the containers and the proxy of this host have with lost endpoints. Returns the
+    /// nodes that are down, but whose connections were kept since they answer.
+    pub async fn reset_connections(&self, losses: Losses) -> Result<BTreeSet<IpAddr>, Error> {
+        let controller = self.controller.clone();
+        let operation = move || controller.reset_connections(&losses);
+        run_on_thread(self.controller.namespace(), "reset connections", operation).await
     }
 
     /// Restores stored local networks and the containers attached to them. Returns the networks whose link cannot be
@@ -351,13 +373,30 @@ impl Network {
             .await
     }
 
-    /// Reconciles forever, at intervals of [`Network::RECONCILE_INTERVAL`].
+    /// Reconciles forever, at intervals of [`Network::RECONCILE_INTERVAL`], and at once when an nftables table is
+    /// deleted: without NAT, the host answers the packets of its containers' connections with resets.
     pub async fn reconcile_forever(&self) -> std::convert::Infallible {
+        const ACTION: &str = "subscribe to changes of nftables";
+        /// A repair replaces tables too, and must not repeat without a pause.
+        const PAUSE: Duration = Duration::from_millis(250);
+        let open = || TableMonitor::open().map_err(Error::kernel(ACTION));
+        let monitor = run_on_thread(self.controller.namespace(), ACTION, open)
+            .await
+            .and_then(|monitor| AsyncFd::new(monitor).map_err(Error::kernel(ACTION)))
+            .inspect_err(|error| tracing::warn!(%error, "deleted tables are restored with a delay"))
+            .ok();
         loop {
-            tokio::time::sleep(Network::RECONCILE_INTERVAL).await;
+            let deletion = async {
+                monitor.as_ref()?.async_io(Interest::READABLE, TableMonitor::read_deletions).await.ok()
+            };
+            let pause = tokio::select! {
+                Some(()) = deletion => PAUSE,
+                () = tokio::time::sleep(Network::RECONCILE_INTERVAL) => Duration::ZERO,
+            };
             if let Err(error) = self.reconcile().await {
                 tracing::warn!(error = &error as &dyn std::error::Error, "cannot check the networks");
             }
+            tokio::time::sleep(pause).await;
         }
     }
 

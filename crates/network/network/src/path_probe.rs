@@ -12,9 +12,9 @@ use crate::transport::PROBE_OVERLAY;
 use crate::{Error, Peer};
 
 /// A node is unreachable only if this many measurements in a row get no answer.
-const ATTEMPTS: usize = 3;
+pub(crate) const ATTEMPTS: usize = 3;
 /// A packet size below the MTU of any overlay.
-const PING_BYTES: u32 = 84;
+pub(crate) const PING_BYTES: u32 = 84;
 
 /// What is wrong with the path to another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,13 +90,17 @@ impl NetworkController {
     }
 }
 
-fn measure_inside(namespace: &NamespaceHandle, address: Ipv4Addr, max: u32) -> Result<Option<u32>, Error> {
+pub(crate) fn measure_inside(
+    namespace: &NamespaceHandle,
+    address: Ipv4Addr,
+    max: u32,
+) -> Result<Option<u32>, Error> {
     let probe = || measure(None, address.into(), max, None).map_err(Error::kernel("probe a node"));
     run_inside(namespace, "probe a node", probe)
 }
 
 /// Probes each target on a thread.
-fn in_parallel<T: Sync, R: Send>(
+pub(crate) fn in_parallel<T: Sync, R: Send>(
     targets: &[T],
     probe: impl Fn(&T) -> Result<R, Error> + Sync,
 ) -> Result<Vec<R>, Error> {

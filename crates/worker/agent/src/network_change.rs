@@ -261,7 +261,12 @@ impl<'a> NetworkContext<'a> {
     fn peer(&self, endpoint: &AssignedEndpoint) -> Option<Peer> {
         let other = self.node(endpoint.node).filter(|node| node.id != self.own_node)?;
         let node = vtep(self.node(self.own_node), other)?;
-        Some(Peer { address: endpoint.address, node })
+        Some(Peer {
+            address: endpoint.address,
+            node,
+            task: Some(endpoint.task),
+            is_node_down: endpoint.is_node_down,
+        })
     }
 
     fn virtual_ip(&self, network: NetworkId, service: ServiceId) -> Option<Ipv4Addr> {

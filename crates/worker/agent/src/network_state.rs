@@ -115,6 +115,10 @@ pub struct Peer {
     pub address: Ipv4Addr,
     /// The VXLAN tunnel endpoint (VTEP): the address of the node, with encryption the one in its WireGuard tunnel.
     pub node: IpAddr,
+    /// Absent for a standalone container.
+    pub task: Option<TaskId>,
+    /// Known for tasks only.
+    pub is_node_down: bool,
 }
 
 /// A port published on every node, with its backends.
@@ -269,12 +273,17 @@ fn peers(
     nodes: &BTreeMap<NodeId, &AssignedNode>,
 ) -> Vec<Peer> {
     let own = nodes.get(&own_node).copied();
-    let tasks = endpoints.iter().map(|endpoint| (endpoint.address, endpoint.node));
-    let others = network.attachments.iter().map(|attachment| (attachment.address, attachment.node));
+    let tasks = endpoints
+        .iter()
+        .map(|endpoint| (endpoint.address, endpoint.node, Some(endpoint.task), endpoint.is_node_down));
+    let others =
+        network.attachments.iter().map(|attachment| (attachment.address, attachment.node, None, false));
     tasks
         .chain(others)
-        .filter(|(_, node)| *node != own_node)
-        .filter_map(|(address, node)| Some(Peer { address, node: vtep(own, nodes.get(&node)?)? }))
+        .filter(|(_, node, _, _)| *node != own_node)
+        .filter_map(|(address, node, task, is_node_down)| {
+            Some(Peer { address, node: vtep(own, nodes.get(&node)?)?, task, is_node_down })
+        })
         .collect()
 }
 

@@ -22,6 +22,7 @@ mod ingress_table;
 mod inspect;
 mod listeners;
 pub mod log_archive;
+mod lost_endpoints;
 mod network_error;
 mod network_monitor;
 pub mod network_report;

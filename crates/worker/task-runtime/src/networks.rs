@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use agent::{DrainScope, NetworkChange, NetworkState, OverlayChange};
 use blocking_task::spawn_blocking;
@@ -19,6 +19,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
+use crate::lost_endpoints::LostEndpoints;
 use crate::network_monitor::{NetworkMonitor, ProbeTargets};
 use crate::node_tunnel::NodeTunnel;
 use crate::proxied_services::{self, VirtualIps};
@@ -70,6 +71,7 @@ pub struct Networks {
     probe_targets: watch::Sender<ProbeTargets>,
     /// The published ports that the proxy does not get, since they are reserved. Written as `port_failures`.
     withheld_ports: watch::Sender<Vec<ListenFailure>>,
+    lost_endpoints: LostEndpoints,
 }
 
 impl Networks {
@@ -92,6 +94,7 @@ impl Networks {
             data_path_port: watch::Sender::default(),
             probe_targets: watch::Sender::default(),
             withheld_ports: watch::Sender::default(),
+            lost_endpoints: LostEndpoints::default(),
         }
     }
 
@@ -131,6 +134,11 @@ impl Networks {
         }
         .run()
         .await
+    }
+
+    /// Resets the connections to endpoints that are gone, forever.
+    pub async fn reset_connections_forever(&self) -> Infallible {
+        self.lost_endpoints.reset_connections_forever(&self.network).await
     }
 
     /// Returns the applied networks, as objects of the cluster.
@@ -273,12 +281,16 @@ impl Networks {
     /// Removes the network namespace of a container.
     pub async fn detach(&self, id: &str) {
         self.dns_server.stop_serving(id);
+        let endpoints = self.attached(id).map(|attached| attached.overlays).unwrap_or_default();
         if let Err(error) = self.network.detach(id).await {
             tracing::warn!(
                 container = id,
                 error = format::error_chain(&error),
                 "cannot remove the network of a container"
             );
+        }
+        for endpoint in endpoints.iter().filter_map(|it| Some((it.network_id.parse().ok()?, it.address))) {
+            self.lost_endpoints.lock().remove(endpoint, Instant::now());
         }
     }
 
@@ -290,6 +302,9 @@ impl Networks {
     /// Applies the complete state of networks and published ports.
     pub async fn apply(&self, state: NetworkState) -> Result<(), NetworkError> {
         let overlays: Vec<Overlay> = state.overlays.iter().map(overlay).collect::<Result<_, _>>()?;
+        self.lost_endpoints
+            .lock()
+            .replace(state.overlays.iter().map(|it| (it.id, &it.peers[..])), Instant::now());
         // Comes before the addresses, since a name is resolved before its address is used.
         self.dns_server.set_overlays(&state.overlays);
         self.dns_server.restore_stacks(&state.task_stacks);
@@ -311,6 +326,9 @@ impl Networks {
     /// Applies changes of tasks, routes and certificates to the networks and published ports.
     pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
         let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks, tunnel_peers } = change;
+        for (id, OverlayChange { peers, .. }) in &overlays {
+            self.lost_endpoints.lock().change(*id, &peers.removed, &peers.added, Instant::now());
+        }
         self.tunnel.change_peers(&tunnel_peers).await?;
         self.dns_server.apply_changes(&overlays);
         let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
@@ -522,7 +540,7 @@ fn peer(peer: &agent::Peer) -> Peer {
 
 /// Returns the endpoint on the ingress network of the node with a number and a data path address.
 pub(crate) fn node_peer(&(number, node): &(u32, IpAddr)) -> Peer {
-    peer(&agent::Peer { address: node_address(number), node })
+    Peer { address: node_address(number), mac: mac_of(node_address(number)), node }
 }
 
 fn endpoint_delta(id: NetworkId, change: &OverlayChange) -> network::EndpointDelta {

@@ -1,0 +1,51 @@
+//! Notifications about deleted nftables tables, as by `nft flush ruleset`.
+
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+
+use nix::errno::Errno;
+use nix::sys::socket::{
+    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, socket,
+};
+
+use crate::reader::Messages;
+
+const NFNLGRP_NFTABLES: u32 = 7;
+const NFNL_SUBSYS_NFTABLES: u16 = 10;
+const DELETE_TABLE: u16 = NFNL_SUBSYS_NFTABLES << 8 | 2;
+/// The kernel joins notifications up to this size.
+const RECEIVE_BYTES: usize = 8192;
+
+/// A non-blocking subscription to the changes of nftables in the network namespace it was opened in.
+#[derive(Debug)]
+pub struct TableMonitor(OwnedFd);
+
+impl TableMonitor {
+    /// Subscribes in the calling thread's namespace.
+    pub fn open() -> io::Result<TableMonitor> {
+        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+        let fd = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkNetFilter)?;
+        bind(fd.as_raw_fd(), &NetlinkAddr::new(0, 1 << (NFNLGRP_NFTABLES - 1)))?;
+        Ok(TableMonitor(fd))
+    }
+
+    /// Reads all notifications. Fails with `WouldBlock` unless a table may have been deleted.
+    pub fn read_deletions(&self) -> io::Result<()> {
+        let (mut buffer, mut has_deletion) = ([0; RECEIVE_BYTES], false);
+        loop {
+            has_deletion |= match recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::empty()) {
+                Ok(length) => Messages::new(&buffer[..length]).any(|message| message.kind == DELETE_TABLE),
+                // Notifications were lost.
+                Err(Errno::ENOBUFS) => true,
+                Err(Errno::EAGAIN) if has_deletion => return Ok(()),
+                Err(errno) => return Err(errno.into()),
+            };
+        }
+    }
+}
+
+impl AsRawFd for TableMonitor {
+    fn as_raw_fd(&self) -> RawFd {
+        self.0.as_raw_fd()
+    }
+}
