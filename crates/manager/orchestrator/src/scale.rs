@@ -57,10 +57,10 @@ fn remove(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey) {
 /// who has stopped the service or its autoscaling.
 fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
     let (view, service) = (service_plan.view(), &service_plan.service);
-    if service.scaling_decisions.is_empty() {
+    let tasks = || view.tasks_of_service(service.id);
+    if !tasks().any(|task| task.has_extended_drain()) {
         return;
     }
-    let tasks = || view.tasks_of_service(service.id);
     let has_waiting_replica = tasks()
         .any(|task| task.is_live() && task.status.state < TaskState::Starting && !task.status.err.is_empty());
     let is_stopped = service.spec.replicas() == Some(0) && service.current_scaling_decision().is_none();
