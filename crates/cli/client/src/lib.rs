@@ -3,6 +3,7 @@
 //! * [`EngineClient`]: sends requests to the daemon at a [`DaemonHost`]. [`Route`] is the path and the query of a
 //!   request.
 //! * [`connect`]: a plain connection to a daemon.
+//! * [`retry_on_conflict`]: repeats a change that a concurrent one has overtaken.
 //! * [`Console`]: the input and output of a command; [`Context`] holds both.
 //! * [`Hijacked`]: the streams of a process; [`terminal`]: the user's terminal.
 //! * [`credentials`]: the registry credentials that `docker login` has stored.
@@ -17,6 +18,7 @@ pub mod fake;
 pub mod inspect;
 pub mod terminal;
 
+mod conflict;
 mod connection;
 mod console;
 mod engine;
@@ -25,6 +27,7 @@ mod host;
 mod query;
 mod tls;
 
+pub use conflict::{is_conflict, retry_on_conflict};
 pub use connection::{Connection, connect};
 pub use console::Console;
 pub use engine::{

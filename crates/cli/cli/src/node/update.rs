@@ -71,15 +71,19 @@ async fn drain_warnings(context: &Context, node: &str) -> Vec<String> {
 pub(super) async fn change(
     context: &Context,
     name: &str,
-    change: impl FnOnce(&mut NodeSpec) -> Result<()>,
+    mut change: impl FnMut(&mut NodeSpec) -> Result<()>,
 ) -> Result<()> {
-    let node: Node = context.engine.get(Route::new(format!("/nodes/{}", percent_encode_path(name)))).await?;
-    let mut spec = node.spec;
-    change(&mut spec)?;
-    let route =
-        Route::new(format!("/nodes/{}/update", node.id)).with("version", node.version.index.to_string());
-    context.engine.post_raw(route, &spec).await?;
-    Ok(())
+    client::retry_on_conflict(async || {
+        let node: Node =
+            context.engine.get(Route::new(format!("/nodes/{}", percent_encode_path(name)))).await?;
+        let mut spec = node.spec;
+        change(&mut spec)?;
+        let route =
+            Route::new(format!("/nodes/{}/update", node.id)).with("version", node.version.index.to_string());
+        context.engine.post_raw(route, &spec).await?;
+        Ok(())
+    })
+    .await
 }
 
 #[cfg(test)]

@@ -2,16 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use client::{Context, Route};
 use engine_json::{ClusterLabels, Labels, Swarm};
 use format::Listing;
 use route::{AuthServer, Policy, Reference};
 use serde_json::json;
-
-/// One of several concurrent changes succeeds in each attempt.
-const ATTEMPTS_MAX: usize = 20;
 
 /// Commands on option sets.
 #[derive(Debug, Subcommand)]
@@ -60,14 +57,7 @@ pub struct RemoveArguments {
 
 impl Command {
     pub(super) async fn run(self, context: &mut Context) -> Result<()> {
-        for _ in 0..ATTEMPTS_MAX {
-            match self.attempt(context).await {
-                // Docker's API has no status code for this conflict.
-                Err(error) if error.to_string().ends_with("update out of sequence") => {}
-                result => return result,
-            }
-        }
-        bail!("other clients keep changing the settings of the cluster: run the command again")
+        client::retry_on_conflict(async || self.attempt(context).await).await
     }
 
     async fn attempt(&self, context: &mut Context) -> Result<()> {
@@ -167,7 +157,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_concurrent_change_is_retried() {
-        for (message, attempts) in [("update out of sequence", ATTEMPTS_MAX), ("invalid", 1)] {
+        for (message, attempts) in [("update out of sequence", 30), ("invalid", 1)] {
             let mut known = responses([("GET /swarm", json!({}))]);
             known.insert("POST /swarm/update".into(), (500, json!({ "message": message })));
 

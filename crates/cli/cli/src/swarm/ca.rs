@@ -49,18 +49,19 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if !arguments.rotate {
         return show(context, &swarm);
     }
-    let mut spec = swarm.spec;
-    match (&arguments.ca_cert, &arguments.ca_key) {
-        (Some(certificate), Some(key)) => {
-            spec.ca_config.signing_ca_cert = read(certificate)?;
-            spec.ca_config.signing_ca_key = read(key)?;
+    let root = match (&arguments.ca_cert, &arguments.ca_key) {
+        (Some(certificate), Some(key)) => Some((read(certificate)?, read(key)?)),
+        _ => None,
+    };
+    let edit = |spec: &mut engine_json::SwarmSpec| {
+        let config = &mut spec.ca_config;
+        match root.clone() {
+            Some(root) => (config.signing_ca_cert, config.signing_ca_key) = root,
+            None => config.force_rotate += 1,
         }
-        _ => spec.ca_config.force_rotate += 1,
-    }
-    if let Some(expiry) = arguments.cert_expiry {
-        spec.ca_config.node_cert_expiry = expiry;
-    }
-    context.engine.post_raw(Rotate::Nothing.route(swarm.version.index), &spec).await?;
+        config.node_cert_expiry = arguments.cert_expiry.unwrap_or(config.node_cert_expiry);
+    };
+    super::update::store(context, swarm, |version| Rotate::Nothing.route(version), edit).await?;
     if arguments.detach {
         return Ok(());
     }

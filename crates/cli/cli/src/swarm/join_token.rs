@@ -45,7 +45,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             Role::Worker => Rotate::WorkerToken,
             Role::Manager => Rotate::ManagerToken,
         };
-        context.engine.post_raw(rotation.route(swarm.version.index), &swarm.spec).await?;
+        super::update::store(context, swarm, |version| rotation.route(version), |_| {}).await?;
         if !arguments.quiet {
             context
                 .console

@@ -24,7 +24,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         if !swarm.spec.encryption_config.auto_lock_managers {
             bail!("cannot rotate because autolock is not turned on");
         }
-        context.engine.post_raw(Rotate::UnlockKey.route(swarm.version.index), &swarm.spec).await?;
+        super::update::store(context, swarm, |version| Rotate::UnlockKey.route(version), |_| {}).await?;
         if !arguments.quiet {
             context.console.write_line("Successfully rotated manager unlock key.\n")?;
         }

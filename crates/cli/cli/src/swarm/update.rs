@@ -9,9 +9,6 @@ use super::encryption::{self, Goal, Output};
 use super::settings::Settings;
 use super::{Rotate, active_format, unlock_key};
 
-/// The maximum number of attempts after the first one.
-const RETRIES_MAX: u32 = 5;
-
 /// Arguments of `swarm update`.
 #[derive(Debug, Args)]
 pub struct Arguments {
@@ -69,20 +66,19 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 /// step of a switch that the user may want to cancel.
 pub(super) async fn store(
     context: &Context,
-    mut swarm: Swarm,
+    swarm: Swarm,
     route: impl Fn(u64) -> Route,
     edit: impl Fn(&mut SwarmSpec),
 ) -> Result<SwarmSpec> {
-    let mut retries = 0;
-    loop {
+    let mut known = Some(swarm);
+    client::retry_on_conflict(async || {
+        let mut swarm: Swarm = match known.take() {
+            Some(swarm) => swarm,
+            None => context.engine.get(Route::new("/swarm")).await?,
+        };
         edit(&mut swarm.spec);
-        let route = route(swarm.version.index);
-        let Err(error) = context.engine.post_raw(route, &swarm.spec).await else { return Ok(swarm.spec) };
-        let latest: Result<Swarm, _> = context.engine.get(Route::new("/swarm")).await;
-        match latest {
-            Ok(latest) if latest.version != swarm.version && retries < RETRIES_MAX => swarm = latest,
-            Ok(_) | Err(_) => return Err(error.into()),
-        }
-        retries += 1;
-    }
+        context.engine.post_raw(route(swarm.version.index), &swarm.spec).await?;
+        Ok(swarm.spec)
+    })
+    .await
 }

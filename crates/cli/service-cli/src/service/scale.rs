@@ -2,7 +2,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
-use client::{Context, combine_failures};
+use client::{Context, combine_failures, retry_on_conflict};
 use engine_json::Service;
 
 use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
@@ -23,7 +23,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut scaled: Vec<(&str, Service)> = Vec::new();
     for (name, replicas) in scales {
         let outcome = match parse_replicas(replicas) {
-            Ok(replicas) => scale(context, name, replicas).await,
+            Ok(replicas) => retry_on_conflict(async || scale(context, name, replicas).await).await,
             Err(error) => Err(error),
         };
         match outcome {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::Args;
-use client::Context;
-use engine_json::ServiceSpec;
+use client::{Context, retry_on_conflict};
+use engine_json::{Service, ServiceSpec};
 use flags::service::UpdateFlags;
 
 use super::create::network_id;
@@ -34,19 +34,43 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let service = fetch_existing(context, &arguments.service).await?;
-    let mut spec = service.spec.clone();
-    arguments.change.apply(&mut spec, &environment_variable)?;
-    networks(context, &mut spec, &arguments.change).await?;
-    if arguments.rollback && spec != service.spec {
-        bail!("other flags may not be combined with --rollback");
-    }
+    let name = &arguments.service;
+    let service = fetch_existing(context, name).await?;
     if arguments.rollback {
-        return rollback::roll_back(context, &arguments.service, &arguments.waiting).await;
+        if changed_spec(context, &service, &arguments.change).await? != service.spec {
+            bail!("other flags may not be combined with --rollback");
+        }
+        return rollback::roll_back(context, name, &arguments.waiting).await;
     }
     if arguments.change.runs_job_implicitly(&service.spec) {
-        announce_run(context, &spec.name).await;
+        announce_run(context, &service.spec.name).await;
     }
+    let mut known = Some(service);
+    let before = retry_on_conflict(async || {
+        let service = match known.take() {
+            Some(service) => service,
+            None => fetch_existing(context, name).await?,
+        };
+        update(context, &service, &arguments).await.map(|()| service)
+    })
+    .await?;
+    context.console.write_line(name)?;
+    if arguments.waiting.is_detached() {
+        return Ok(());
+    }
+    converge::wait_after_change(context, name, &before, &arguments.waiting).await
+}
+
+async fn changed_spec(context: &Context, service: &Service, change: &UpdateFlags) -> Result<ServiceSpec> {
+    let mut spec = service.spec.clone();
+    change.apply(&mut spec, &environment_variable)?;
+    networks(context, &mut spec, change).await?;
+    Ok(spec)
+}
+
+/// Applies the flags to this version of the service.
+async fn update(context: &mut Context, service: &Service, arguments: &Arguments) -> Result<()> {
+    let mut spec = changed_spec(context, service, &arguments.change).await?;
     secret::resolve(context, &mut spec).await?;
     let mut unresolved_image = None;
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
@@ -62,13 +86,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
-    submit_update(context, &service, &spec, kind).await?;
+    submit_update(context, service, &spec, kind).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
-    context.console.write_line(&arguments.service)?;
-    if arguments.waiting.is_detached() {
-        return Ok(());
-    }
-    converge::wait_after_change(context, &arguments.service, &service, &arguments.waiting).await
+    Ok(())
 }
 
 /// Warns that the removal of a schedule runs the job, before anything is changed.

@@ -128,7 +128,7 @@ async fn write_objects(context: &mut Context, plan: &DeploymentPlan, writer: &mu
     }
     for (kind, secret) in &plan.versions.to_relabel {
         context.console.write_line(&format!("Updating {kind} {}", secret.spec.name))?;
-        relabel(&context.engine, *kind, secret).await?;
+        client::retry_on_conflict(async || relabel(&context.engine, *kind, secret).await).await?;
     }
     Ok(())
 }

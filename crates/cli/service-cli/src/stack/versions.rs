@@ -143,6 +143,8 @@ async fn has_content(context: &Context, secret: &Secret, data: &[u8]) -> Result<
     same.data.0 = data.to_vec();
     match context.engine.post_raw(route, &same).await {
         Ok(_) => Ok(true),
+        // The content is compared before the version, which a concurrent comparison has raised.
+        Err(error) if client::is_conflict(&error) => Ok(true),
         Err(Error::ErrorResponse { status: StatusCode::BAD_REQUEST, .. }) => Ok(false),
         Err(error) => Err(error.into()),
     }

@@ -83,3 +83,28 @@ async fn secrets_and_configs_are_rotated_by_id() {
         assert_eq!(sent, [json!(["id2", "second", "key"]), json!(["id2", "second", "second"])]);
     }
 }
+
+#[tokio::test]
+async fn change_is_applied_again_after_a_conflict_but_a_rollback_is_not() {
+    let service = |version: u32| {
+        json!({"ID": "abc", "Version": {"Index": version},
+        "Spec": {"Name": "web", "Labels": {"version": version.to_string()}, "Mode": {"Replicated": {"Replicas": 1}},
+            "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}})
+    };
+    for (command, code, version) in
+        [("scale -d web=2", 0, "8"), ("update -d --force web", 0, "8"), ("rollback -d web", 1, "7")]
+    {
+        let mut responses = fake::responses([
+            ("GET /services/web", service(7)),
+            ("GET /services/web #2", service(8)),
+            ("POST /services/abc/update #2", json!({})),
+        ]);
+        responses
+            .insert("POST /services/abc/update".into(), (500, json!({"message": "update out of sequence"})));
+
+        let outcome = fake::run(&format!("service {command}"), responses).await;
+
+        assert_eq!(outcome.code, code, "{command}: {}", outcome.err);
+        assert_eq!(outcome.requests.last().unwrap().1["Labels"]["version"], version, "{command}");
+    }
+}
