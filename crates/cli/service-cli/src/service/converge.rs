@@ -14,7 +14,7 @@ use client::{Context, Route};
 use engine_json::{Explanation, Finding, Replicated, Service, Task, UpdateConfig};
 
 use super::ConvergeOptions;
-use super::progress::{Progress, service_progress};
+use super::progress::{Progress, service_progress, waiting_replicas_warning};
 pub(crate) use display::ProgressDisplay;
 use failure::{Failure, Failures};
 
@@ -157,8 +157,11 @@ async fn until_converged(
             // The old tasks may be stable, but the outcome is that of the rollback.
             Ok(UpdateState::RollingBack) => false,
         };
+        let nodes = poll::active_nodes(context).await?;
+        let waiting = waiting_replicas_warning(&service, &tasks, &nodes).filter(|_| is_completed(&service));
         if is_done {
-            display.set_footer(&mut context.console, &format!("verify: Service {name} converged"))?;
+            let warnings = Vec::from_iter(waiting);
+            display.show_result(&mut context.console, &format!("Service {name}"), &warnings)?;
             warn_of_unavailable_ports(context, &service).await;
             return Ok(());
         }
@@ -170,8 +173,8 @@ async fn until_converged(
             let footer = format!("verify: Service {name} has no eligible node; see `drover service why`");
             return display.set_footer(&mut context.console, &footer);
         }
-        let nodes = poll::active_nodes(context).await?;
-        let progress = service_progress(&service, &tasks, &nodes, is_rolling_back(&service));
+        let mut progress = service_progress(&service, &tasks, &nodes, is_rolling_back(&service));
+        progress.is_converged |= waiting.is_some();
         display.draw(&mut context.console, &progress)?;
         if progress.is_converged && service.job_status.is_some() {
             return display.set_footer(&mut context.console, "job complete");
@@ -294,6 +297,12 @@ fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
 /// Returns an error if the last update or rollback of a service failed.
 pub(crate) fn check_update_failure(service: &Service) -> Result<()> {
     update_state(service, TargetSpec::New).map(drop)
+}
+
+/// Returns `true` if the update or rollback of a service has completed.
+pub(crate) fn is_completed(service: &Service) -> bool {
+    let state = service.update_status.as_ref().map(|status| status.state.as_str());
+    matches!(state, Some("completed" | "rollback_completed"))
 }
 
 /// Returns `true` if the update or rollback of a service is paused.

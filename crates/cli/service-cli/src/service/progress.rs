@@ -154,6 +154,26 @@ fn replicated_progress(
     }
 }
 
+/// Returns a warning if some replicas of a service run, and all others wait for a node or an address. An update that has ended
+/// gets no further than that.
+pub(crate) fn waiting_replicas_warning(
+    service: &Service,
+    tasks: &[Task],
+    nodes: &BTreeSet<String>,
+) -> Option<String> {
+    let replicas = service.spec.mode.replicated?.replicas.filter(|_| service.pending_update.is_none())?;
+    let own = tasks.iter().filter(|task| task.service_id == service.id);
+    let (waiting, placed): (Vec<_>, Vec<_>) =
+        current_by_slot(own, nodes, |task| task.slot.to_string()).into_values().partition(|task| {
+            matches!(task.status.state.as_str(), "new" | "pending") && !task.status.err.is_empty()
+        });
+    let (name, reason) = (&service.spec.name, &waiting.first()?.status.err);
+    let running = running_count(service, placed.into_iter());
+    (running > 0 && (running + waiting.len()) as u64 == replicas).then(|| format!(
+        "WARNING: {name}: {running} of {replicas} replicas run, and the rest wait: {reason}; see `drover service why {name}`"
+    ))
+}
+
 /// Returns only the lines with an error, of which there may be many.
 fn failing_lines(lines: impl Iterator<Item = TaskLine>) -> Vec<TaskLine> {
     lines.filter(|line| matches!(line.stage, LineStatus::Failing(_))).take(LINES_MAX).collect()
@@ -200,7 +220,7 @@ fn is_abandoned(task: &Task) -> bool {
 
 /// Returns, for each slot, the task that is desired most and, among those, least advanced: the one that is waited for.
 fn current_by_slot<'a>(
-    tasks: &'a [Task],
+    tasks: impl IntoIterator<Item = &'a Task>,
     nodes: &BTreeSet<String>,
     slot_key: impl Fn(&Task) -> String,
 ) -> BTreeMap<String, &'a Task> {

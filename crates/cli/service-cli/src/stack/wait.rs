@@ -13,10 +13,10 @@ use super::stack_filter;
 use crate::service::converge::failure::Failures;
 use crate::service::converge::{
     ProgressDisplay, Stability, check_update_failure, dependencies, has_no_eligible_node, has_rollback,
-    has_same_update, is_monitored, is_rolling_back, last_output, monitor_period, poll,
+    has_same_update, is_completed, is_monitored, is_rolling_back, last_output, monitor_period, poll,
     warn_of_unavailable_ports,
 };
-use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress};
+use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress, waiting_replicas_warning};
 
 /// The polling interval.
 const POLL: Duration = Duration::from_millis(200);
@@ -38,6 +38,18 @@ impl Awaited<'_> {
     fn first_missing(&self, services: &[Service]) -> Option<&String> {
         let present: BTreeSet<_> = services.iter().map(|service| &service.spec.name).collect();
         self.0.keys().find(|name| !present.contains(name))
+    }
+
+    /// Returns `true` if the update or rollback of a [selected](Self::select) service has completed during this command.
+    fn is_updated(&self, service: &Service) -> bool {
+        match self.0.get(&service.spec.name) {
+            Some(Expectation::Deployed { before }) => {
+                is_completed(service)
+                    && before.is_some_and(|before| !is_completed(before) || !has_same_update(before, service))
+            }
+            Some(Expectation::RolledBack) => service.update_status.is_none() || is_completed(service),
+            None => false,
+        }
     }
 
     /// Returns an awaited service, without the status of a rollback that has led to the expected spec.
@@ -172,7 +184,10 @@ async fn until_converged(
             )?;
         }
         let services = without_idle(context, services, &tasks).await?;
-        let progress = summary(&services, &tasks, &active);
+        let updated = services.iter().filter(|service| awaited.is_updated(service));
+        let warnings: Vec<_> =
+            updated.filter_map(|service| waiting_replicas_warning(service, &tasks, &active)).collect();
+        let progress = summary(&services, &tasks, &active, warnings.len());
         display.draw(&mut context.console, &progress)?;
         if let Some(failure) = progress.failure {
             bail!(failure);
@@ -187,7 +202,7 @@ async fn until_converged(
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
         } else if let Some(remaining) = stability.remaining(stable_period) {
             if remaining.is_zero() && !services.iter().any(is_monitored) {
-                display.set_footer(&mut context.console, &format!("verify: Stack {stack} converged"))?;
+                display.show_result(&mut context.console, &format!("Stack {stack}"), &warnings)?;
                 for service in &services {
                     warn_of_unavailable_ports(context, service).await;
                 }
@@ -248,8 +263,8 @@ async fn without_idle(context: &Context, services: Vec<Service>, tasks: &[Task])
     Ok(awaited)
 }
 
-/// Returns the progress of all services, with one line for each.
-fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Progress {
+/// Returns the progress of all services, with one line for each. `waiting_count` of them are updated, and lack only room.
+fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>, waiting_count: usize) -> Progress {
     let mut lines = Vec::new();
     let (mut converged, mut failure) = (0, None);
     for service in services {
@@ -285,7 +300,7 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>) -> Pr
     Progress {
         overall: format!("overall progress: {converged} out of {} services", services.len()),
         lines,
-        is_converged: converged == services.len(),
+        is_converged: converged + waiting_count == services.len(),
         failure,
     }
 }

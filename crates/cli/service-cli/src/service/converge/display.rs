@@ -68,6 +68,19 @@ impl ProgressDisplay {
         )
     }
 
+    /// Displays the end of the wait, with the warnings about replicas that have no room.
+    pub(crate) fn show_result(
+        &mut self,
+        console: &mut Console,
+        subject: &str,
+        warnings: &[String],
+    ) -> Result<()> {
+        let result = if warnings.is_empty() { "converged" } else { "updated, with waiting replicas" };
+        self.set_footer(console, &format!("verify: {subject} {result}"))?;
+        warnings.iter().for_each(|warning| console.write_error_line(warning));
+        Ok(())
+    }
+
     /// Replaces the status line below the tasks.
     pub(crate) fn set_footer(&mut self, console: &mut Console, text: &str) -> Result<()> {
         if self.is_quiet || self.footer == text {

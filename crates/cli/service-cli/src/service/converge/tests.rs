@@ -199,3 +199,26 @@ async fn paused_rollback_reports_a_later_failure_if_its_task_has_left_the_histor
 
     assert!(outcome.err.contains("has failed: no such path"), "{}", outcome.err);
 }
+
+#[tokio::test]
+async fn completed_update_with_waiting_replicas_is_not_called_converged() {
+    for (command, state) in
+        [("service update --force web", "completed"), ("service rollback web", "rollback_completed")]
+    {
+        let mut waiting = task(2);
+        (waiting["NodeID"], waiting["Status"]) =
+            (json!(""), json!({"State": "pending", "Err": "no suitable node"}));
+        let mut fake_responses = cluster(json!({"State": state}));
+        fake_responses.insert("GET /tasks".to_owned(), (200, json!([task(1), waiting])));
+
+        let outcome = fake::run(command, fake_responses).await;
+
+        assert_eq!(outcome.code, 0, "{}", outcome.err);
+        assert!(outcome.out.ends_with("Service web updated, with waiting replicas\n"), "{}", outcome.out);
+        assert!(
+            outcome.err.contains("1 of 2 replicas run, and the rest wait: no suitable node"),
+            "{}",
+            outcome.err
+        );
+    }
+}
