@@ -2,7 +2,7 @@
 //!
 //! * [`explain`]: checks the tasks of a service, and asks the planning stages what each of them waits for.
 //! * [`no_eligible_node_warning`]: says why a global service gets no task.
-//! * [`placement_limit`], [`unreachable_maximum_warning`]: say how many replicas fit into the cluster.
+//! * [`placement_limit`], [`capacity_warnings`], [`unreachable_maximum_warning`]: say how many replicas fit into the cluster.
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
 //! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
@@ -32,7 +32,7 @@ use model::{Mode, NodeId, Service, Task, TaskState, Timestamp};
 use store::View;
 
 pub use ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
-pub use capacity::{PlacementLimit, placement_limit, unreachable_maximum_warning};
+pub use capacity::{PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
 pub(crate) use failure::advice;
 pub use finding::{Finding, NodeFinding};
@@ -82,6 +82,7 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
             finding::merge(&mut findings, found);
         }
     }
+    findings.extend(inspector.extended_drains());
     findings.extend(volume::findings(view, service));
     let tasks = || slots.values().flatten();
     let is_done = |task: &&&Arc<Task>| match service.spec.mode {

@@ -233,3 +233,40 @@ fn maximum_that_the_cluster_cannot_place_is_explained() {
         );
     }
 }
+
+fn capacity_warnings(service: &str) -> String {
+    let view = parse(&format!(
+        "cluster | node a cpu=2 | node b cpu=1 | net back subnet=10.0.5.0/29 vni=4097 | {service}"
+    ));
+    let service = view.service_by_name("web").expect("it exists");
+    diagnosis::explanation::capacity_warnings(&view, service, NOW).join("\n")
+}
+
+#[test]
+fn scaling_names_the_replicas_that_fit_the_shortage_and_the_remedy() {
+    for (service, parts) in [
+        (
+            "web x9 cpu=1 : 1→a running",
+            ["3 of 9 replicas fit", "CPUs free (1 asked for)", "lower --reserve-cpu"],
+        ),
+        ("web x9 host=80:80", ["2 of 9 replicas fit", "port 80/tcp is taken", "without mode=host"]),
+        ("web x9 max=2", ["4 of 9 replicas fit", "one of 2 such nodes", "raise --replicas-max-per-node"]),
+        ("web x9 on=back", ["4 of 9 replicas fit", "back has no free address", "larger --subnet"]),
+    ] {
+        let text = capacity_warnings(service);
+
+        assert!(parts.iter().all(|part| text.contains(part)), "{service}: {text}");
+    }
+    for service in ["web x3 cpu=1", "web x0 cpu=9", "web x1 cpu=2 : 1→a running, 2 pending err=full"] {
+        assert_eq!(capacity_warnings(service), "", "{service}");
+    }
+}
+
+#[test]
+fn million_replicas_are_checked_only_up_to_a_limit() {
+    assert!(capacity_warnings("web x1000000 cpu=1").contains(" 3 of 1000000 replicas fit; the rest wait"));
+    assert!(
+        capacity_warnings("web x1000000")
+            .contains(" 10000 of 1000000 replicas fit; the rest were not checked")
+    );
+}

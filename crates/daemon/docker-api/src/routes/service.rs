@@ -185,9 +185,22 @@ async fn update(
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };
+    warnings.extend(capacity_warnings(&control, service).await);
     warnings.extend(placement_warning(&control, id).await);
     warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
+}
+
+/// Returns the warnings about replicas that do not fit, after a write that keeps the tasks. The leader starts the others meanwhile.
+async fn capacity_warnings(control: &Control, before: &model::Service) -> Vec<String> {
+    let (view, now) = (control.view(), json::Time::now().into());
+    let service = view.service(before.id).filter(|service| {
+        let may_wait = service.spec.replicas() > before.spec.replicas() || view.pending_task_count() > 0;
+        may_wait && service.spec_version == before.spec_version && service.spec.replicas() > Some(0)
+    });
+    let Some(service) = service.cloned() else { return Vec::new() };
+    let warnings = move || diagnosis::explanation::capacity_warnings(&view, &service, now);
+    tokio::task::spawn_blocking(warnings).await.unwrap_or_default()
 }
 
 /// Returns a warning if a global service gets no task, or the maximum of an autoscaled one does not fit. There is then no

@@ -1,11 +1,17 @@
 //! Numbers of replicas that the cluster cannot place.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Mode, Service, TaskState, Timestamp};
+use model::{Mode, Service, Task, TaskState, Timestamp};
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
-use crate::explanation::Finding;
+use crate::explanation::{Finding, NodeFinding, finding};
+
+/// The limits of the pass behind a warning: the tasks that it creates, and those that exist in the service or wait anywhere.
+const ADDED_TASKS_MAX: u64 = 10_000;
+const EXISTING_TASKS_MAX: usize = 20_000;
+const REMEDIES_MAX: usize = 4;
 
 /// The number of replicas that fit, and the reason why the next one does not.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +27,14 @@ pub fn placement_limit(
     replicas: u64,
     now: Timestamp,
 ) -> Option<PlacementLimit> {
+    let view = plan(view, service, replicas, now);
+    let (placed, refused) = placement(&view, service);
+    let reason = refused.first()?.status.err.to_string();
+    (placed < replicas).then_some(PlacementLimit { replicas: placed, reason })
+}
+
+/// Returns the cluster after the pass that the leader would make for a service with this many replicas.
+fn plan(view: &View, service: &Service, replicas: u64, now: Timestamp) -> View {
     let mut scaled = service.clone();
     scaled.spec.mode = Mode::Replicated { replicas };
     let mut draft = Draft::new(view.clone());
@@ -34,14 +48,80 @@ pub fn placement_limit(
     for stage in [orchestrator::plan, allocator::plan, scheduler::plan] {
         stage(&mut draft, &touched, &mut Env::new(now, &mut next_id));
     }
-    let tasks = || draft.view().tasks_of_service(service.id).filter(|task| !task.status.state.is_terminal());
+    draft.view().clone()
+}
+
+/// Returns the number of slots that have a node, and the refused tasks of the others.
+fn placement<'a>(view: &'a View, service: &Service) -> (u64, Vec<&'a Task>) {
+    let tasks = || {
+        view.tasks_of_service(service.id).map(|task| &**task).filter(|task| !task.status.state.is_terminal())
+    };
     // During an update, a task may wait for the place of its predecessor.
     let placed: BTreeSet<u32> =
         tasks().filter(|task| task.status.state >= TaskState::Assigned).map(|task| task.slot).collect();
     let refused =
-        tasks().find(|task| task.is_live() && !placed.contains(&task.slot) && !task.status.err.is_empty())?;
-    let limit = PlacementLimit { replicas: placed.len() as u64, reason: refused.status.err.to_string() };
-    (limit.replicas < replicas).then_some(limit)
+        tasks().filter(|task| task.is_live() && !placed.contains(&task.slot) && !task.status.err.is_empty());
+    (placed.len() as u64, refused.collect())
+}
+
+/// Returns the warnings for a user who has scaled a service: how many replicas fit, what the others lack, and the remedies.
+pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<String> {
+    let (name, replicas) = (&service.spec.name, service.spec.replicas().unwrap_or_default());
+    let existing =
+        view.tasks_of_service(service.id).filter(|task| task.is_live()).take(EXISTING_TASKS_MAX + 1).count();
+    // Beyond the limit, the tasks that the leader has refused are the only evidence.
+    let (view, checked) = match existing.max(view.pending_task_count()) <= EXISTING_TASKS_MAX {
+        true => {
+            let checked = replicas.min(existing as u64 + ADDED_TASKS_MAX);
+            (plan(view, service, checked, now), checked)
+        }
+        false => (view.clone(), 0),
+    };
+    let (placed, refused) = placement(&view, service);
+    if placed >= replicas || refused.is_empty() && checked == replicas {
+        return Vec::new();
+    }
+    let rest = match refused.is_empty() {
+        true => format!("were not checked: see `drover service why {name}`"),
+        false => "wait, and start once there is room".to_owned(),
+    };
+    let mut lines = vec![format!("{placed} of {replicas} replicas fit; the rest {rest}")];
+    let first_in = |state| refused.iter().find(|task| task.status.state == state);
+    if let Some(task) = first_in(TaskState::Pending) {
+        lines.extend(node_shortages(&view, service, task, now));
+    }
+    if let Some(task) = first_in(TaskState::New) {
+        lines.push(format!(
+            "{}; free what is missing, or use another port or a network with a larger --subnet",
+            task.status.err
+        ));
+    }
+    lines.iter().map(|line| format!("service {name}: {line}")).collect()
+}
+
+/// Returns the most frequent reasons for which nodes refuse a task, each with an example and its remedy.
+fn node_shortages(view: &View, service: &Service, task: &Task, now: Timestamp) -> Vec<String> {
+    let refusals = finding::refusals(view, task.template_id(), task.slot, now);
+    // A node that lacks a volume would advise giving up its data.
+    if refusals.is_empty() || service.spec.binds_volumes() {
+        return vec![format!("{}; see `drover service why {}`", task.status.err, service.spec.name)];
+    }
+    let mut by_remedy: BTreeMap<&str, Vec<&NodeFinding>> = BTreeMap::new();
+    for refusal in &refusals {
+        by_remedy.entry(&refusal.help).or_default().push(refusal);
+    }
+    let mut groups: Vec<_> = by_remedy.into_values().collect();
+    let is_available =
+        |refusal: &NodeFinding| view.node(refusal.node).is_some_and(|node| scheduler::is_available(node));
+    groups.sort_by_key(|nodes| Reverse((is_available(nodes[0]), nodes.len())));
+    let lines = groups.iter().take(REMEDIES_MAX).map(|nodes| {
+        let NodeFinding { node: _, name, reason, help } = nodes[0];
+        match nodes.len() {
+            1 => format!("node {name} {reason}; {help}"),
+            count => format!("node {name}, one of {count} such nodes, {reason}; {help}"),
+        }
+    });
+    lines.collect()
 }
 
 /// Returns the finding for an autoscaled service whose maximum does not fit.

@@ -53,6 +53,19 @@ impl<'a> TaskInspector<'a> {
         findings
     }
 
+    /// Returns the finding for the tasks that still run after the autoscaler has removed them.
+    pub(crate) fn extended_drains(&self) -> Option<Finding> {
+        let tasks = || self.view.tasks_of_service(self.service.id).filter(|task| task.has_extended_drain());
+        Some(Finding {
+            since: tasks().map(|task| task.meta.updated_at).min()?,
+            tasks: tasks().map(|task| self.name(task)).collect(),
+            state: "draining",
+            reason: "the autoscaler has removed it, and it stops after its last request".into(),
+            help: String::new(),
+            nodes: Vec::new(),
+        })
+    }
+
     /// Returns the reason why an active task is not ready yet.
     fn waiting(&self, task: &Task) -> Option<Finding> {
         let node = || task.node.and_then(|node| self.view.node(node));
