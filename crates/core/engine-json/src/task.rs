@@ -146,8 +146,17 @@ impl TaskStatus {
     }
 
     fn from_task(task: &model::Task) -> Self {
-        let model::TaskStatus { state, at, message, err, cause: _, container, ports, listeners: _ } =
-            &task.status;
+        let model::TaskStatus {
+            state,
+            at,
+            message,
+            err,
+            cause: _,
+            check_failure: _,
+            container,
+            ports,
+            listeners: _,
+        } = &task.status;
         let container = container.map(|model::ContainerStatus { pid, exit_code }| ContainerStatus {
             container_id: container_id(task.id),
             pid,

@@ -17,6 +17,7 @@ mod container;
 mod daemon_ports;
 mod encryption;
 mod endpoint;
+mod endpoint_phase;
 mod extension;
 mod id;
 mod invalid;
@@ -72,6 +73,7 @@ pub use encryption::{
 pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
+pub use endpoint_phase::{CheckFailure, EndpointPhase};
 pub use extension::ParsedLabels;
 pub use extension::acme::{AcmeRefusal, AcmeSettings, ChallengeType, DnsDomain};
 pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};

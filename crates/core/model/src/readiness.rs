@@ -52,11 +52,14 @@ impl std::fmt::Display for PortSet {
 /// The ports that managers expect of a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExpectedPorts {
-    /// The [target ports](ServiceSpec::target_ports) when the task was created. With those that its image exposes,
-    /// they are its *known ports*, which its node observes.
+    /// The [target ports](ServiceSpec::target_ports) when the task was created. With those that its image exposes
+    /// and the common ones, they are its *known ports*, which its node observes.
     pub targets: PortSet,
     /// The task gets no traffic while one of these is a known port and closed.
     pub required: PortSet,
+    /// The ports on which all serving replicas listened when the task was created. Its node gives up on those that
+    /// nothing declares after a time.
+    pub common: PortSet,
 }
 
 /// The listening sockets of a task, as its node has observed them. A port that was open once stays so.
@@ -69,14 +72,14 @@ pub struct Listeners {
 }
 
 impl Task {
-    /// Returns `true` if the task runs and waits for no port. It may have been told to stop.
+    /// Returns `true` if the task runs, is not unhealthy, and waits for no port. It may have been told to stop.
     pub fn is_ready(&self) -> bool {
-        self.status.state == TaskState::Running && self.awaited_ports().is_empty()
+        self.status.state == TaskState::Running && !self.is_unhealthy() && self.awaited_ports().is_empty()
     }
 
     /// Returns `true` if the task runs, but gets no traffic until it listens.
     pub fn is_awaiting_ports(&self) -> bool {
-        self.status.state == TaskState::Running && !self.is_ready()
+        self.status.state == TaskState::Running && !self.awaited_ports().is_empty()
     }
 
     /// Returns the required ports that the task has not opened.

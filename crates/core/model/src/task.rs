@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::{
-    EndCause, ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeFailures, NodeId,
+    CheckFailure, EndCause, ExpectedPorts, GenericResource, Listeners, Meta, NetworkId, NodeFailures, NodeId,
     PublishedPort, Restarts, RunNumber, ServiceId, SpecVersion, StatusText, StopRequest, TaskId, TaskState,
     TaskTemplateId, TaskVolume, Timestamp,
 };
@@ -119,7 +119,7 @@ pub struct TaskAddress {
 pub struct TaskStatus {
     /// The observed state, which never moves backwards.
     pub state: TaskState,
-    /// The time at which the state was reached, or a known port was opened.
+    /// The time at which the state was reached, or a port was opened.
     pub at: Timestamp,
     /// A description of the last event, in Swarm's words.
     pub message: StatusText,
@@ -127,11 +127,13 @@ pub struct TaskStatus {
     pub err: StatusText,
     /// The cause of an end that managers have not requested. Read it through [`Task::end_cause`].
     pub cause: Option<EndCause>,
+    /// Absent unless the task runs with a failed health check.
+    pub check_failure: Option<CheckFailure>,
     /// Absent until the container is created.
     pub container: Option<ContainerStatus>,
     /// The ports published in host mode, as allocated by the node.
     pub ports: Box<[PublishedPort]>,
-    /// The listening ports; absent if they are not observed: without known ports, or on a node below format version 4.
+    /// The listening ports; absent if they are not observed, or the task has neither known nor open ones.
     pub listeners: Option<Arc<Listeners>>,
 }
 
@@ -145,6 +147,7 @@ impl TaskStatus {
             message,
             err: StatusText::default(),
             cause: None,
+            check_failure: None,
             container: None,
             ports: Box::default(),
             listeners: None,

@@ -324,7 +324,9 @@ impl Assignment {
 
     /// Returns `true` if the message contains a task that has to stop.
     pub fn has_stopping_tasks(&self) -> bool {
-        self.put.iter().any(|item| matches!(item, AssignmentItem::Task(task) if task.is_stopping()))
+        self.put.iter().any(
+            |item| matches!(item, AssignmentItem::Task(task) if task.is_stopping() || task.is_unhealthy()),
+        )
     }
 
     /// Applies the message to the assignments of a node.

@@ -150,17 +150,23 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
         (any::<u32>(), any::<i32>()).prop_map(|(pid, exit_code)| ContainerStatus { pid, exit_code });
     let text = || prop_oneof![Just("started".to_owned()), text()];
     let listeners = (port_set(), port_set()).prop_map(|(open, closed)| model::Listeners { open, closed });
-    let cause = maybe(select(model::EndCause::ALL.to_vec()));
+    let cause = (
+        maybe(select(model::EndCause::ALL.to_vec())),
+        maybe(select(vec![model::CheckFailure::Overloaded, model::CheckFailure::Unhealthy])),
+    );
     (task_state(), time(), text(), text(), cause, maybe(container), vec(port(), 0..3), maybe(listeners))
-        .prop_map(|(state, at, message, err, cause, container, ports, listeners)| TaskStatus {
-            state,
-            at,
-            message: message.into(),
-            err: err.into(),
-            cause,
-            container,
-            ports: ports.into(),
-            listeners: listeners.map(Into::into),
+        .prop_map(|(state, at, message, err, (cause, check_failure), container, ports, listeners)| {
+            TaskStatus {
+                state,
+                at,
+                message: message.into(),
+                err: err.into(),
+                cause,
+                check_failure,
+                container,
+                ports: ports.into(),
+                listeners: listeners.map(Into::into),
+            }
         })
 }
 
@@ -168,8 +174,8 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
     let address = (network_id(), address()).prop_map(|(network, address)| TaskAddress { network, address });
     let from = (service_id(), spec_version(), any::<u32>(), any::<Option<model::RunNumber>>());
     let assigned = (vec(address, 0..3), generic(), vec(volume::task_volume(), 0..3));
-    let ports =
-        (port_set(), port_set()).prop_map(|(targets, required)| model::ExpectedPorts { targets, required });
+    let ports = (port_set(), port_set(), port_set())
+        .prop_map(|(targets, required, common)| model::ExpectedPorts { targets, required, common });
     (
         task_id(),
         meta(),

@@ -243,7 +243,8 @@ fn refused_port_stays_a_problem_when_it_pauses_the_update() {
         cluster("node a | web publish=1:80 v2 status=paused : 1→a running v1 900s, 1→a running 300s");
     let (version, target) = (web(&view).spec_version, || [80].into_iter().collect());
     change_tasks(&mut view, |task| {
-        task.expected_ports = Some(Arc::new(model::ExpectedPorts { targets: target(), required: target() }));
+        task.expected_ports =
+            Some(Arc::new(model::ExpectedPorts { targets: target(), required: target(), common: target() }));
         task.status.listeners = Some(Arc::new(match task.spec_version == version {
             true => Listeners { open: [81].into_iter().collect(), closed: target() },
             false => Listeners { open: target(), ..Listeners::default() },
@@ -273,6 +274,16 @@ fn exposed_port_on_a_loopback_address_is_a_problem_in_a_network() {
 
     assert!(cause("on=app", Some(6379)).unwrap().contains("127.0.0.1:6379"));
     assert_eq!([cause("on=app", None), cause("", Some(6379))], [None, None]);
+}
+
+#[test]
+fn overloaded_replica_is_a_problem() {
+    let mut view = cluster("node a | web : 1→a running");
+    change_tasks(&mut view, |task| task.status.check_failure = Some(model::CheckFailure::Overloaded));
+
+    let found = problems(&view, &Default::default());
+
+    assert_eq!(Vec::from_iter(found.iter().map(|it| &it.kind)), ["overloaded"]);
 }
 
 #[test]

@@ -8,14 +8,14 @@ use store::{Draft, Env};
 use crate::scope::Scope;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
-use crate::{delayed_start, eviction, readiness, restart, rollout, scale};
+use crate::{delayed_start, eviction, overload, readiness, restart, rollout, scale};
 
 /// Plans only the slots that changed, so that the cost of a failed task is independent of the size of the service.
 /// Returns `true` if this was sufficient. Otherwise the whole service has to be planned, on top of the changes made
 /// here.
 ///
 /// The changes of a slot follow from its own tasks, unless slots depend on each other: during an update, while tasks
-/// are evicted or rebalanced, and while the number of slots is wrong.
+/// are evicted, overloaded or rebalanced, and while the number of slots is wrong.
 pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, env: &mut Env<'_>) -> bool {
     let Scope::Changed(changed) = scope else { return false };
     let status = service.update_status.as_ref().map(|status| status.state);
@@ -40,7 +40,7 @@ pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, 
         &service_plan.slots,
         &Default::default(),
     );
-    if !leaving.is_empty() {
+    if !leaving.is_empty() || overload::has_failed_check(&service_plan) {
         return false;
     }
     restart::plan(&mut service_plan);

@@ -22,6 +22,7 @@ mod job;
 mod node_loss;
 mod node_return;
 mod overcommit;
+mod overload;
 mod readiness;
 mod reaper;
 mod rebalance;

@@ -4,7 +4,7 @@
 //! ready replicas listen on: then there is evidence that the port is used, and a replica that can take the traffic.
 //! A service that scales from zero also waits without such a replica, since proxies hold its traffic.
 //!
-//! Only a target port can fail an update. A port that is only exposed delays it: the next version may not use that port.
+//! Only a target port can fail an update. Any other port delays it: the next version may not use that port.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,19 +24,26 @@ const SETTLE_TIME: Duration = Duration::from_millis(250);
 /// The time that a listening task waits for further ports, which perhaps only an elected replica or an earlier version
 /// opens.
 const FURTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The range from which Linux chooses a port for a program that names none.
+const EPHEMERAL_PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
+/// The customary port of gRPC, which is in that range.
+const GRPC_PORT: u16 = 50_051;
 
 /// Returns the ports for a new task of the service.
 pub(crate) fn expected_ports(view: &View, service: &Service) -> Option<Arc<ExpectedPorts>> {
     let targets = service.spec.target_ports();
     let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
     let required = if is_held(service, &served) { targets.clone() } else { served };
-    Some(ExpectedPorts { targets, required }).filter(|ports| *ports != ExpectedPorts::default()).map(Arc::new)
+    let common = common_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
+    Some(ExpectedPorts { targets, required, common })
+        .filter(|ports| *ports != ExpectedPorts::default())
+        .map(Arc::new)
 }
 
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
 /// it did not listen on them either, as with a standby replica.
 pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {
-    task.status.state == TaskState::Running && missing_ports(slot, task).is_empty()
+    task.status.state == TaskState::Running && !task.is_unhealthy() && missing_ports(slot, task).is_empty()
 }
 
 /// Returns `true` if a task has not [started](has_started) because of a target port.
@@ -139,4 +146,19 @@ fn live_tasks(view: &View, id: ServiceId) -> impl Iterator<Item = &Arc<Task>> {
 fn served_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
     listeners.flat_map(|listeners| listeners.open.iter()).collect()
+}
+
+/// Returns the ports on which all ready tasks listen that listen at all. An ephemeral port counts only if several have it.
+fn common_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
+    let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
+    let open: Vec<&PortSet> =
+        listeners.map(|listeners| &listeners.open).filter(|open| !open.is_empty()).collect();
+    match open.as_slice() {
+        _ if mutant::is_active("undeclared-ports-ignored") => PortSet::default(),
+        [] => PortSet::default(),
+        [only] => only.iter().filter(|port| *port == GRPC_PORT || !EPHEMERAL_PORTS.contains(port)).collect(),
+        [first, others @ ..] => {
+            others.iter().fold(PortSet::clone(first), |common, open| common.intersection(open))
+        }
+    }
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 use model::{NodeId, Rebalance, RebalanceState, Task, UpdateState};
 use store::View;
 
-use crate::rollout;
 use crate::service_plan::ServicePlan;
+use crate::{overload, rollout};
 use task_move::Outcome;
 
 /// The time for which the available nodes must stay the same, so that a flapping node gets no tasks.
@@ -116,6 +116,8 @@ fn reason_to_wait(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
     let mut evicted = service_plan.evictions.keys().filter_map(|id| service_plan.view().task(*id));
     if state.is_some_and(UpdateState::is_in_progress) {
         Some("waiting for the update in progress")
+    } else if service_plan.slots.iter().any(|(_, slot)| overload::replacement(service_plan, slot).is_some()) {
+        Some("waiting for the replacement of an overloaded task")
     } else if service_plan.service.is_awaiting_dependencies {
         Some("waiting for the services that it depends on")
     } else {

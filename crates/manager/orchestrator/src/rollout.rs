@@ -212,7 +212,9 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
                 && !service_plan.evictions.contains_key(&task.id)
         };
         let Some(current) = most_advanced(slot.desired_tasks().filter(is_current)) else { continue };
-        if service_plan.service.moves().iter().any(|task_move| task_move.slot == current.slot) {
+        if service_plan.service.moves().iter().any(|task_move| task_move.slot == current.slot)
+            || crate::overload::replacement(service_plan, slot).is_some()
+        {
             continue;
         }
         for task in slot.desired_tasks().filter(|task| task.id != current.id) {

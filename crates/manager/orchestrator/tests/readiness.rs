@@ -1,4 +1,4 @@
-//! Readiness of tasks without a health check, and what updates make of it.
+//! Readiness and overload of tasks, and what updates make of them.
 
 use model::TaskState;
 use testkit::{TestCluster, apply_event};
@@ -354,4 +354,87 @@ fn standby_does_not_fail_an_update_from_zero() {
     );
 
     assert_eq!(message, "update completed");
+}
+
+#[test]
+fn new_task_is_told_the_ports_that_all_replicas_have() {
+    for (first, second, expected) in [
+        ("+80 +90 +40000", "+80 +40001", vec![80]),
+        ("+40000", "+40000", vec![40_000]),
+        ("+80 +40000 +50051", "running", vec![80, 50_051]),
+        ("+81", "+82", vec![]),
+    ] {
+        let mut cluster = TestCluster::parse(TWO);
+        for event in [format!("web.1 {first}"), format!("web.2 {second}"), "service web x3".to_owned()] {
+            apply_event(&mut cluster, &event);
+        }
+
+        cluster.apply(&cluster.plan(orchestrator::plan));
+
+        let new = cluster.view.tasks().find(|task| task.slot == 3).unwrap();
+        assert_eq!(Vec::from_iter(new.expected_ports.as_ref().unwrap().common.iter()), expected);
+    }
+}
+
+#[test]
+fn endpoint_phase_follows_the_task() {
+    use model::EndpointPhase::*;
+    for (task, report, expected) in [
+        ("assigned", "starting", Starting),
+        ("running", "check=passing", Serving),
+        ("running", "check=overloaded", Serving),
+        ("running", "check=unhealthy", Draining),
+        ("running to-shutdown", "check=overloaded", Draining),
+        ("starting to-remove", "running", Draining),
+        ("running", "failed", Gone),
+    ] {
+        let mut cluster = TestCluster::parse(&format!("node a | web : 1→a {task}"));
+
+        apply_event(&mut cluster, &format!("web.1 {report}"));
+
+        assert_eq!(cluster.view.tasks().next().unwrap().endpoint_phase(), expected, "{task}, {report}");
+    }
+}
+
+#[test]
+fn overloaded_replicas_are_replaced_one_by_one_after_their_successors_serve() {
+    runs(
+        "cluster | node a | web x2 : 1→a running, 2→a running",
+        &[
+            ("pass 60s, web.1 check=overloaded, web.2 check=overloaded", "1v1 1v1. 2v1"),
+            ("web.1 @a starting, pass 999s", "1v1 1v1. 2v1"),
+            ("web.1 running, pass 4s", "1v1 1v1 2v1"),
+            ("web.1 check=overloaded, pass 999s", "1v1 1v1 2v1"),
+            ("web.1 check=passing, pass 5s", "1v1 2v1 2v1."),
+        ],
+    );
+}
+
+#[test]
+fn replacement_of_an_overloaded_replica_ends_with_either_task() {
+    for (events, at_once, later) in [
+        ("web.1→a check=passing", "1v1", "1v1"),
+        ("pass 5s", "1v1", "1v1 1v1."),
+        ("web.1 @b failed", "1v1", "1v1 1v1."),
+        ("web.1 @b starting, web.1→a check=unhealthy", "1v1. 1v1?", "1v1. 1v1?"),
+        ("web.1 @b starting, web.1→a failed", "1v1.", "1v1."),
+        ("service web v2 order=start-first", "1v1 1v2.", "1v1 1v2."),
+    ] {
+        runs(
+            "cluster | node a | node b | web : 1→a running",
+            &[("pass 60s, web.1 check=overloaded", "1v1 1v1."), (events, at_once), ("pass 60s", later)],
+        );
+    }
+}
+
+#[test]
+fn overloaded_replica_stays_where_no_successor_can_run() {
+    for cluster in [
+        "cluster | node a | web volume=data",
+        "cluster | node a | node b | web host=80:80",
+        "cluster | node a | web restart=none",
+        "cluster | node a pause | web",
+    ] {
+        runs(&format!("{cluster} : 1→a running"), &[("web.1 check=overloaded, pass 999s", "1v1")]);
+    }
 }

@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
-    EndCause, ExpectedPorts, Listeners, NodeFailures, PortSet, RunNumber, SpecVersion, StopCause,
-    StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
+    CheckFailure, EndCause, ExpectedPorts, Listeners, NodeFailures, PortSet, RunNumber, SpecVersion,
+    StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
 };
 
 use crate::field::{Choice, convert_enum, convert_list, convert_optional, convert_required, to_messages};
@@ -142,13 +142,15 @@ impl TryFrom<pb::TaskAddress> for TaskAddress {
 
 impl From<&TaskStatus> for pb::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
-        let TaskStatus { state, at, message, err, cause, container, ports, listeners } = status;
+        let TaskStatus { state, at, message, err, cause, check_failure, container, ports, listeners } =
+            status;
         Self {
             state: pb::TaskState::from(*state).into(),
             at: at.0,
             message: message.to_string(),
             err: err.to_string(),
             cause: cause.map_or(0, |cause| pb::EndCause::from(cause).into()),
+            check_failure: check_failure.map_or(0, |failure| pb::CheckFailure::from(failure).into()),
             container: container.as_ref().map(Into::into),
             ports: to_messages(ports),
             listeners: listeners.as_deref().map(Into::into),
@@ -160,13 +162,15 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     type Error = Error;
 
     fn try_from(status: pb::TaskStatus) -> Result<Self, Error> {
-        let pb::TaskStatus { state, at, message, err, cause, container, ports, listeners } = status;
+        let pb::TaskStatus { state, at, message, err, cause, check_failure, container, ports, listeners } =
+            status;
         Ok(Self {
             state: convert_enum(state, "state")?,
             at: Timestamp(at),
             message: message.into(),
             err: err.into(),
             cause: EndCause::from_number(cause),
+            check_failure: CheckFailure::from_number(check_failure),
             container: convert_optional(container, "container")?,
             ports: convert_list(ports, "ports")?.into(),
             listeners: listeners.map(|listeners| Arc::new(listeners.into())),
@@ -178,15 +182,19 @@ same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {
     fn from(ports: &ExpectedPorts) -> Self {
-        let ExpectedPorts { targets, required } = ports;
-        Self { targets: port_numbers(targets), required: port_numbers(required) }
+        let ExpectedPorts { targets, required, common } = ports;
+        Self {
+            targets: port_numbers(targets),
+            required: port_numbers(required),
+            common: port_numbers(common),
+        }
     }
 }
 
 impl From<pb::ExpectedPorts> for ExpectedPorts {
     fn from(ports: pb::ExpectedPorts) -> Self {
-        let pb::ExpectedPorts { targets, required } = ports;
-        Self { targets: port_set(targets), required: port_set(required) }
+        let pb::ExpectedPorts { targets, required, common } = ports;
+        Self { targets: port_set(targets), required: port_set(required), common: port_set(common) }
     }
 }
 

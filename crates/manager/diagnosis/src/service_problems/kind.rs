@@ -9,6 +9,7 @@ pub(crate) const JOB_FAILED: &str = "job-failed";
 pub(crate) const NOT_LISTENING: &str = "not-listening";
 pub(crate) const NOT_RESTARTED: &str = "not-restarted";
 pub(crate) const OUT_OF_MEMORY: &str = "out-of-memory";
+pub(crate) const OVERLOADED: &str = "overloaded";
 pub(crate) const PORT_UNAVAILABLE: &str = "port-unavailable";
 pub(crate) const RUN_SKIPPED: &str = "run-skipped";
 pub(crate) const START_FAILED: &str = "start-failed";

@@ -1,4 +1,4 @@
-//! Tasks that have a fault and keep running, which only the reports of their nodes show.
+//! Tasks that have a fault and keep running.
 
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports) -> Vec<Detect
     let reported: Vec<Reported<'_>> = reported.collect();
     let found = [
         paused(replicas, &reported),
+        overloaded(replicas),
         oom_kills(replicas, reports, &reported),
         failing_check(replicas, reports, &reported),
     ];
@@ -44,6 +45,20 @@ fn paused(replicas: &Replicas<'_>, reported: &[Reported<'_>]) -> Option<Detected
     Some(add_tasks(problem, replicas, &tasks).delay(PAUSE_DELAY))
 }
 
+fn overloaded(replicas: &Replicas<'_>) -> Option<Detected> {
+    let tasks: Vec<&Task> = replicas.live().filter(|task| task.is_overloaded()).collect();
+    (!tasks.is_empty()).then(|| {
+        let cause = "replicas answer requests, but so slowly that their health check times out";
+        let remedy = Remedy::new(
+            "give the service more replicas or resources, or limit its load with --max-concurrency",
+            "the services that it calls may get more load",
+        );
+        replicas
+            .problem(kind::OVERLOADED, Severity::Warning, cause, remedy)
+            .evidence([replicas.affected(&tasks)])
+    })
+}
+
 fn oom_kills(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reported<'_>]) -> Option<Detected> {
     let tasks = tasks_with(reported, |symptoms| symptoms.oom_kills > 0);
     let failure = Failure::with_cause(replicas, tasks.first()?, EndCause::OutOfMemory);
@@ -54,9 +69,11 @@ fn oom_kills(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reported<'_
 }
 
 fn failing_check(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reported<'_>]) -> Option<Detected> {
+    let reported: Vec<Reported<'_>> =
+        reported.iter().copied().filter(|(task, _)| !task.is_overloaded()).collect();
     let (first, check) =
         reported.iter().find_map(|(task, symptoms)| Some((task, symptoms.failed_check.as_ref()?)))?;
-    let tasks = tasks_with(reported, |symptoms| symptoms.failed_check.is_some());
+    let tasks = tasks_with(&reported, |symptoms| symptoms.failed_check.is_some());
     let failure = Failure::with_cause(replicas, first, EndCause::Unhealthy);
     let problem = replicas.problem(
         kind::UNHEALTHY,

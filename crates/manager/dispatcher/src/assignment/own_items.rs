@@ -179,6 +179,8 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         && before.desired_state == *desired
         && before.stop_request == *stop_request
         && before.has_provisional_stop() == after.has_provisional_stop()
+        // The node stops an unhealthy task once all nodes have applied this assignment.
+        && before.is_unhealthy() == after.is_unhealthy()
         && before.node == *node
         && before.addresses == *addresses
         && before.generic == *generic

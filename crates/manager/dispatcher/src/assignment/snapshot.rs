@@ -4,8 +4,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    EndpointMode, NetworkId, Node, NodeId, NodeState, Protocol, PublishMode, ServiceId, Task, TaskState,
-    TaskTemplate,
+    EndpointMode, EndpointPhase, NetworkId, Node, NodeId, NodeState, Protocol, PublishMode, ServiceId, Task,
+    TaskState, TaskTemplate,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::View;
@@ -162,10 +162,11 @@ impl Snapshot {
         let spec = has_names.then(|| view.template(task.template_id())).flatten();
         let is_node_live = self.is_live(host);
         let serving = is_node_live
-            && status.is_running
-            && task.desired_state <= TaskState::Complete
-            // Elsewhere a task has its DNS names before it is ready, since replicas may need them to start.
-            && (status.is_ready || !on.spec.ingress);
+            && match status.phase {
+                EndpointPhase::Starting => has_names,
+                EndpointPhase::Serving => true,
+                EndpointPhase::Draining | EndpointPhase::Gone => false,
+            };
         Some(AssignmentItem::Endpoint(AssignedEndpoint {
             network,
             task: task.id,
@@ -173,7 +174,7 @@ impl Snapshot {
             address,
             node: host,
             serving,
-            is_waiting: serving && !status.is_ready,
+            is_waiting: serving && status.phase == EndpointPhase::Starting,
             name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
             is_node_down: !is_node_live,
@@ -233,16 +234,16 @@ impl Snapshot {
 #[derive(PartialEq, Eq)]
 pub(super) struct EndpointStatus {
     is_running: bool,
-    is_ready: bool,
+    phase: EndpointPhase,
 }
 
 impl EndpointStatus {
     /// Returns `None` if the task has no endpoints.
     pub fn of(task: &Task) -> Option<Self> {
+        let phase = task.endpoint_phase();
         let has_endpoints =
-            is_active(task) || is_assigned(task) && mutant::is_active("endpoint-of-ended-task");
-        has_endpoints
-            .then(|| Self { is_running: task.status.state == TaskState::Running, is_ready: task.is_ready() })
+            phase != EndpointPhase::Gone || is_assigned(task) && mutant::is_active("endpoint-of-ended-task");
+        has_endpoints.then(|| Self { is_running: task.status.state == TaskState::Running, phase })
     }
 }
 

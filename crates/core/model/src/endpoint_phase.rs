@@ -1,0 +1,49 @@
+//! The life cycle of a task's endpoints, which virtual IPs, DNS, published ports and routes share.
+
+use crate::{Task, TaskState};
+
+/// The phase of a task's endpoints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EndpointPhase {
+    /// It gets no traffic yet. Once the task runs, its DNS names resolve, since peers may need them before they listen.
+    Starting,
+    Serving,
+    /// It has no DNS names and gets no new connections. Open ones continue.
+    Draining,
+    /// No node has it.
+    Gone,
+}
+
+/// The verdict of a node on a running task whose health check has used up its retries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckFailure {
+    /// The check times out while the task answers its clients. The task keeps serving, and may recover.
+    Overloaded,
+    /// The node stops the task once its endpoints are withdrawn.
+    Unhealthy,
+}
+
+impl Task {
+    /// Returns the phase of the task's endpoints while its node is up.
+    pub fn endpoint_phase(&self) -> EndpointPhase {
+        if self.status.state < TaskState::Assigned || self.status.state.is_terminal() {
+            EndpointPhase::Gone
+        } else if self.desired_state.is_stop() || self.is_unhealthy() {
+            EndpointPhase::Draining
+        } else if self.is_ready() {
+            EndpointPhase::Serving
+        } else {
+            EndpointPhase::Starting
+        }
+    }
+
+    /// Returns `true` if the node of the task is stopping it for its health check.
+    pub fn is_unhealthy(&self) -> bool {
+        self.status.check_failure == Some(CheckFailure::Unhealthy)
+    }
+
+    /// Returns `true` if the task serves, and its health check times out.
+    pub fn is_overloaded(&self) -> bool {
+        self.status.check_failure == Some(CheckFailure::Overloaded) && self.is_live()
+    }
+}
