@@ -1,11 +1,14 @@
 //! The TCP sockets of a network namespace, by sock_diag(7) and `linux/inet_diag.h`.
 
+mod closed;
+
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use crate::reader::{Attributes, u16_at, u32_at};
 use crate::socket::Socket;
+pub use closed::ClosedSockets;
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const SOCK_DESTROY: u16 = 21;
@@ -38,6 +41,7 @@ const STATES: u32 =
 const ESTABLISHED: u8 = 1;
 const FIN_WAIT1: u8 = 4;
 const FIN_WAIT2: u8 = 5;
+const CLOSE: u8 = 7;
 const CLOSE_WAIT: u8 = 8;
 const LAST_ACK: u8 = 9;
 const LISTEN: u8 = 10;
@@ -159,7 +163,7 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
     let state = match payload.get(1).copied()? {
         LISTEN => SocketState::Listening,
         ESTABLISHED | CLOSE_WAIT => SocketState::Connected,
-        FIN_WAIT1 | LAST_ACK | CLOSING => SocketState::Closing,
+        FIN_WAIT1 | LAST_ACK | CLOSING | CLOSE => SocketState::Closing,
         _ => return None,
     };
     let info = Attributes::after(SOCKET_BYTES, payload).find(|(kind, _)| *kind == INFO);

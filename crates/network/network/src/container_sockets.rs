@@ -1,6 +1,8 @@
 //! The TCP sockets of a container, as reported by the kernel: its listening ports for readiness, and the connections of
 //! its clients for draining and autoscaling.
 
+pub(crate) mod responses;
+
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt;

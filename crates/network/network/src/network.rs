@@ -225,6 +225,16 @@ impl Network {
         run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
     }
 
+    /// Begins to observe whether a container answers its clients. Returns `None` if it has no namespace.
+    pub async fn response_monitor(
+        &self,
+        container_id: &str,
+    ) -> Result<Option<crate::ResponseMonitor>, Error> {
+        let path = self.controller.namespace_of(container_id)?;
+        let open = move || crate::ResponseMonitor::open(&path);
+        run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
+    }
+
     /// Applies the desired overlays, in clear text. One that is no longer listed is removed with its last container.
     ///
     /// All overlays are applied even if some fail; the first error is returned.

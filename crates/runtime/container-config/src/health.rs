@@ -166,12 +166,20 @@ pub struct Health {
     pub log: VecDeque<ProbeResult>,
     /// Whether the container has exited since.
     pub has_exited: bool,
+    /// The number of further failures after which the last sign of overload is outdated.
+    overload_retries: u32,
 }
 
 impl Health {
     /// Returns the health of a container without a health check.
     pub fn without_check() -> Health {
-        Health { status: Status::None, failing_streak: 0, log: VecDeque::new(), has_exited: false }
+        Health {
+            status: Status::None,
+            failing_streak: 0,
+            log: VecDeque::new(),
+            has_exited: false,
+            overload_retries: 0,
+        }
     }
 
     /// Resets the status when the container is started. As in Docker, the results of earlier runs are kept.
@@ -179,6 +187,7 @@ impl Health {
         self.status = Status::Starting;
         self.failing_streak = 0;
         self.has_exited = false;
+        self.overload_retries = 0;
     }
 
     /// Updates the status when the container exits. As in Docker, an exited container with a health check is
@@ -195,10 +204,21 @@ impl Health {
         self.status == Status::Unhealthy && !self.has_exited
     }
 
+    /// Returns `true` if the check fails, but the container has answered clients during one of the last retries.
+    pub fn is_overloaded(&self) -> bool {
+        self.is_failing() && self.overload_retries > 0
+    }
+
+    /// Records that the last probe has timed out while the container answered its clients.
+    pub fn record_overload(&mut self, check: &ProbeConfig) {
+        self.overload_retries = check.retries;
+    }
+
     /// Records the result of a probe. Returns `true` if the status changed.
     pub fn record_probe(&mut self, check: &ProbeConfig, started_at: SystemTime, probe: ProbeResult) -> bool {
         let previous_status = self.status;
         let uptime = probe.start.duration_since(started_at).unwrap_or_default();
+        self.overload_retries = self.overload_retries.saturating_sub(1);
         if probe.code == 0 {
             self.failing_streak = 0;
             self.status = Status::Healthy;

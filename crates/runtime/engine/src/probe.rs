@@ -1,5 +1,7 @@
 //! Health checks: running probes in containers and recording their results.
 
+mod overload;
+
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
@@ -17,14 +19,23 @@ use crate::exec::{new_id, process_spec};
 use crate::record::Origin;
 use crate::table::ContainerEntry;
 use crate::{Engine, Error};
+use overload::OverloadDetector;
 
 /// The time for a killed probe to exit, and for the last output of an exited one.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time for the process of a probe to start, which does not count towards its timeout, as in Docker.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// An early probe is skipped unless it has this much more time than the last one took: it is killed when a configured
 /// one is due.
 const EARLY_TIMEOUT_MIN: Duration = Duration::from_millis(200);
 /// The exit code for probes that timed out or could not be executed.
 const EXIT_CODE_UNKNOWN: i32 = -1;
+
+struct Outcome {
+    probe: ProbeResult,
+    /// Set if the probe has timed out while the container answered its clients.
+    is_overload: bool,
+}
 
 impl Engine {
     /// Subscribes to the health of a container. Without a health check the status is always `none`.
@@ -56,6 +67,7 @@ impl Engine {
         let Some(check) = check else { return std::future::pending().await };
         // Standalone containers keep Docker's timing.
         let is_task = matches!(entry.record().origin, Origin::Task);
+        let mut detector = OverloadDetector::default();
         loop {
             let status = entry.health.borrow().status;
             let due = Instant::now() + check.next_delay(status, started.at.elapsed().unwrap_or_default());
@@ -63,19 +75,23 @@ impl Engine {
                 && status == health::Status::Starting
                 && let Some(success) = self.probe_early(entry, started, &check, due).await
             {
-                self.record_probe(entry, started, &check, success);
+                self.record_probe(entry, started, &check, Outcome { probe: success, is_overload: false });
                 continue;
             }
             sleep_until(due).await;
             if self.is_paused(&entry.id) {
                 continue;
             }
-            let probe = self.probe(entry, &check).await;
+            let probe = self.probe(entry, &check);
+            let outcome = match is_task {
+                true => detector.observe(self.network(), &entry.id, check.timeout, probe).await,
+                false => Outcome { probe: probe.await, is_overload: false },
+            };
             // A probe that was paused together with the container may have timed out for that reason.
             if self.is_paused(&entry.id) {
                 continue;
             }
-            self.record_probe(entry, started, &check, probe);
+            self.record_probe(entry, started, &check, outcome);
         }
     }
 
@@ -84,10 +100,15 @@ impl Engine {
         entry: &ContainerEntry,
         started: Started,
         check: &ProbeConfig,
-        probe: ProbeResult,
+        Outcome { probe, is_overload }: Outcome,
     ) {
         let mut has_changed = false;
-        entry.health.send_modify(|health| has_changed = health.record_probe(check, started.at, probe));
+        entry.health.send_modify(|health| {
+            has_changed = health.record_probe(check, started.at, probe);
+            if is_overload {
+                health.record_overload(check);
+            }
+        });
         if has_changed {
             let status = entry.health.borrow().status;
             self.publish_event(entry, Action::HealthStatus(status), []);
@@ -135,7 +156,14 @@ impl Engine {
     async fn probe_with_timeout(&self, entry: &ContainerEntry, id: &str, check: &ProbeConfig) -> ProbeResult {
         let start = SystemTime::now();
         let mut output = ProbeOutput::default();
-        let result = timeout(check.timeout, self.execute_probe(entry, id, check, &mut output)).await;
+        // A process that has not started yet cannot be killed, and would remain.
+        let result = match timeout(START_TIMEOUT, self.start_probe(entry, id, check)).await {
+            Ok(Ok(stream)) => {
+                timeout(check.timeout, self.wait_for_probe(entry, id, stream, &mut output)).await
+            }
+            Ok(Err(error)) => Ok(Err(error)),
+            Err(elapsed) => Err(elapsed),
+        };
         let (code, output_text) = match result {
             Ok(Ok(code)) => (code, output.text()),
             Ok(Err(error)) => (EXIT_CODE_UNKNOWN, error.to_string()),
@@ -147,13 +175,12 @@ impl Engine {
         ProbeResult { start, end: SystemTime::now(), code, output: output_text }
     }
 
-    async fn execute_probe(
+    async fn start_probe(
         &self,
         entry: &ContainerEntry,
         id: &str,
         check: &ProbeConfig,
-        output: &mut ProbeOutput,
-    ) -> Result<i32, container::Error> {
+    ) -> Result<UnixStream, container::Error> {
         let containers = self.containers();
         let body = ExecBody {
             cmd: Some(check.command.clone()),
@@ -162,7 +189,17 @@ impl Engine {
             ..ExecBody::default()
         };
         let process = process_spec(&containers.spec(&entry.id)?, &body);
-        let mut stream = containers.exec(&entry.id, id, &process).await?;
+        containers.exec(&entry.id, id, &process).await
+    }
+
+    async fn wait_for_probe(
+        &self,
+        entry: &ContainerEntry,
+        id: &str,
+        mut stream: UnixStream,
+        output: &mut ProbeOutput,
+    ) -> Result<i32, container::Error> {
+        let containers = self.containers();
         let reading = read_output(&mut stream, output);
         let mut reading = std::pin::pin!(reading);
         let code = tokio::select! {

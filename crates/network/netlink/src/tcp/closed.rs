@@ -1,0 +1,47 @@
+//! The notifications of sock_diag(7) about destroyed TCP sockets, which carry their final counters.
+
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+
+use nix::errno::Errno;
+use nix::sys::socket::{
+    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, socket,
+};
+
+use super::TcpSocket;
+use crate::reader::Messages;
+
+/// The mask of `SKNLGRP_INET_TCP_DESTROY` and `SKNLGRP_INET6_TCP_DESTROY`.
+const GROUPS: u32 = 0b101;
+/// More notifications than the default buffer of a socket holds.
+const READS_MAX: usize = 1024;
+
+/// A subscription to the TCP sockets that are closed in a network namespace.
+#[derive(Debug)]
+pub struct ClosedSockets(OwnedFd);
+
+impl ClosedSockets {
+    /// Subscribes in the calling thread's network namespace.
+    pub fn subscribe() -> io::Result<Self> {
+        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+        let fd = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkSockDiag)?;
+        bind(fd.as_raw_fd(), &NetlinkAddr::new(0, GROUPS))?;
+        Ok(Self(fd))
+    }
+
+    /// Returns the sockets that were closed since the last call. The kernel drops all but the first hundred or so.
+    pub fn take(&self) -> io::Result<Vec<TcpSocket>> {
+        let (mut found, mut buffer) = (Vec::new(), [0; 4096]);
+        for _ in 0..READS_MAX {
+            match recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::empty()) {
+                Ok(length) => found.extend(
+                    Messages::new(&buffer[..length]).filter_map(|message| super::read(message.payload)),
+                ),
+                Err(Errno::ENOBUFS | Errno::EINTR) => {}
+                Err(Errno::EAGAIN) => break,
+                Err(errno) => return Err(errno.into()),
+            }
+        }
+        Ok(found)
+    }
+}
