@@ -18,6 +18,7 @@ mod message;
 mod netns;
 mod serve;
 mod server;
+mod task_answers;
 mod truncation;
 mod upstream;
 mod zone;

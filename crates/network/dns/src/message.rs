@@ -9,8 +9,6 @@ use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use crate::truncation::truncate;
 use crate::{LookupResult, QueryKind, SrvRecord};
 
-/// The time to live of answers, the same as Docker's.
-const TTL_SECONDS: u32 = 600;
 const HEADER_BYTES: usize = 12;
 /// The UDP payload size that every resolver supports (RFC 1035).
 const UDP_PAYLOAD_BYTES_MIN: u16 = 512;
@@ -97,14 +95,14 @@ fn error_for(bytes: &[u8], code: ResponseCode) -> Vec<u8> {
 
 impl ClientQuery {
     /// Encodes the result of a lookup; `None` if the query has to be forwarded.
-    pub(crate) fn encode_answer(&self, answer: &LookupResult) -> Option<Vec<u8>> {
+    pub(crate) fn encode_answer(&self, answer: &LookupResult, ttl_seconds: u32) -> Option<Vec<u8>> {
         let mut message = self.empty_response();
         let name = self.message.queries.first()?.name();
         match answer {
-            LookupResult::Addresses(addresses) => return self.address_answer(addresses),
+            LookupResult::Addresses(addresses) => return self.address_answer(addresses, ttl_seconds),
             LookupResult::Ipv6Addresses(addresses) => {
                 let record =
-                    |address| Record::from_rdata(name.clone(), TTL_SECONDS, RData::AAAA(AAAA(address)));
+                    |address| Record::from_rdata(name.clone(), ttl_seconds, RData::AAAA(AAAA(address)));
                 // One more than can fit, so that the response is marked as truncated.
                 message.answers =
                     addresses.iter().copied().take(self.limit / AAAA_RECORD_BYTES + 1).map(record).collect();
@@ -113,7 +111,7 @@ impl ClientQuery {
                 // One more than can fit, so that the response is marked as truncated.
                 let records = records.iter().take(self.limit / SRV_RECORD_BYTES_MIN + 1);
                 (message.answers, message.additionals) =
-                    records.filter_map(|record| srv_and_address(name, record)).unzip();
+                    records.filter_map(|record| srv_and_address(name, record, ttl_seconds)).unzip();
                 message.additionals.sort_by(|one, other| one.name.cmp(&other.name));
                 message.additionals.dedup();
             }
@@ -121,7 +119,7 @@ impl ClientQuery {
                 // A name that cannot be encoded is treated as unknown.
                 let target = Name::from_ascii(format!("{target}.")).ok()?;
                 message.answers =
-                    vec![Record::from_rdata(name.clone(), TTL_SECONDS, RData::PTR(PTR(target)))];
+                    vec![Record::from_rdata(name.clone(), ttl_seconds, RData::PTR(PTR(target)))];
             }
             LookupResult::NoData => {}
             LookupResult::NotFound => return None,
@@ -131,7 +129,7 @@ impl ClientQuery {
 
     /// Encodes as many addresses as the client accepts. The records are written by hand, as hickory stops compressing
     /// names after the first hundred or so.
-    fn address_answer(&self, addresses: &[Ipv4Addr]) -> Option<Vec<u8>> {
+    fn address_answer(&self, addresses: &[Ipv4Addr], ttl_seconds: u32) -> Option<Vec<u8>> {
         let mut frame = self.empty_response();
         let edns = frame.edns.take();
         let extensions_at = frame.to_vec().ok()?.len();
@@ -140,7 +138,7 @@ impl ClientQuery {
         frame.metadata.truncation = addresses.len() > records_max;
         let mut bytes = frame.to_vec().ok()?;
         let written = &addresses[..addresses.len().min(records_max)];
-        let records: Vec<u8> = written.iter().flat_map(|address| a_record(*address)).collect();
+        let records: Vec<u8> = written.iter().flat_map(|address| a_record(*address, ttl_seconds)).collect();
         bytes.splice(extensions_at..extensions_at, records);
         bytes[6..8].copy_from_slice(&u16::try_from(written.len()).ok()?.to_be_bytes());
         Some(bytes)
@@ -181,27 +179,27 @@ impl ClientQuery {
 }
 
 /// Returns an `SRV` record and the `A` record of its target, or `None` if the target is no valid DNS name.
-fn srv_and_address(name: &Name, record: &SrvRecord) -> Option<(Record, Record)> {
+fn srv_and_address(name: &Name, record: &SrvRecord, ttl_seconds: u32) -> Option<(Record, Record)> {
     const PRIORITY: u16 = 0;
     /// Not 0, for which load balancers would send no requests.
     const WEIGHT: u16 = 100;
     let target = Name::from_ascii(format!("{}.", record.target)).ok()?;
     let data = RData::SRV(SRV::new(PRIORITY, WEIGHT, record.port, target.clone()));
     Some((
-        Record::from_rdata(name.clone(), TTL_SECONDS, data),
-        Record::from_rdata(target, TTL_SECONDS, RData::A(A(record.address))),
+        Record::from_rdata(name.clone(), ttl_seconds, data),
+        Record::from_rdata(target, ttl_seconds, RData::A(A(record.address))),
     ))
 }
 
 /// Encodes an `A` record for the name in the question section.
-fn a_record(address: Ipv4Addr) -> [u8; A_RECORD_BYTES] {
+fn a_record(address: Ipv4Addr, ttl_seconds: u32) -> [u8; A_RECORD_BYTES] {
     const NAME_OF_QUESTION: [u8; 2] = [0xc0, HEADER_BYTES as u8];
     const TYPE_AND_CLASS: [u8; 4] = [0, 1, 0, 1];
     const ADDRESS_LENGTH: [u8; 2] = [0, 4];
     let mut record = [0; A_RECORD_BYTES];
     record[..2].copy_from_slice(&NAME_OF_QUESTION);
     record[2..6].copy_from_slice(&TYPE_AND_CLASS);
-    record[6..10].copy_from_slice(&TTL_SECONDS.to_be_bytes());
+    record[6..10].copy_from_slice(&ttl_seconds.to_be_bytes());
     record[10..12].copy_from_slice(&ADDRESS_LENGTH);
     record[12..].copy_from_slice(&address.octets());
     record

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -16,12 +16,15 @@ use crate::forward::{self, Timeouts};
 use crate::message::ClientQuery;
 use crate::netns::{EnterNetns, Netns};
 use crate::serve::{serve_tcp, serve_udp};
+use crate::task_answers::{TASK_TTL_SECONDS, TaskAnswers};
 use crate::upstream::ResolvConf;
 use crate::{LookupResult, QueryKind, Upstream, Zone, look_up};
 
 /// The limit of outstanding forwarded queries per container. The resolvers of C libraries send two at a time for each
 /// waiting thread.
 const FORWARDED_PER_CONTAINER_MAX: usize = 128;
+/// The time to live of answers without the address of a task, the same as Docker's.
+const TTL_SECONDS: u32 = 600;
 
 /// The configuration of forwarding.
 #[derive(Debug, Clone)]
@@ -99,6 +102,7 @@ pub(crate) struct Resolver {
     timeouts: Timeouts,
     open: Semaphore,
     failed_lookups: Mutex<FailedLookups>,
+    task_answers: Mutex<TaskAnswers>,
     seed: AtomicU64,
 }
 
@@ -122,6 +126,7 @@ impl Server {
             timeouts: Timeouts { attempt: attempt_timeout, total: total_timeout },
             open: Semaphore::new(forwarded_max),
             failed_lookups: Mutex::default(),
+            task_answers: Mutex::default(),
             seed: AtomicU64::new(rand::random()),
         };
         Self { resolver: Arc::new(resolver), serving: Arc::default() }
@@ -191,6 +196,15 @@ impl Server {
         self.resolver.lock_failed_lookups().list(Instant::now())
     }
 
+    /// Returns the time for which clients may still use an answer with the address of a task.
+    pub fn answer_lifetime(&self, address: Ipv4Addr) -> Duration {
+        self.resolver
+            .task_answers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remaining(address, Instant::now())
+    }
+
     /// Inserts or replaces the names of a network.
     pub fn put_zone(&self, network: &str, zone: Zone) {
         let mut zones = self.resolver.zones.write().unwrap_or_else(PoisonError::into_inner);
@@ -229,17 +243,34 @@ impl Resolver {
         question: &ClientQuery,
     ) -> Option<Vec<u8>> {
         let seed = self.seed.fetch_add(1, Ordering::Relaxed);
-        if let Some(result) = self.look_up_link(&served.id, question, seed) {
-            return question.encode_answer(&result);
-        }
+        let linked = self.look_up_link(&served.id, question, seed);
         let client = served.client();
-        let zones: Vec<Arc<Zone>> = {
-            let zones = self.zones.read().unwrap_or_else(PoisonError::into_inner);
-            client.networks.iter().filter_map(|network| zones.get(network).cloned()).collect()
+        // Held until the answer is recorded, so that whoever removes an address finds all answers with it.
+        let all_zones = self.zones.read().unwrap_or_else(PoisonError::into_inner);
+        let zones: Vec<Arc<Zone>> =
+            client.networks.iter().filter_map(|network| all_zones.get(network).cloned()).collect();
+        let result = linked
+            .unwrap_or_else(|| look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed));
+        let ttl_seconds = self.record_answer(&zones, &result);
+        drop((zones, all_zones));
+        question.encode_answer(&result, ttl_seconds).inspect(|_| self.record_success(served, question))
+    }
+
+    /// Records an answer if it has the address of a task, and returns its time to live.
+    fn record_answer(&self, zones: &[Arc<Zone>], result: &LookupResult) -> u32 {
+        let addresses = match result {
+            LookupResult::Addresses(addresses) => addresses.clone(),
+            LookupResult::Services(records) => records.iter().map(|record| record.address).collect(),
+            LookupResult::Ipv6Addresses(_)
+            | LookupResult::Name(_)
+            | LookupResult::NoData
+            | LookupResult::NotFound => Vec::new(),
         };
-        question
-            .encode_answer(&look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed))
-            .inspect(|_| self.record_success(served, question))
+        if !addresses.iter().any(|address| zones.iter().any(|zone| zone.has_task(*address))) {
+            return TTL_SECONDS;
+        }
+        self.task_answers.lock().unwrap_or_else(PoisonError::into_inner).record(&addresses, Instant::now());
+        TASK_TTL_SECONDS
     }
 
     pub(crate) fn record_success(&self, served: &ContainerState, question: &ClientQuery) {

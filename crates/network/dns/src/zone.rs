@@ -176,6 +176,12 @@ impl Zone {
         Some(found)
     }
 
+    /// Returns `true` if a task of a service has this address.
+    pub(crate) fn has_task(&self, address: Ipv4Addr) -> bool {
+        self.members.contains_key(&address)
+            && self.services.iter().any(|service| service.tasks.contains(&address))
+    }
+
     /// Returns the name of an address, with the network's name as its suffix.
     pub(crate) fn reverse_lookup(&self, address: Ipv4Addr) -> Option<String> {
         let member = self.members.get(&address).and_then(|names| names.first());

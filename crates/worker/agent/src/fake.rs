@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use model::{EngineDescription, Mount, NodeDescription, Platform, TaskId, TlsInfo};
+use model::{CheckFailure, EngineDescription, Mount, NodeDescription, Platform, TaskId, TlsInfo};
 use tokio::sync::watch;
 
 use crate::runtime::{
@@ -27,6 +27,7 @@ pub(crate) struct Script {
     pub is_starting: bool,
     /// The reason why started containers are unhealthy.
     pub health_error: Option<String>,
+    pub check_failure: Option<CheckFailure>,
     /// Set while containers have open connections or requests.
     pub is_busy: bool,
     pub stop_hangs: bool,
@@ -159,6 +160,11 @@ impl Runtime for FakeRuntime {
         })
         .await;
         scripted_error(&self.state().script.health_error)
+    }
+
+    async fn wait_for_check(&self, _task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure> {
+        self.wait_until(|fake| fake.state().script.check_failure != last).await;
+        self.state().script.check_failure
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, Error> {

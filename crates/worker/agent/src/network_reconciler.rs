@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
-use tokio::sync::watch;
-use wire::assignment::AssignmentItems;
+use model::{NodeId, TaskId};
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey, differences};
 
 use crate::network_state::JOURNAL_INDEX;
 use crate::routing_index::RoutingIndex;
@@ -22,13 +23,35 @@ pub(crate) struct NetworkSnapshot {
     pub items: AssignmentItems,
 }
 
-/// Applies the latest state of the networks, and retries after failures.
+/// Keeps the networks current, and publishes the log index that is `applied`. The withdrawal of a task counts as applied
+/// once the DNS answers of this node with its address have expired, so that only tasks that were looked up wait for that.
 pub(crate) async fn reconcile(
     own_node: NodeId,
     runtime: Arc<dyn Runtime>,
-    mut snapshots: watch::Receiver<NetworkSnapshot>,
+    snapshots: watch::Receiver<NetworkSnapshot>,
     applied: watch::Sender<u64>,
 ) {
+    // Holds the changes of one lifetime of an answer at most.
+    let (sender, mut configured) = mpsc::unbounded_channel::<(u64, Instant)>();
+    let publish = async {
+        while let Some((log_index, due)) = configured.recv().await {
+            if due > Instant::now() && !mutant::is_active("dns-answers-not-awaited") {
+                tokio::time::sleep_until(due).await;
+            }
+            applied.send_replace(log_index);
+        }
+    };
+    tokio::join!(configure(own_node, runtime, snapshots, sender), publish);
+}
+
+/// Applies the latest state of the networks, and retries after failures. Sends each log index with the time from which it counts.
+async fn configure(
+    own_node: NodeId,
+    runtime: Arc<dyn Runtime>,
+    mut snapshots: watch::Receiver<NetworkSnapshot>,
+    configured: mpsc::UnboundedSender<(u64, Instant)>,
+) {
+    let mut last_items = AssignmentItems::default();
     let mut applied_items = None;
     let mut index = RoutingIndex::default();
     let mut failed = false;
@@ -48,13 +71,41 @@ pub(crate) async fn reconcile(
         failed = result.is_err();
         match result {
             Ok(()) => {
+                let lifetime = stale_answer_lifetime(&*runtime, &last_items, &items);
+                last_items = items.clone();
                 // The routes of the proxy may differ from those in the items of the journal, which has none.
                 applied_items = (log_index != JOURNAL_INDEX).then_some(items);
-                applied.send_replace(log_index);
+                let _ends_later = configured.send((log_index, Instant::now() + lifetime));
             }
             Err(error) => tracing::warn!(%error, "could not configure the networks, retrying"),
         }
     }
+}
+
+/// Returns the time for which clients may use the addresses that a change withdraws. That of a last replica does not count:
+/// its name has no other address meanwhile, so that waiting would prolong the outage.
+fn stale_answer_lifetime(
+    runtime: &dyn Runtime,
+    before: &AssignmentItems,
+    after: &AssignmentItems,
+) -> Duration {
+    let has_substitute = |endpoint: &AssignedEndpoint| {
+        let key = |task| ItemKey::Endpoint(endpoint.network, TaskId::from_bits(task));
+        after.range(key(0)..=key(u128::MAX)).any(|(_, item)| matches!(item, AssignmentItem::Endpoint(it) if it.service == endpoint.service && it.serving))
+    };
+    let mut longest = Duration::ZERO;
+    for difference in differences(before, after) {
+        if let (Some(AssignmentItem::Endpoint(old)), Some(AssignmentItem::Endpoint(new))) = difference
+            && old.serving
+            && !new.serving
+        {
+            let lifetime = runtime.dns_answer_lifetime(old.address);
+            if lifetime > longest && has_substitute(old) {
+                longest = lifetime;
+            }
+        }
+    }
+    longest
 }
 
 /// Applies the state of the networks. If only tasks, routes or certificates differ, only the difference is applied.

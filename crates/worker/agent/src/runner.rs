@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    ContainerSpec, ContainerStatus, EndCause, Listeners, PortSet, PredefinedNetwork, TaskId, TaskState,
-    TaskStatus, Timestamp,
+    CheckFailure, ContainerSpec, ContainerStatus, EndCause, EndpointPhase, Listeners, PredefinedNetwork,
+    TaskId, TaskState, TaskStatus, Timestamp,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
@@ -22,8 +22,8 @@ use crate::volume_gate::{Admission, VolumeGate};
 /// an image is being pulled, and the preparation is cancelled.
 const PREPARE_CANCEL_TIMEOUT: Duration =
     if cfg!(test) { Duration::from_millis(50) } else { Duration::from_secs(5) };
-/// The time that a stopping task waits until no node routes traffic to it any more. It only expires if a node fails
-/// and is not known to be down yet.
+/// The time that a stopping task waits until no node routes traffic to it any more. That includes the lifetime of DNS
+/// answers. It only expires without a manager, or if a node fails and is not known to be down yet.
 const ENDPOINT_REMOVAL_TIMEOUT: Duration =
     if cfg!(test) { Duration::from_millis(200) } else { Duration::from_secs(5) };
 /// The interval at which a task that may not start yet checks again.
@@ -74,13 +74,17 @@ impl Runner {
     /// Runs until the assignment is withdrawn, and then removes the container.
     pub async fn run(mut self) {
         let task = self.assignments.borrow().task.id;
-        self.adopt_listeners().await;
         while self.assignments.has_changed().is_ok() {
             let desired = self.assignments.borrow_and_update().task.desired_state;
             match next_step(desired, self.status.state) {
                 RunnerStep::Accept => self.report(TaskState::Accepted, "accepted", ""),
                 RunnerStep::Prepare => self.prepare().await,
                 RunnerStep::Start => self.start().await,
+                RunnerStep::WaitForExit | RunnerStep::Stop
+                    if self.status.check_failure == Some(CheckFailure::Unhealthy) =>
+                {
+                    self.stop_unhealthy().await
+                }
                 RunnerStep::WaitForExit => self.wait_for_exit().await,
                 RunnerStep::Stop => self.stop().await,
                 RunnerStep::ReportShutdown => self.report(TaskState::Shutdown, "shutdown", ""),
@@ -100,23 +104,10 @@ impl Runner {
         remove_container(&*self.runtime, task).await;
     }
 
-    /// Reports the open ports of a task that an older daemon has started, so that its successor waits for them. It has
-    /// no closed ones, and so stays in service.
-    async fn adopt_listeners(&mut self) {
-        if self.status.state == TaskState::Running
-            && self.status.listeners.is_none()
-            && let Some(Listeners { open, closed: _ }) = self.listeners().await
-            && !open.is_empty()
-        {
-            self.status.listeners = Some(Arc::new(Listeners { open, closed: PortSet::default() }));
-            self.send_status();
-        }
-    }
-
     /// Returns the listeners of a task that can get traffic. Those of jobs are not observed.
     async fn listeners(&self) -> Option<Listeners> {
         let assignment = self.assignments.borrow().clone();
-        if !has_observable_ports(&assignment) || assignment.task.desired_state != TaskState::Running {
+        if !has_observable_ports(&assignment) {
             return None;
         }
         self.runtime.listeners(&assignment).await
@@ -270,6 +261,9 @@ impl Runner {
             exit = runtime.wait(task) => exit,
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             _changed = self.assignments.changed() => return,
+            failure = runtime.wait_for_check(task, self.status.check_failure) => {
+                return self.report_check(failure);
+            }
             listeners = wait_for_listener(&*runtime, &assignment, self.status.listeners.clone()) => {
                 self.status.listeners = listeners.map(Arc::new);
                 return self.report(TaskState::Running, "started", "");
@@ -281,6 +275,34 @@ impl Runner {
         }
         self.release().await;
         self.report_exit(exit);
+    }
+
+    /// Reports the verdict on the health check. The time of the status stays that of the start.
+    fn report_check(&mut self, failure: Option<CheckFailure>) {
+        self.status.check_failure = failure;
+        let message = match failure {
+            None => "started",
+            Some(CheckFailure::Overloaded) => "overloaded",
+            Some(CheckFailure::Unhealthy) => "unhealthy",
+        };
+        self.status.message = message.into();
+        self.send_status();
+    }
+
+    /// Stops a task that was reported as unhealthy. Its connections are not awaited, since it may never answer them.
+    async fn stop_unhealthy(&mut self) {
+        let task = self.assignments.borrow().task.clone();
+        self.runtime.mark_stopping(task.id);
+        if !task.addresses.is_empty() && !mutant::is_active("unhealthy-not-withdrawn") {
+            tokio::select! {
+                () = self.wait_for_withdrawal() => {}
+                _ended = self.runtime.wait(task.id) => {}
+                () = Lease::expired(self.lease.as_ref()) => {}
+            }
+        }
+        let _gone_either_way = self.stop_container().await;
+        self.release().await;
+        self.report_exit(Err(Error::unhealthy()));
     }
 
     async fn stop(&mut self) {
@@ -332,18 +354,32 @@ impl Runner {
         if assignment.task.addresses.is_empty() || !assignment.task.desired_state.is_stop() {
             return;
         }
-        let mut applied_index = self.applied_by_all.clone();
-        // The assignment may come from an old journal, so any log index sent by a manager is sufficient.
-        let log_index =
-            if mutant::is_active("stop-before-withdrawal") { 0 } else { assignment.log_index.max(1) };
-        let withdrawn = applied_index.wait_for(|applied| *applied >= log_index);
+        self.wait_for_withdrawal().await;
+        let items = self.networks.borrow().items.clone();
+        let scope = DrainScope::of(assignment, &items);
+        tokio::select! {
+            () = self.runtime.drain(assignment, &scope) => {}
+            () = wait_until_unhealthy(&*self.runtime, assignment.task.id) => {}
+        }
+        drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
+    }
+
+    /// Waits, for a limited time, until managers have withdrawn the endpoints of the task, and all nodes have applied that.
+    async fn wait_for_withdrawal(&self) {
+        let (mut assignments, mut applied_index) = (self.assignments.clone(), self.applied_by_all.clone());
+        let withdrawn = async {
+            let is_withdrawn = |it: &TaskAssignment| {
+                matches!(it.task.endpoint_phase(), EndpointPhase::Draining | EndpointPhase::Gone)
+            };
+            // The assignment may come from an old journal, so any log index sent by a manager is sufficient.
+            let log_index = assignments.wait_for(is_withdrawn).await.map_or(0, |it| it.log_index.max(1));
+            let log_index = if mutant::is_active("stop-before-withdrawal") { 0 } else { log_index };
+            let _agent_gone = applied_index.wait_for(|applied| *applied >= log_index).await;
+        };
         if tokio::time::timeout(ENDPOINT_REMOVAL_TIMEOUT, withdrawn).await.is_err() {
-            let task = assignment.task.id;
+            let task = self.assignments.borrow().task.id;
             tracing::warn!(%task, "stopping a task although some nodes may still route traffic to it");
         }
-        let items = self.networks.borrow().items.clone();
-        self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
-        drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }
 
     fn report_exit(&mut self, exit: Result<Exit, Error>) {
@@ -373,6 +409,7 @@ impl Runner {
 
     fn report(&mut self, state: TaskState, message: &str, err: &str) {
         self.status.state.advance_to(state);
+        self.status.check_failure.take_if(|_| state.is_terminal());
         self.status.at = (self.clock)();
         self.status.message = message.into();
         self.status.err = err.chars().take(ERR_CHARS_MAX).collect::<String>().into();
@@ -405,19 +442,27 @@ pub(crate) async fn remove_container(runtime: &dyn Runtime, task: TaskId) {
 /// Returns `true` if clients reach a task, and it has sockets of its own, unlike on the host network.
 fn has_observable_ports(TaskAssignment { task, spec, .. }: &TaskAssignment) -> bool {
     let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
-    (!task.addresses.is_empty() || spec.endpoint.host_ports().next().is_some())
+    task.desired_state == TaskState::Running
+        && (!task.addresses.is_empty() || spec.endpoint.host_ports().next().is_some())
         && networks.all(|network| network != Some(PredefinedNetwork::Host))
 }
 
-/// Waits until a task opens a known port; forever if its ports are not observed.
+/// Waits until the listeners of a task change; forever if its ports are not observed.
 async fn wait_for_listener(
     runtime: &dyn Runtime,
     assignment: &TaskAssignment,
     last: Option<Arc<Listeners>>,
 ) -> Option<Listeners> {
-    match last {
-        Some(last) => runtime.wait_for_listener(assignment, &last).await,
-        None => std::future::pending().await,
+    match has_observable_ports(assignment) {
+        true => runtime.wait_for_listener(assignment, &last.unwrap_or_default()).await,
+        false => std::future::pending().await,
+    }
+}
+
+async fn wait_until_unhealthy(runtime: &dyn Runtime, task: TaskId) {
+    let mut failure = None;
+    while failure != Some(CheckFailure::Unhealthy) {
+        failure = runtime.wait_for_check(task, failure).await;
     }
 }
 

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
 use model::{
-    EndCause, Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId, TaskTemplate,
-    Timestamp,
+    CheckFailure, EndCause, Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId,
+    TaskTemplate, Timestamp,
 };
 use tokio::sync::watch;
 
@@ -34,12 +34,15 @@ pub trait Runtime: Send + Sync + 'static {
         None
     }
 
-    /// Waits until the container listens on one of the ports that were closed. Returns `None` if that cannot be observed.
+    /// Waits until the listeners of the container differ from `last`. Returns `None` if that cannot be observed.
     async fn wait_for_listener(&self, _assignment: &TaskAssignment, _last: &Listeners) -> Option<Listeners> {
-        None
+        std::future::pending().await
     }
 
-    /// Waits until the container has exited. Returns an error if it becomes unhealthy.
+    /// Waits until the verdict on the health check of a running container differs from `last`.
+    async fn wait_for_check(&self, task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure>;
+
+    /// Waits until the container has exited.
     async fn wait(&self, task: TaskId) -> Result<Exit, Error>;
 
     /// Records that the container has to stop, so that standalone containers wait for it before they use its volumes. A
@@ -81,6 +84,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// Applies a difference to the present state of networks and published ports. After an error, the complete state
     /// has to be applied.
     async fn change_networks(&self, change: NetworkChange) -> Result<(), Error>;
+
+    /// Returns the time for which containers of this host may still use a DNS answer with the address of a task.
+    fn dns_answer_lifetime(&self, _address: std::net::Ipv4Addr) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
 
     /// Returns the description of this host, without the parts that have a watch of their own.
     fn description(&self) -> NodeDescription;
@@ -228,6 +236,11 @@ impl Error {
     /// Creates an error with this message.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), cause: None }
+    }
+
+    /// Creates the error of a failed health check, in Swarm's words.
+    pub fn unhealthy() -> Self {
+        Self::with_cause(EndCause::Unhealthy, "dockerexec: unhealthy container")
     }
 
     /// Creates an error that ends a task for this cause.

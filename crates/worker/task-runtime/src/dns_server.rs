@@ -200,6 +200,10 @@ impl DnsServer {
         self.server.failed_lookups()
     }
 
+    pub(crate) fn answer_lifetime(&self, address: std::net::Ipv4Addr) -> std::time::Duration {
+        self.server.answer_lifetime(address)
+    }
+
     /// Stops serving a container.
     pub fn stop_serving(&self, id: &str) {
         self.lock_pending().remove(id);

@@ -46,7 +46,9 @@ use async_trait::async_trait;
 use engine::{ContainerId, Engine, Health, HealthStatus};
 use engine_json::RegistryAuth;
 use image::{Auth, ImageStore, ProgressReporter, Reference};
-use model::{EndCause, MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId};
+use model::{
+    CheckFailure, EndCause, MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId,
+};
 use network::{Attachment, HostPort, OverlayAddress, mac_of};
 use tokio::sync::watch;
 
@@ -139,7 +141,27 @@ impl agent::Runtime for Runtime {
     }
 
     async fn wait_until_ready(&self, task: TaskId) -> Result<(), RuntimeError> {
-        self.wait_for_health(task, &[HealthStatus::None, HealthStatus::Healthy]).await
+        // An exited container becomes unhealthy too, as in Docker, but its exit code is the better reason.
+        let is_decided = |health: &Health| {
+            health.is_failing() || matches!(health.status, HealthStatus::None | HealthStatus::Healthy)
+        };
+        if self.wait_for_health(task, is_decided).await.is_failing() {
+            Err(RuntimeError::unhealthy())
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn wait_for_check(&self, task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure> {
+        let failure = |health: &Health| match health.status {
+            // A new daemon has no result yet, and an exit is reported as such.
+            HealthStatus::Starting => last,
+            HealthStatus::Unhealthy if health.has_exited => last,
+            HealthStatus::Unhealthy if health.is_overloaded() => Some(CheckFailure::Overloaded),
+            HealthStatus::Unhealthy => Some(CheckFailure::Unhealthy),
+            HealthStatus::None | HealthStatus::Healthy => None,
+        };
+        failure(&self.wait_for_health(task, |health| failure(health) != last).await)
     }
 
     async fn listeners(&self, assignment: &TaskAssignment) -> Option<model::Listeners> {
@@ -151,15 +173,14 @@ impl agent::Runtime for Runtime {
         assignment: &TaskAssignment,
         last: &model::Listeners,
     ) -> Option<model::Listeners> {
-        self.evidence.watch(&assignment.task, last);
+        if *last != model::Listeners::default() || assignment.task.expected_ports.is_some() {
+            self.evidence.watch(&assignment.task, last);
+        }
         listeners::wait_for_change(&self.engine, assignment, last).await
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
-        tokio::select! {
-            exit = self.wait_for_exit(task) => end_cause::exit_or_error(exit?),
-            Err(error) = self.wait_for_health(task, &[]) => Err(error),
-        }
+        end_cause::exit_or_error(self.wait_for_exit(task).await?)
     }
 
     fn mark_stopping(&self, task: TaskId) {
@@ -263,6 +284,10 @@ impl agent::Runtime for Runtime {
         self.networks.change(change).await.map_err(|error| runtime_error(&error))
     }
 
+    fn dns_answer_lifetime(&self, address: std::net::Ipv4Addr) -> Duration {
+        self.networks.dns_server.answer_lifetime(address)
+    }
+
     fn description(&self) -> NodeDescription {
         let mut description = self.host.description_with_networks(&self.engine.network().host_networks());
         description.engine.plugins.extend(self.disk.has_pressure().then(model::Plugin::disk_pressure));
@@ -299,19 +324,14 @@ impl Runtime {
         self.engine.wait_task(&container_id(task)).await.map_err(|error| runtime_error(&error))
     }
 
-    /// Waits until the health status of a container is in `accepted`. Returns an error if the container is unhealthy.
-    async fn wait_for_health(&self, task: TaskId, accepted: &[HealthStatus]) -> Result<(), RuntimeError> {
-        let id = container_id(task);
-        let mut health = self.engine.watch_health(&id).map_err(|error| runtime_error(&error))?;
-        // An exited container becomes unhealthy too, as in Docker, but its exit code is the better reason.
-        let is_decided = |health: &Health| health.is_failing() || accepted.contains(&health.status);
-        let is_failing = health.wait_for(is_decided).await.map(|health| health.is_failing());
-        match is_failing {
-            Ok(false) => Ok(()),
-            Ok(true) => Err(RuntimeError::with_cause(EndCause::Unhealthy, "dockerexec: unhealthy container")),
-            // Without further health updates, the container exits, which is handled elsewhere.
-            Err(_) => std::future::pending().await,
+    /// Waits until the health of a container meets a condition; forever if it is removed, which `wait` reports.
+    async fn wait_for_health(&self, task: TaskId, condition: impl Fn(&Health) -> bool) -> Health {
+        if let Ok(mut health) = self.engine.watch_health(&container_id(task))
+            && let Ok(health) = health.wait_for(condition).await
+        {
+            return health.clone();
         }
+        std::future::pending().await
     }
 
     /// Ensures that this node has the image of a service, and protects it from the garbage collection. Returns its id.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use agent::TaskAssignment;
 use engine::{ContainerId, Engine, HealthStatus};
-use model::{Listeners, PortSet};
+use model::{Listeners, PortSet, Task};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -17,80 +17,98 @@ const INTERVAL_MIN: Duration = Duration::from_millis(8);
 const INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// The time between any two polls of this node, which bounds the cost when hundreds of tasks start.
 const POLL_SPACING: Duration = Duration::from_millis(1);
+/// The uptime until which a task waits for a port that only other replicas suggest.
+const UNDECLARED_PORT_TIMEOUT: Duration = Duration::from_secs(120);
+/// The uptime until which ports are discovered that nothing waits for. Later replicas will.
+const DISCOVERY_PERIOD: Duration = Duration::from_secs(10 * 60);
+const DISCOVERY_INTERVAL_MIN: Duration = Duration::from_millis(500);
+/// The number of open ports that ends the discovery. Each report is a log entry, and some programs open a port per client.
+const DISCOVERED_PORTS_MAX: usize = 8;
 
-/// Returns the listeners of a task, or `None` if they do not matter or cannot be observed.
+/// Returns the listeners of a task, or `None` if it has no known port, or they cannot be observed.
 ///
 /// A task with a health check waits for no port. Its open ones are reported for a successor without a check.
 pub(crate) async fn observe(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
-    let mut listeners = read(engine, assignment).await?;
-    if has_health_check(engine, &container_id(assignment.task.id)) {
-        listeners.closed = PortSet::default();
+    let (task, id) = (&assignment.task, container_id(assignment.task.id));
+    let common = task.expected_ports.iter().flat_map(|ports| ports.common.iter());
+    let known: PortSet = declared_ports(engine, task).iter().chain(common).take(PortSet::LEN_MAX).collect();
+    if known.is_empty() {
+        return None;
     }
-    Some(listeners)
+    let listening =
+        engine.network().container_sockets(&id).await.and_then(|sockets| sockets.listening_ports());
+    let listening = listening.inspect_err(|error| warn(&id, error)).ok()?;
+    let closed = if has_health_check(engine, &id) { PortSet::default() } else { known };
+    Some(updated(&Listeners { open: PortSet::default(), closed }, &listening))
 }
 
-/// Waits until a known port is opened, or the first one. Returns `None` after an error, so that the task gets traffic.
+/// Waits until the listeners of a task change. Returns `None` after an error, so that the task gets traffic.
 pub(crate) async fn wait_for_change(
     engine: &Engine,
     assignment: &TaskAssignment,
     last: &Listeners,
 ) -> Option<Listeners> {
-    let id = container_id(assignment.task.id);
-    if !has_health_check(engine, &id) {
-        return wait_for_port(engine, &id, last).await;
-    }
-    // A check can pass before the program listens.
-    let mut current = read(engine, assignment).await;
-    while let Some(listeners) = current {
-        let next = updated(last, &listeners.open.iter().collect());
-        if next != *last {
-            return Some(next);
+    match poll(engine, &assignment.task, last).await {
+        Ok(Some(next)) => Some(next),
+        Err(error) if !last.closed.is_empty() => {
+            warn(&container_id(assignment.task.id), &error);
+            None
         }
-        current = wait_for_port(engine, &id, &listeners).await;
+        Ok(None) | Err(_) => std::future::pending().await,
     }
-    std::future::pending().await
 }
 
 fn has_health_check(engine: &Engine, id: &ContainerId) -> bool {
     engine.watch_health(id).is_ok_and(|health| health.borrow().status != HealthStatus::None)
 }
 
-async fn read(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
-    let TaskAssignment { task, spec, .. } = assignment;
-    let id = container_id(task.id);
+fn declared_ports(engine: &Engine, task: &Task) -> PortSet {
     let targets = task.expected_ports.iter().flat_map(|ports| ports.targets.iter());
+    let exposed = engine.exposed_tcp_ports(&container_id(task.id)).unwrap_or_default();
     // Targets take precedence over an image that exposes a large range.
-    let known: PortSet = targets.chain(engine.exposed_tcp_ports(&id).ok()?).take(PortSet::LEN_MAX).collect();
-    // A task that an older manager has created has no targets, but its successor will.
-    if known.is_empty() && spec.endpoint.ports.is_empty() && spec.endpoint.route_format.is_none() {
-        return None;
-    }
-    let listening =
-        engine.network().container_sockets(&id).await.and_then(|sockets| sockets.listening_ports());
-    let listening = listening.inspect_err(|error| warn(&id, error)).ok()?;
-    let listeners = updated(&Listeners { open: PortSet::default(), closed: known }, &listening);
-    (listeners != Listeners::default()).then_some(listeners)
+    targets.chain(exposed).take(PortSet::LEN_MAX).collect()
 }
 
-/// Waits until one of the closed ports listens, or the first port of any number; forever if none is closed.
-async fn wait_for_port(engine: &Engine, id: &ContainerId, last: &Listeners) -> Option<Listeners> {
+/// Polls until there is a change to report, or none is expected any more: often while a known port is closed.
+async fn poll(engine: &Engine, task: &Task, last: &Listeners) -> Result<Option<Listeners>, network::Error> {
     static TURN: Mutex<()> = Mutex::const_new(());
-    if last.closed.is_empty() {
-        return std::future::pending().await;
+    let (id, declared) = (container_id(task.id), declared_ports(engine, task));
+    // A health check can pass before the program listens.
+    let has_closed_port = !last.closed.is_empty() || last.open.intersection(&declared) != declared;
+    if !has_closed_port {
+        sleep(DISCOVERY_INTERVAL_MIN).await;
     }
-    let sockets = engine.network().container_sockets(id).await.inspect_err(|error| warn(id, error)).ok()?;
-    let (initial_uptime, since) = (uptime(engine, id), Instant::now());
+    let sockets = engine.network().container_sockets(&id).await?;
+    let (initial_uptime, since) = (uptime(engine, &id), Instant::now());
     loop {
         let turn = TURN.lock().await;
-        let listening = sockets.listening_ports().inspect_err(|error| warn(id, error)).ok()?;
-        let is_first = last.open.is_empty() && !listening.is_empty();
-        if is_first || last.closed.iter().any(|port| listening.contains(&port)) {
-            return Some(updated(last, &listening));
+        let uptime = initial_uptime + since.elapsed();
+        let next = change(last, &declared, &sockets.listening_ports()?, uptime);
+        if next.is_some() || !has_closed_port && uptime >= DISCOVERY_PERIOD {
+            return Ok(next);
         }
         sleep(POLL_SPACING).await;
         drop(turn);
-        sleep(interval(initial_uptime + since.elapsed())).await;
+        let discovery_interval = (uptime / 10).clamp(DISCOVERY_INTERVAL_MIN, INTERVAL_MAX);
+        sleep(if has_closed_port { interval(uptime) } else { discovery_interval }).await;
     }
+}
+
+/// Returns the listeners after a poll, if they are to be reported.
+fn change(
+    last: &Listeners,
+    declared: &PortSet,
+    listening: &BTreeSet<u16>,
+    uptime: Duration,
+) -> Option<Listeners> {
+    let mut next = updated(last, listening);
+    if uptime >= UNDECLARED_PORT_TIMEOUT {
+        next.closed = next.closed.intersection(declared);
+    }
+    let is_reported = next.closed != last.closed
+        || next.open.intersection(declared) != last.open.intersection(declared)
+        || next.open != last.open && last.open.iter().count() < DISCOVERED_PORTS_MAX;
+    is_reported.then_some(next)
 }
 
 fn uptime(engine: &Engine, id: &ContainerId) -> Duration {
@@ -117,4 +135,33 @@ fn updated(last: &Listeners, listening: &BTreeSet<u16>) -> Listeners {
 fn warn(container: &str, error: &network::Error) {
     let error = format::error_chain(error);
     tracing::warn!(container, error, "a task gets traffic although its listening ports are unknown");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listeners(open: &[u16], closed: &[u16]) -> Listeners {
+        Listeners { open: open.iter().copied().collect(), closed: closed.iter().copied().collect() }
+    }
+
+    #[test]
+    fn undeclared_port_is_awaited_for_two_minutes() {
+        let (last, declared) = (listeners(&[], &[80, 90]), PortSet::from_iter([80]));
+
+        let after = |seconds| change(&last, &declared, &BTreeSet::new(), Duration::from_secs(seconds));
+
+        assert_eq!([119, 120].map(after), [None, Some(listeners(&[], &[80]))]);
+    }
+
+    #[test]
+    fn program_with_a_port_per_client_causes_few_reports() {
+        let (mut last, declared) = (Listeners::default(), PortSet::from_iter([80]));
+
+        for port in (40_000..40_100).chain([80]) {
+            last = change(&last, &declared, &[port].into(), Duration::ZERO).unwrap_or(last);
+        }
+
+        assert!(last.open.iter().eq([80].into_iter().chain(40_000..40_008)));
+    }
 }

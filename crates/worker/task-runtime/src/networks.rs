@@ -51,7 +51,7 @@ pub struct Networks {
     pub(crate) tunnel: NodeTunnel,
     /// The smallest MTU of the probed paths, if it is below that of the link.
     pub(crate) path_mtu: watch::Sender<Option<u32>>,
-    dns_server: DnsServer,
+    pub(crate) dns_server: DnsServer,
     pub(crate) dataplane: Dataplane,
     /// Set if the proxy got a table when the last state was applied.
     pub(crate) has_proxy_table: Arc<Mutex<bool>>,

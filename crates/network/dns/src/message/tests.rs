@@ -30,7 +30,7 @@ fn addresses(count: u32) -> LookupResult {
 fn response_repeats_the_question_and_has_a_ttl() {
     let question = question(&query("Web.back.", RecordType::A, Some(4096)), Transport::Udp);
 
-    let answer = Message::from_vec(&question.encode_answer(&addresses(3)).unwrap()).unwrap();
+    let answer = Message::from_vec(&question.encode_answer(&addresses(3), 600).unwrap()).unwrap();
 
     assert_eq!((question.name.as_str(), question.kind), ("Web.back.", QueryKind::Address));
     assert_eq!((answer.metadata.id, answer.metadata.message_type), (7, MessageType::Response));
@@ -50,7 +50,7 @@ fn each_response_has_its_rcode() {
         (LookupResult::Name("x".repeat(64)), None),
         (LookupResult::Name("web.1.abc.back".into()), Some(ResponseCode::NoError)),
     ] {
-        let bytes = question_read.encode_answer(&answer);
+        let bytes = question_read.encode_answer(&answer, 600);
         let response_code = bytes.map(|bytes| Message::from_vec(&bytes).unwrap().metadata.response_code);
         assert_eq!(response_code, code, "{answer:?}");
     }
@@ -74,7 +74,7 @@ fn response_fits_the_size_limit_of_the_client() {
         for name in ["w", &longest] {
             let question = question(&query(name, RecordType::A, datagram_bytes), transport);
 
-            let bytes = question.encode_answer(&addresses(count)).unwrap();
+            let bytes = question.encode_answer(&addresses(count), 600).unwrap();
 
             let answer = Message::from_vec(&bytes).unwrap();
             assert!(bytes.len() <= question.limit, "{} of {}", bytes.len(), question.limit);
@@ -87,7 +87,7 @@ fn response_fits_the_size_limit_of_the_client() {
 #[test]
 fn forwarded_answer_gets_the_id_of_the_query_and_the_records_that_fit() {
     let message = query("big.test.", RecordType::A, None);
-    let mut upstream_answer = question(&message, Transport::Tcp).encode_answer(&addresses(40)).unwrap();
+    let mut upstream_answer = question(&message, Transport::Tcp).encode_answer(&addresses(40), 600).unwrap();
     upstream_answer[1] = 99;
     let malformed = upstream_answer[..600].to_vec();
 
@@ -112,7 +112,7 @@ fn srv_records_come_with_the_addresses_of_their_targets_as_far_as_they_fit() {
         };
         let question = question(&query("_http._tcp.web.", RecordType::SRV, None), transport);
         assert_eq!(question.kind, QueryKind::Service);
-        let bytes = question.encode_answer(&LookupResult::Services((0..count).map(record).collect()));
+        let bytes = question.encode_answer(&LookupResult::Services((0..count).map(record).collect()), 600);
         Message::from_vec(&bytes.unwrap()).unwrap()
     };
 
@@ -175,7 +175,7 @@ proptest! {
         for transport in [Transport::Udp, Transport::Tcp] {
             match read(&bytes, transport) {
                 Incoming::Question(question) => {
-                    let _any = question.encode_answer(&addresses(2));
+                    let _any = question.encode_answer(&addresses(2), 600);
                     let _any = question.encode_servfail();
                 }
                 Incoming::Invalid(answer) => prop_assert!(answer[3] & 0x0f != 0),

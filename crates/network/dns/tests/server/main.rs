@@ -33,9 +33,10 @@ async fn names_resolve_over_udp_and_tcp() {
         let reverse = ask(&container, "1.1.0.10.in-addr.arpa", RecordType::PTR).unwrap();
         let external = ask(&container, "example.com", RecordType::A).unwrap();
 
-        assert_eq!((web.addresses().len(), web.ttls()), (3, vec![600, 600, 600]));
+        assert_eq!((web.addresses().len(), web.ttls()), (3, vec![2, 2, 2]));
         assert_eq!((ipv6.code(), ipv6.addresses().len()), (ResponseCode::NoError, 0));
         assert_eq!(idle.addresses(), [Ipv4Addr::new(10, 0, 9, 9)]);
+        assert_eq!(idle.ttls(), [600]);
         assert_eq!(reverse.names(), ["web.1.back."]);
         assert_eq!(external.code(), ResponseCode::ServFail);
     }

@@ -193,6 +193,25 @@ async fn container_stops_after_all_nodes_remove_its_endpoint_and_requests_drain(
 }
 
 #[tokio::test]
+async fn overloaded_task_stays_and_an_unhealthy_one_stops_even_without_managers() {
+    let mut scenario = Scenario::begin("1→a assigned ip=back:10.0.1.2");
+    scenario.expect_reports(UP_TO_RUNNING).await;
+
+    for (failure, report) in [
+        (Some(CheckFailure::Overloaded), "running overloaded"),
+        (None, "running started"),
+        (Some(CheckFailure::Unhealthy), "running unhealthy"),
+    ] {
+        assert!(!scenario.fake.calls().contains(&"stop"));
+        scenario.fake.script(|script| script.check_failure = failure);
+        scenario.expect_reports(&[report]).await;
+    }
+
+    let status = scenario.reports.recv().await.unwrap().status;
+    assert_eq!((status.state, status.cause, status.check_failure), (Failed, Some(EndCause::Unhealthy), None));
+}
+
+#[tokio::test]
 async fn unresponsive_node_does_not_block_a_stop_forever() {
     let mut scenario = stopping_with_endpoint().await;
 
