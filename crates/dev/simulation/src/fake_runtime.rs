@@ -11,11 +11,12 @@ use agent::{
 };
 use identity::{GrpcStream, Tls};
 use membership::{BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, WorkerEnvironment};
-use model::{EndCause, FormatVersion, NodeDescription, NodeId, Plugin, TaskId};
+use model::{CheckFailure, EndCause, FormatVersion, Listeners, NodeDescription, NodeId, Plugin, TaskId};
 use problem_monitor::ProblemState;
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
 
+use crate::endpoints::Programs;
 use crate::host::HostId;
 use crate::tunnel::TunnelHandle;
 use crate::{engine_api, history, invariants, schedules, volume};
@@ -27,6 +28,7 @@ pub struct FakeRuntime {
     host: HostId,
     state: Mutex<State>,
     exited: Notify,
+    pub programs: Programs,
 }
 
 #[derive(Default)]
@@ -46,7 +48,7 @@ struct State {
 
 impl FakeRuntime {
     pub fn new(host: HostId) -> Self {
-        Self { host, state: Mutex::default(), exited: Notify::new() }
+        Self { host, state: Mutex::default(), exited: Notify::new(), programs: Programs::default() }
     }
 
     /// Returns the tasks whose containers run.
@@ -150,6 +152,22 @@ impl agent::Runtime for FakeRuntime {
 
     async fn wait_until_ready(&self, _task: TaskId) -> Result<(), RuntimeError> {
         Ok(())
+    }
+
+    async fn listeners(&self, assignment: &TaskAssignment) -> Option<Listeners> {
+        Programs::listeners(assignment)
+    }
+
+    async fn wait_for_listener(&self, assignment: &TaskAssignment, last: &Listeners) -> Option<Listeners> {
+        Some(self.programs.wait_for_listener(assignment, last).await)
+    }
+
+    async fn wait_for_check(&self, task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure> {
+        self.programs.wait_for_check(task, last).await
+    }
+
+    fn dns_answer_lifetime(&self, address: std::net::Ipv4Addr) -> Duration {
+        self.programs.dns_answer_lifetime(address)
     }
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {

@@ -23,6 +23,8 @@ pub struct History {
     pub is_fault_free: bool,
     /// Set from a graceful drain until the cluster has converged again.
     pub is_draining_gracefully: bool,
+    /// Set if replicas may be overloaded, and so have a successor beside them.
+    pub has_overload: bool,
     /// The requests that the webhook has received.
     pub webhook_requests: Vec<String>,
     /// The Raft id of the leader in each term.

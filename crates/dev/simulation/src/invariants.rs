@@ -96,7 +96,7 @@ fn check_view(history: &mut History, view: View) {
     history.views.insert(index, view);
 }
 
-/// Checks that a slot has at most one live task, or two with `start-first`, in a move or in a graceful drain.
+/// Checks that a slot has at most one live task, or two with `start-first`, in a move, under overload or in a graceful drain.
 fn check_slots(history: &History, view: &View) {
     for service in view.services() {
         let is_start_first =
@@ -111,6 +111,7 @@ fn check_slots(history: &History, view: &View) {
                     <= 1 + u32::from(
                         is_start_first
                             || history.is_draining_gracefully
+                            || history.has_overload
                             || service.moves().iter().any(|task_move| task_move.slot == task.slot)
                     ),
                 "{count} tasks live in slot {} of {}",

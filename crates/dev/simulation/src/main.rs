@@ -11,6 +11,7 @@ mod clock;
 mod cluster;
 mod controllers;
 mod convergence;
+mod endpoints;
 mod engine_api;
 mod fake_runtime;
 mod faults;
@@ -108,6 +109,8 @@ enum Workload {
     Wan,
     /// Drains, reboots and silent nodes, one per three operations, while a job runs
     Maintenance,
+    /// Scaling, an update, a failed health check and overload of a service that listens late
+    Endpoints,
 }
 
 impl Workload {
@@ -127,6 +130,7 @@ impl Workload {
             Self::Schedules => "schedules",
             Self::Wan => "wan",
             Self::Maintenance => "maintenance",
+            Self::Endpoints => "endpoints",
         }
     }
 }

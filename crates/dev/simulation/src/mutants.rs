@@ -55,6 +55,13 @@ const MAINTENANCE: [(&str, &str); 5] = [
     ("node-failures-forgotten", "the scheduler ignores the failures of a replica on a node"),
 ];
 
+const ENDPOINTS: [(&str, &str); 4] = [
+    ("undeclared-ports-ignored", "a new replica gets traffic before it listens like the others"),
+    ("unhealthy-not-withdrawn", "an unhealthy task is stopped while nodes still route to it"),
+    ("dns-answers-not-awaited", "a task is stopped while clients have its address in their caches"),
+    ("overloaded-stopped-first", "an overloaded replica is stopped before its successor serves"),
+];
+
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
 #[derive(Debug, Clone, Copy)]
@@ -88,6 +95,7 @@ pub fn all() -> Vec<Mutant> {
         .chain(volumes)
         .chain(schedules)
         .chain(maintenance)
+        .chain(ENDPOINTS.iter().map(of(Model::Cluster, Workload::Endpoints)))
         .chain(wan)
         .chain(controllers)
         .collect()

@@ -10,8 +10,8 @@ use crate::cluster::Cluster;
 use crate::controllers::Procedure;
 use crate::host::HostId;
 use crate::{
-    Workload, clock, controllers, convergence, faults, history, invariants, maintenance, network, operator,
-    probes, schedules, volume, wan, workload,
+    Workload, clock, controllers, convergence, endpoints, faults, history, invariants, maintenance, network,
+    operator, probes, schedules, volume, wan, workload,
 };
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
@@ -61,6 +61,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
         }
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Maintenance => maintenance::run(&mut cluster, operation_count / 3),
+        Workload::Endpoints => endpoints::run(&mut cluster),
         Workload::Wan => wan::run(&mut cluster, operation_count),
         Workload::Controllers => run_controllers(&mut cluster, operation_count, procedure),
     };

@@ -52,6 +52,11 @@ fn due_times_run_once_or_are_listed_while_leaders_are_killed() {
 }
 
 #[test]
+fn endpoints_serve_only_while_they_listen_and_overload_keeps_the_capacity() {
+    assert_seeds_pass(1, &["--model=cluster", "--workload=endpoints"]);
+}
+
+#[test]
 fn maintenance_uses_no_attempt_repeats_no_job_and_keeps_unreplaced_tasks() {
     assert_seeds_pass(2, &["--model=cluster", "--workload=maintenance"]);
 }

@@ -1,0 +1,188 @@
+//! Scaling, updates, failed health checks and overload of a service that listens late, on a port that nothing declares.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use agent::TaskAssignment;
+use model::{CheckFailure, EndCause, Listeners, Mode, PortSet, TaskId};
+use rand::Rng;
+use rand::seq::{IteratorRandom, SliceRandom};
+use tokio::sync::watch;
+
+use crate::cluster::Cluster;
+use crate::convergence::{self, require};
+use crate::{clock, fake_runtime, history, workload};
+
+const SERVICE: &str = "shop";
+const NOTATION: &str = "shop x3 publish=80:80 delay=0s monitor=1s";
+const PORT: u16 = 9000;
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// The programs of that service on one host, and its clients there.
+#[derive(Default)]
+pub struct Programs(watch::Sender<State>);
+
+#[derive(Default)]
+struct State {
+    listening: BTreeSet<TaskId>,
+    failures: BTreeMap<TaskId, CheckFailure>,
+    /// The time for which clients keep the address of a task.
+    cache_time: Duration,
+    /// The withdrawn addresses, with the time until which clients use them.
+    cached: BTreeMap<Ipv4Addr, Duration>,
+}
+
+impl Programs {
+    pub fn listeners(assignment: &TaskAssignment) -> Option<Listeners> {
+        let ports =
+            assignment.task.expected_ports.as_ref().filter(|_| assignment.spec.service_name == SERVICE)?;
+        Some(Listeners { open: PortSet::default(), closed: ports.common.clone() })
+    }
+
+    pub async fn wait_for_listener(&self, assignment: &TaskAssignment, last: &Listeners) -> Listeners {
+        if assignment.spec.service_name != SERVICE || !last.open.is_empty() {
+            return std::future::pending().await;
+        }
+        fake_runtime::delay(1500).await;
+        self.0.send_modify(|state| _ = state.listening.insert(assignment.task.id));
+        Listeners { open: PortSet::from_iter([PORT]), closed: PortSet::default() }
+    }
+
+    pub async fn wait_for_check(&self, task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure> {
+        let failure = |state: &State| state.failures.get(&task).copied();
+        failure(
+            &self.0.subscribe().wait_for(|state| failure(state) != last).await.expect("the sender exists"),
+        )
+    }
+
+    pub fn dns_answer_lifetime(&self, address: Ipv4Addr) -> Duration {
+        let lifetime = self.0.borrow().cache_time;
+        if !lifetime.is_zero() {
+            self.0.send_modify(|state| _ = state.cached.insert(address, clock::now() + lifetime));
+        }
+        lifetime
+    }
+}
+
+/// Runs each event once, in a random order, and returns the duration of the last one.
+pub fn run(cluster: &mut Cluster) -> Duration {
+    history::with(|history| history.has_overload = true);
+    cluster.on_manager(|control| async move {
+        control
+            .create_service(testkit::notation::service(NOTATION).spec)
+            .await
+            .expect("a service can be created");
+    });
+    cluster.run_for(Duration::from_secs(4));
+    let mut events: [fn(&mut Cluster); 5] = [scale, update, fail_check, overload, recover];
+    events.shuffle(&mut cluster.rng);
+    let mut started_at = clock::now();
+    for event in events {
+        let cache_time = if cluster.rng.random() { cluster.millis(0..3000) } else { Duration::ZERO };
+        change(cluster, |state| state.cache_time = cache_time);
+        started_at = clock::now();
+        event(cluster);
+    }
+    clock::now() - started_at
+}
+
+fn scale(cluster: &mut Cluster) {
+    for replicas in [6, 3] {
+        cluster.on_manager(|control| {
+            workload::update(control, SERVICE.into(), move |spec| spec.mode = Mode::Replicated { replicas })
+        });
+        settle(cluster, 3..=6, |running| running.len() as u64 == replicas);
+    }
+}
+
+fn update(cluster: &mut Cluster) {
+    let old = running(cluster);
+    cluster
+        .on_manager(|control| workload::update(control, SERVICE.into(), |spec| spec.task.force_update += 1));
+    settle(cluster, 2..=3, |running| running.is_disjoint(&old));
+    // A failure within the monitoring period would pause the update.
+    cluster.run_for(Duration::from_secs(2));
+}
+
+fn fail_check(cluster: &mut Cluster) {
+    let task = running(cluster).into_iter().choose(&mut cluster.rng).expect("the service runs");
+    change(cluster, |state| _ = state.failures.insert(task, CheckFailure::Unhealthy));
+    settle(cluster, 2..=3, |running| !running.contains(&task));
+    let view = history::with(|history| history.latest_view());
+    assert_eq!(view.task(task).and_then(|task| task.end_cause()), Some(EndCause::Unhealthy));
+}
+
+fn overload(cluster: &mut Cluster) {
+    let old = overload_all(cluster);
+    settle(cluster, 3..=4, |running| running.is_disjoint(&old));
+}
+
+/// Ends an overload before a successor can have passed its monitoring period.
+fn recover(cluster: &mut Cluster) {
+    let old = overload_all(cluster);
+    cluster.run_until(LIMIT, |cluster| {
+        require!(running(cluster) != old, "no successor starts");
+        Ok(())
+    });
+    change(cluster, |state| state.failures.clear());
+    settle(cluster, 3..=4, |running| *running == old);
+}
+
+fn overload_all(cluster: &mut Cluster) -> BTreeSet<TaskId> {
+    let tasks = running(cluster);
+    change(cluster, |state| {
+        state.failures.extend(tasks.iter().map(|task| (*task, CheckFailure::Overloaded)))
+    });
+    tasks
+}
+
+fn change(cluster: &mut Cluster, change: impl Fn(&mut State)) {
+    for host in &mut cluster.hosts {
+        host.runtime.programs.0.send_modify(&change);
+        host.wake();
+    }
+}
+
+fn running(cluster: &Cluster) -> BTreeSet<TaskId> {
+    cluster.hosts.iter().flat_map(|host| host.runtime.running_tasks()).collect()
+}
+
+/// Checks the invariants at each step, until the cluster has converged with the expected containers.
+fn settle(
+    cluster: &mut Cluster,
+    capacity: std::ops::RangeInclusive<usize>,
+    is_expected: impl Fn(&BTreeSet<TaskId>) -> bool,
+) {
+    cluster.run_until(LIMIT, |cluster| {
+        let running = running(cluster);
+        let states = || cluster.hosts.iter().map(|host| host.runtime.programs.0.borrow());
+        let (view, backends) = history::with(|history| (history.latest_view(), history.backends.clone()));
+        for (host, tasks) in backends.iter().filter(|(_, tasks)| !tasks.is_empty()) {
+            assert!(
+                capacity.contains(&tasks.len()),
+                "{host} routes to {} replicas, not {capacity:?}",
+                tasks.len()
+            );
+            for task in tasks {
+                assert!(running.contains(task), "{task} is stopped while {host} routes to it");
+                assert!(
+                    states().any(|state| state.listening.contains(task)),
+                    "{host} routes to {task} before it listens"
+                );
+            }
+        }
+        let used = view.tasks().filter(|task| running.contains(&task.id)).flat_map(|task| &task.addresses);
+        let used: BTreeSet<Ipv4Addr> = used.map(|it| it.address).collect();
+        for state in states() {
+            for (address, expiry) in &state.cached {
+                assert!(
+                    *expiry <= clock::now() || used.contains(address),
+                    "{address} is gone before its DNS answers"
+                );
+            }
+        }
+        require!(is_expected(&running), "the containers are {running:?}");
+        convergence::check(cluster)
+    });
+}
