@@ -56,7 +56,7 @@ pub struct Config {
     pub attempts_max: usize,
     /// The time for which a backend that failed is ejected: it is used only if no other is available.
     pub ejection_time: Duration,
-    /// The limit of what is buffered of a client's data until its backend answers, to retry it on another backend.
+    /// The limit of what is buffered of a TCP client's data until its backend answers, to retry it on another backend.
     /// Only requests that are safe to repeat are retried.
     pub retry_buffer_bytes_max: usize,
     /// The limit of UDP flows per port; idle ones are evicted for new ones.
