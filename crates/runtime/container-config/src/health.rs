@@ -289,6 +289,36 @@ mod tests {
     }
 
     #[test]
+    fn overload_excuses_failures_for_the_number_of_retries() {
+        let config =
+            Healthcheck { test: vec!["CMD".into(), "check".into()], retries: 2, ..Healthcheck::default() };
+        let (check, start) = (ProbeConfig::from_config(Some(&config), &[]).unwrap(), SystemTime::UNIX_EPOCH);
+        // A probe passes, fails, or times out under load; the container is healthy, overloaded or unhealthy.
+        for (probes, expected) in
+            [("pff", "hhu"), ("ptttp", "hhooh"), ("ttftff", "hoooou"), ("ttpff", "hohhu")]
+        {
+            let mut health = Health::without_check();
+            let verdicts = probes.chars().map(|kind| {
+                health.record_probe(
+                    &check,
+                    start,
+                    ProbeResult { start, end: start, code: i32::from(kind != 'p'), output: String::new() },
+                );
+                if kind == 't' {
+                    health.record_overload(&check);
+                }
+                match (health.is_overloaded(), health.is_failing()) {
+                    (true, _) => 'o',
+                    (false, true) => 'u',
+                    (false, false) => 'h',
+                }
+            });
+
+            assert_eq!(verdicts.collect::<String>(), expected);
+        }
+    }
+
+    #[test]
     fn test_forms_match_docker() {
         let bash = ["/bin/bash", "-ec"].map(String::from);
         for (test, shell, expected) in [

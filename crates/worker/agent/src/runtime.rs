@@ -39,8 +39,10 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::pending().await
     }
 
-    /// Waits until the verdict on the health check of a running container differs from `last`.
-    async fn wait_for_check(&self, task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure>;
+    /// Waits until the verdict on the health check of a running container differs from `last`; forever without a check.
+    async fn wait_for_check(&self, _task: TaskId, _last: Option<CheckFailure>) -> Option<CheckFailure> {
+        std::future::pending().await
+    }
 
     /// Waits until the container has exited.
     async fn wait(&self, task: TaskId) -> Result<Exit, Error>;

@@ -68,7 +68,7 @@ pub(super) fn remaining(
     if config.order == UpdateOrder::StopFirst {
         return Overlap::Over;
     }
-    if new.status.state != TaskState::Running {
+    if new.status.state != TaskState::Running || new.is_unhealthy() {
         return Overlap::Open;
     }
     if let Some(deadline) = progress::listen_deadline(slot, new, now) {
