@@ -8,9 +8,9 @@ use crate::session::SessionTiming;
 const MISSED_HEARTBEATS_MAX: u32 = 3;
 /// The same after a change of leader or the failure of a manager, since agents may have to connect to another one first.
 const MISSED_HEARTBEATS_MAX_FAILOVER: u32 = 6;
-/// For each such number of nodes, the shortest heartbeat period is a second longer.
+/// The number of nodes that adds a second to the shortest heartbeat period.
 const NODES_PER_PERIOD_STEP: usize = 500;
-/// The end of these steps, which is the default period of Swarm.
+/// The longest period that the size of a cluster enforces. It is the default of Swarm.
 const SCALED_PERIOD_MAX: Duration = Duration::from_secs(5);
 /// The usual delay of a heartbeat from a distant node: it waits for the previous call to the leader, and a retransmission.
 const DELAY_ROUND_TRIPS: u32 = 3;
@@ -67,6 +67,8 @@ impl Timing {
     pub const OUTAGE_RECOVERY_TIME: Duration = Duration::from_secs(10);
     /// The time that a new node has for its first heartbeat. Its distance is not known before.
     pub const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+    /// The time for which a started task of a job counts as running after its node went down.
+    pub const JOB_LOSS_TIMEOUT: Duration = Duration::from_secs(60);
     /// The time after which the tasks of a node that is down are orphaned, as in Swarm. Until then the node may return
     /// and report their status.
     pub const ORPHAN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);

@@ -1,25 +1,22 @@
 //! The tasks of a run: one per slot, and further attempts as the restart policy allows.
 //!
-//! No attempt starts while the one before may still run, unless its node has been down for [`NODE_RETURN_TIMEOUT`].
+//! No attempt starts while the one before may still run, unless its node has been down for [`Timing::JOB_LOSS_TIMEOUT`].
 //!
 //! A task may start only after its node has prepared it. Until then it can be replaced without the risk that the command
 //! runs twice, so that no run is lost to a node that has just failed, such as the former leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::{StopCause, StopRequest, Task, TaskId, TaskState, Timestamp};
 use store::{Draft, ServiceExtent, Touched, View};
+use timing::Timing;
 
 use super::desired_slots::DesiredSlots;
 use crate::eviction::{self, Reason};
 use crate::service_plan::{POLL_INTERVAL, ServicePlan};
 use crate::slots::{Slot, SlotKey};
 use crate::{delayed_start, dependencies, graceful_drain, node_loss, restart};
-
-/// The time for which a started task counts as running after its node went down.
-const NODE_RETURN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The next step of a task that should run.
 enum Step {
@@ -196,6 +193,6 @@ pub(crate) fn have_stopped(draft: &mut Draft, tasks: &[Arc<Task>], now: Timestam
 /// Returns the time at which a task is given up, if its node is down or was removed.
 fn loss_deadline(view: &View, task: &Task) -> Option<Timestamp> {
     let node = view.node(task.node?).filter(|_| !mutant::is_active("job-repeated-at-once"));
-    let deadline = node.map_or(Timestamp(0), |node| node.meta.updated_at.plus(NODE_RETURN_TIMEOUT));
+    let deadline = node.map_or(Timestamp(0), |node| node.meta.updated_at.plus(Timing::JOB_LOSS_TIMEOUT));
     node_loss::is_lost(view, task).then_some(deadline)
 }
