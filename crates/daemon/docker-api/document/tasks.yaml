@@ -86,7 +86,7 @@ components:
         Service: {type: string}
         Slot: {type: integer}
         EndedAt: {type: string, format: date-time}
-        Failed: {type: boolean, description: The program exited with an error or ran out of memory.}
+        Failed: {type: boolean, description: The task has failed. An update or a reboot is no failure.}
         Tty: {type: boolean}
         Attributes: {$ref: '#/components/schemas/StringMap', description: What log options add to each line.}
 

@@ -211,6 +211,7 @@ impl agent::Runtime for Runtime {
     }
 
     async fn record_failure(&self, task: &model::Task) {
+        self.log_archive.record_unrequested_end(task.id);
         self.evidence.record_failure(&self.engine, task).await;
     }
 

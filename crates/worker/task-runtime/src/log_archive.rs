@@ -6,9 +6,10 @@
 mod directory;
 mod retention;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use blocking_task::spawn_blocking;
@@ -19,10 +20,10 @@ use engine_json::container::SERVICE_LABEL;
 use engine_json::extension::{ArchiveFilter, ArchivedLog};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use model::TaskId;
+use model::{EndCause, TaskId};
 use tokio::sync::Notify;
 
-use crate::{container_id, task_of};
+use crate::{container_id, end_cause, task_of};
 use directory::Directory;
 use retention::DiskState;
 pub use retention::LogRetention;
@@ -32,8 +33,6 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The number of lines of one read.
 const BATCH_LINES: usize = 64;
-/// The exit codes of programs that have succeeded, or were stopped by SIGKILL or SIGTERM.
-const ORDINARY_EXIT_CODES: [i32; 3] = [0, 137, 143];
 
 /// The log archive of a node.
 pub struct LogArchive {
@@ -42,9 +41,11 @@ pub struct LogArchive {
     containers: Containers,
     disk: Arc<PressureMonitor>,
     added: Notify,
+    /// The tasks with containers that have ended without a request of managers.
+    unrequested_ends: Mutex<BTreeSet<TaskId>>,
 }
 
-thread_safe::declare!(LogArchive { directory, retention, containers, disk, added });
+thread_safe::declare!(LogArchive { directory, retention, containers, disk, added, unrequested_ends });
 
 impl LogArchive {
     /// Creates the archive. Its directory is read on first use, which does not delay the start of the daemon.
@@ -54,7 +55,23 @@ impl LogArchive {
         containers: Containers,
         disk: Arc<PressureMonitor>,
     ) -> Arc<Self> {
-        Arc::new(Self { directory: Directory::new(root), retention, containers, disk, added: Notify::new() })
+        Arc::new(Self {
+            directory: Directory::new(root),
+            retention,
+            containers,
+            disk,
+            added: Notify::new(),
+            unrequested_ends: Mutex::default(),
+        })
+    }
+
+    /// Notes that managers have not requested the end of a task. Its exit does not tell a failed health check from an update.
+    pub(crate) fn record_unrequested_end(&self, task: TaskId) {
+        self.unrequested_ends().insert(task);
+    }
+
+    fn unrequested_ends(&self) -> MutexGuard<'_, BTreeSet<TaskId>> {
+        self.unrequested_ends.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Keeps the log of a task whose container is about to be removed. A failure must not prevent that removal.
@@ -73,6 +90,7 @@ impl LogArchive {
             Ok(()) => self.added.notify_one(),
             Err(error) => tracing::warn!(%task, %error, "cannot archive the log of a task"),
         }
+        self.unrequested_ends().remove(&task);
     }
 
     /// Lists logs. Those of exited containers are included, since managers delete a task before its log is archived.
@@ -143,13 +161,14 @@ impl LogArchive {
 
     /// Returns the description and the path of a container's log, if it is that of a task that was started.
     fn describe(&self, status: &Status) -> Option<(ArchivedLog, PathBuf)> {
-        let task = task_of(status)?.to_string();
+        let task = task_of(status)?;
         let path = self.containers.log_path(&status.id).ok()??;
         let (ended_at, failed) = match &status.phase {
             Phase::Created => return None,
             Phase::Running(_) | Phase::Paused(_) => (Time::now(), false),
             Phase::Exited(exit) => {
-                (exit.finished_at.into(), exit.oom_killed || !ORDINARY_EXIT_CODES.contains(&exit.code))
+                let is_unrequested = self.unrequested_ends().contains(&task);
+                (exit.finished_at.into(), has_failed(end_cause::exit(exit), is_unrequested))
             }
         };
         // After a power loss, the time of the exit is only an estimate.
@@ -161,7 +180,7 @@ impl LogArchive {
             (status.labels.get(SERVICE_LABEL)?.clone(), self.containers.spec(&status.id).ok()?);
         Some((
             ArchivedLog {
-                task,
+                task: task.to_string(),
                 service,
                 slot,
                 ended_at,
@@ -179,5 +198,34 @@ impl LogArchive {
     ) -> T {
         let archive = Arc::clone(self);
         spawn_blocking(move || work(&archive)).await.expect("operations on the archive do not panic")
+    }
+}
+
+/// Returns `true` for the end of a task whose log must not be displaced by those of updates and reboots.
+fn has_failed(agent::Exit { code, cause }: agent::Exit, is_unrequested: bool) -> bool {
+    match cause {
+        Some(EndCause::User) | None => is_unrequested,
+        Some(cause) => cause.is_own() && code != 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_follows_from_the_cause_of_an_end() {
+        for (code, cause, is_unrequested, expected) in [
+            (0, EndCause::Exit, true, false),
+            (143, EndCause::Exit, true, true),
+            (137, EndCause::OutOfMemory, true, true),
+            (1, EndCause::HostShutdown, true, false),
+            (1, EndCause::User, false, false),
+            (0, EndCause::User, true, true),
+        ] {
+            let exit = agent::Exit { code, cause: Some(cause) };
+
+            assert_eq!(has_failed(exit, is_unrequested), expected, "{code} {cause:?}");
+        }
     }
 }

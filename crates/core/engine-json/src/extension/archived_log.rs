@@ -14,7 +14,7 @@ pub struct ArchivedLog {
     pub service: String,
     pub slot: u32,
     pub ended_at: Time,
-    /// Whether the program exited with an error, or ran out of memory.
+    /// Whether the task has failed, rather than completed, stopped on the request of managers, or ended with its host.
     pub failed: bool,
     pub tty: bool,
     /// The attributes that log options add to each line.

@@ -24,7 +24,7 @@ use crate::backend::{LogLine, LogsRequest};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
-use archived::{Excerpt, Listing};
+use archived::{Excerpt, Gap, Listing};
 use producer::Producer;
 
 pub(super) use archived::find_deleted_task;
@@ -91,7 +91,7 @@ impl LogSource {
 
     async fn archived_logs(&self, app: &App, view: &View, request: &LogsRequest) -> Listing {
         if let Self::DeletedTask(producer) = self {
-            return Listing { tasks: vec![producer.clone()], missing_nodes: Vec::new() };
+            return Listing { tasks: vec![producer.clone()], gaps: BTreeMap::new() };
         }
         let services: Vec<String> = self.services(view).iter().map(ServiceId::to_string).collect();
         if services.is_empty() || !archived::is_requested(request) {
@@ -234,10 +234,10 @@ impl LogReader {
             return;
         }
         let tasks = self.add_new_tasks(view);
-        let Listing { tasks: mut deleted, missing_nodes } = std::mem::take(&mut self.archived);
+        let Listing { tasks: mut deleted, gaps } = std::mem::take(&mut self.archived);
         deleted.retain(|producer| view.task(producer.task).is_none());
         self.producers.extend(deleted.iter().map(|producer| (producer.task, producer.clone())));
-        self.report_missing(view, &missing_nodes);
+        gaps.into_iter().for_each(|(node, gap)| self.report_gap(view, node, gap));
         if tasks.is_empty() && deleted.is_empty() {
             return;
         }
@@ -280,18 +280,14 @@ impl LogReader {
         tasks
     }
 
-    fn report_missing(&mut self, view: &View, nodes: &[NodeId]) {
-        let Some(node) = nodes.first() else { return };
-        if self.producers.is_empty()
-            && let Some(service) = self.source.services(view).first()
-        {
-            // The messages need the details of some task.
-            let task = TaskId::from_bits(0);
-            self.producers.insert(task, Producer::new(task, *service, *node, &json::Labels::new()));
-        }
-        let messages: Vec<LogLine> =
-            nodes.iter().map(|node| archived::missing_node_message(view, *node)).collect();
-        self.lines.push(stream::iter(messages).boxed());
+    fn report_gap(&mut self, view: &View, node: NodeId, gap: Gap) {
+        let Some(service) = self.source.services(view).first().copied() else { return };
+        // Clients need a task for each line. This placeholder has the id of the node.
+        let task = TaskId::from_bits(node.bits());
+        self.producers
+            .entry(task)
+            .or_insert_with(|| Producer::new(task, service, node, &json::Labels::new()));
+        self.lines.push(stream::iter([LogLine::message(Some(task), &gap.message(view, node))]).boxed());
     }
 
     /// Encodes a line. Messages without a task get the details of any task, since clients reject lines without details.

@@ -43,6 +43,7 @@ pub(super) struct Entry {
 }
 
 pub(super) type Entries = BTreeMap<TaskId, Entry>;
+/// The logs of a service's failed tasks, or of its other ones, oldest first.
 type Series<'a> = Vec<(TaskId, &'a Entry)>;
 
 /// How much free space the disk has.
@@ -178,6 +179,24 @@ mod tests {
             let evicted: Vec<u128> = evictions(&entries, state, now).into_iter().map(TaskId::bits).collect();
 
             assert_eq!(evicted, expected, "{logs:?} {state:?}");
+        }
+    }
+
+    #[test]
+    fn size_is_capped_on_a_large_disk_unless_it_is_configured() {
+        let entries: Entries = (1..=10).map(|second| entry("web", second, 512 << 20)).collect();
+        for (size_bytes_max, disk_bytes, kept_count) in [
+            (None, 1 << 40, 4),
+            (None, 0, 4),
+            (None, 25 << 30, 2),
+            (Some(4 << 30), 25 << 30, 8),
+            (Some(0), 1 << 40, 0),
+        ] {
+            let retention = LogRetention { size_bytes_max, ..LogRetention::default() };
+
+            let evicted = retention.evictions(&entries, disk_bytes, DiskState::Normal, time(DAY));
+
+            assert_eq!(entries.len() - evicted.len(), kept_count, "{retention:?} {disk_bytes}");
         }
     }
 

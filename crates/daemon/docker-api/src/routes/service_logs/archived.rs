@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use engine_json::extension::ArchiveFilter;
+use engine_json::extension::{ArchiveFilter, ArchivedLog};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use model::{NodeId, NodeState, TaskId, Timestamp};
@@ -49,31 +49,61 @@ pub(super) struct Listing {
     /// The tasks, in the order in which they ended.
     pub tasks: Vec<Producer>,
     /// The nodes that may have further logs.
-    pub missing_nodes: Vec<NodeId>,
+    pub gaps: BTreeMap<NodeId, Gap>,
+}
+
+/// The reason why logs of a node are not shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Gap {
+    NoAnswer,
+    /// Another node lists the same task. Managers cannot tell which of them has run it.
+    Conflict,
+}
+
+impl Gap {
+    pub fn message(self, view: &View, node: NodeId) -> String {
+        let name = view.node(node).map_or_else(|| node.to_string(), |node| node.name());
+        let reason = match self {
+            Self::NoAnswer => "does not answer, and may have logs of deleted tasks",
+            Self::Conflict => "lists a deleted task that another node lists too",
+        };
+        format!("incomplete log stream: node {name} {reason}")
+    }
 }
 
 pub(super) async fn list(client: &NodeClient, view: &View, filter: &ArchiveFilter) -> Listing {
-    let (mut asked, mut missing_nodes) = (Vec::new(), Vec::new());
+    let (mut asked, mut gaps) = (Vec::new(), BTreeMap::new());
     for node in view.nodes() {
         if node.status.state != NodeState::Down {
             asked.push(node.id);
         } else if filter.since.is_none_or(|since| node.meta.updated_at >= Timestamp::from(since)) {
-            missing_nodes.push(node.id);
+            gaps.insert(node.id, Gap::NoAnswer);
         }
     }
-    let mut tasks = BTreeMap::new();
-    for (node, logs) in client.archived_logs(asked, filter).await {
-        match logs {
-            Ok(logs) => tasks.extend(logs.into_iter().filter_map(|log| {
-                Some(((log.ended_at, log.task.clone()), Producer::of_archived_log(node, log)?))
-            })),
+    let mut logs = Vec::new();
+    for (node, answer) in client.archived_logs(asked, filter).await {
+        match answer {
+            Ok(listed) => logs.extend(listed.into_iter().map(|log| (node, log))),
             Err(error) => {
                 tracing::debug!(%node, %error, "cannot list the archived logs of a node");
-                missing_nodes.push(node);
+                gaps.insert(node, Gap::NoAnswer);
             }
         }
     }
-    Listing { tasks: tasks.into_values().collect(), missing_nodes }
+    merge(logs, gaps)
+}
+
+/// Lists each task once, so that no line is shown with the name of another node than the one that has sent it.
+fn merge(mut logs: Vec<(NodeId, ArchivedLog)>, mut gaps: BTreeMap<NodeId, Gap>) -> Listing {
+    logs.sort_by_key(|(_, log)| log.ended_at);
+    let (mut tasks, mut nodes) = (Vec::new(), BTreeMap::new());
+    for producer in logs.into_iter().filter_map(|(node, log)| Producer::of_archived_log(node, log)) {
+        match nodes.insert(producer.task, producer.node) {
+            None => tasks.push(producer),
+            Some(other) => gaps.extend([(other, Gap::Conflict), (producer.node, Gap::Conflict)]),
+        }
+    }
+    Listing { tasks, gaps }
 }
 
 /// Finds a deleted task by its id, or the short form of it.
@@ -82,18 +112,8 @@ pub(in crate::routes) async fn find_deleted_task(app: &App, view: &View, id: &st
         return None;
     }
     let filter = ArchiveFilter { task_prefix: id.to_owned(), ..ArchiveFilter::default() };
-    let mut tasks = list(&app.nodes, view, &filter).await.tasks;
-    tasks.pop().filter(|_| tasks.is_empty())
-}
-
-/// Returns the message for a node that could not be asked.
-pub(super) fn missing_node_message(view: &View, node: NodeId) -> LogLine {
-    let description = view.node(node).and_then(|node| node.description.as_ref());
-    let name = description.map_or_else(|| node.to_string(), |description| description.hostname.clone());
-    LogLine::message(
-        None,
-        &format!("incomplete log stream: node {name} does not answer, and may have logs of deleted tasks"),
-    )
+    let Listing { mut tasks, gaps } = list(&app.nodes, view, &filter).await;
+    tasks.pop().filter(|found| tasks.is_empty() && !gaps.contains_key(&found.node))
 }
 
 /// An archived log, or its last lines.
@@ -160,6 +180,20 @@ impl Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn task_that_two_nodes_list_is_read_from_one_and_reported() {
+        let log = |(node, task)| {
+            let (task, service) =
+                (TaskId::from_bits(task).to_string(), model::ServiceId::from_bits(1).to_string());
+            (NodeId::from_bits(node), ArchivedLog { task, service, ..ArchivedLog::default() })
+        };
+
+        let Listing { tasks, gaps } = merge([(1, 7), (2, 7), (3, 8)].map(log).into(), BTreeMap::new());
+
+        assert_eq!(Vec::from_iter(tasks.iter().map(|task| task.node.bits())), [1, 3]);
+        assert_eq!(Vec::from_iter(gaps), [1, 2].map(|node| (NodeId::from_bits(node), Gap::Conflict)));
+    }
 
     #[test]
     fn only_searches_by_time_or_text_include_deleted_tasks() {
