@@ -1,5 +1,6 @@
-//! Drains, reboots and silent nodes, beside services that have a single restart attempt and a job that must run once.
+//! Drains, reboots, restarts and silent nodes, beside services that have a single restart attempt and a job that must run once.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use model::{Availability, DrainMode, TaskId};
@@ -12,6 +13,7 @@ use crate::host::{Crash, HostId};
 use crate::{clock, faults, history, workload};
 
 const JOB: &str = "migrate";
+const WEB: &str = "web";
 /// The service that only [`DATABASE_HOST`] can run.
 const DATABASE: &str = "db";
 const DATABASE_HOST: HostId = HostId(4);
@@ -20,7 +22,7 @@ const SELECTIVE: &str = "selective";
 const SERVICES: [&str; 5] = [
     "migrate job restart=failure attempts=1",
     "db restart=failure attempts=1 where=node.hostname==h4",
-    "web x2 publish=80:80 restart=failure attempts=1",
+    "web x2 publish=80:80 restart=failure attempts=1 drover.depends_on=db",
     "agent global restart=failure attempts=1",
     "selective x3 delay=1s",
 ];
@@ -33,15 +35,17 @@ enum Event {
     Reboot,
     PowerLoss,
     DaemonCrash,
+    PlannedRestart,
     Partition,
 }
 
-const EVENTS: [Event; 6] = [
+const EVENTS: [Event; 7] = [
     Event::Drain,
     Event::GracefulDrain,
     Event::Reboot,
     Event::PowerLoss,
     Event::DaemonCrash,
+    Event::PlannedRestart,
     Event::Partition,
 ];
 
@@ -54,15 +58,19 @@ pub fn run(cluster: &mut Cluster, event_count: u32) -> Duration {
         let job_host = start_job(cluster);
         let host = if cluster.rng.random() { job_host } else { DATABASE_HOST };
         let event = *EVENTS.choose(&mut cluster.rng).expect("there are events");
-        let (database, job) = (containers(cluster, DATABASE), containers(cluster, JOB));
+        let [database, job, web] = [DATABASE, JOB, WEB].map(|service| containers(cluster, service));
+        let is_silence = matches!(event, Event::DaemonCrash | Event::PlannedRestart | Event::Partition);
         history::with(|history| history.is_draining_gracefully = event == Event::GracefulDrain);
         let completions = run_event(cluster, host, event);
         healed_at = clock::now();
-        if matches!(event, Event::GracefulDrain | Event::DaemonCrash | Event::Partition) && completions == 0 {
+        if (is_silence || event == Event::GracefulDrain) && completions == 0 {
             assert_eq!(containers(cluster, JOB), job, "the job is interrupted by {event:?}");
         }
         finish_job(cluster, completions);
-        if matches!(event, Event::DaemonCrash | Event::Partition) {
+        if event == Event::PlannedRestart {
+            assert_eq!(containers(cluster, WEB), web, "a replica is replaced during a planned restart");
+        }
+        if is_silence {
             assert_eq!(containers(cluster, DATABASE), database, "the database is restarted after {event:?}");
         }
     }
@@ -108,9 +116,8 @@ fn run_event(cluster: &mut Cluster, host: HostId, event: Event) -> usize {
     let duration = cluster.millis(1000..12_000);
     match event {
         Event::Drain => cluster.on_manager(|control| set_availability(control, node, Availability::Drain)),
-        Event::GracefulDrain => cluster.on_manager(|control| async move {
-            control.drain_node(&node.to_string(), DrainMode::Graceful).await.expect("a node can be drained");
-        }),
+        Event::GracefulDrain => drain_gracefully(cluster, node),
+        Event::PlannedRestart => restart_daemon(cluster, host, duration),
         Event::Reboot => {
             cluster.crash(host, Crash::Process, duration);
             cluster.host(host).runtime.shut_down();
@@ -122,15 +129,48 @@ fn run_event(cluster: &mut Cluster, host: HostId, event: Event) -> usize {
     let end = clock::now() + duration;
     cluster.run_until(LIMIT, |cluster| {
         assert!(containers(cluster, JOB).len() <= 1, "the job runs twice at once");
+        assert!(event != Event::GracefulDrain || !containers(cluster, WEB).is_empty(), "no replica serves");
         require!(clock::now() >= end, "the event lasts");
         Ok(())
     });
     let completions = if cluster.rng.random() { complete_job(cluster) } else { 0 };
+    if event == Event::GracefulDrain && completions > 0 {
+        cluster.run_until(LIMIT, |cluster| {
+            require!(cluster.host(host).runtime.running_tasks().is_empty(), "the drain does not end");
+            Ok(())
+        });
+    }
     faults::heal(cluster);
     if matches!(event, Event::Drain | Event::GracefulDrain) {
         cluster.on_manager(|control| set_availability(control, node, Availability::Active));
     }
     completions
+}
+
+/// Drains a node, half of the time beside an update of a service that depends on the database.
+fn drain_gracefully(cluster: &mut Cluster, node: model::NodeId) {
+    if cluster.rng.random() {
+        cluster
+            .on_manager(|control| workload::update(control, WEB.into(), |spec| spec.task.force_update += 1));
+    }
+    cluster.on_manager(|control| async move {
+        control.drain_node(&node.to_string(), DrainMode::Graceful).await.expect("a node can be drained");
+    });
+}
+
+/// Lets a daemon announce its restart, and exit.
+fn restart_daemon(cluster: &mut Cluster, host: HostId, downtime: Duration) {
+    let stopped = Arc::new(OnceLock::new());
+    let signal = Arc::clone(&stopped);
+    cluster.host(host).spawn(|member| async move {
+        member.stop_for_restart().await;
+        signal.get_or_init(|| ());
+    });
+    cluster.run_until(LIMIT, |_| {
+        require!(stopped.get().is_some(), "the daemon does not stop");
+        Ok(())
+    });
+    cluster.crash(host, Crash::Process, downtime);
 }
 
 async fn set_availability(control: control::Control, node: model::NodeId, availability: Availability) {

@@ -181,7 +181,7 @@ fn constrain_service(cluster: &mut TestCluster, number: usize, rack: u8) {
     });
 }
 
-fn roll_back(service: &mut Service, now: Timestamp) {
+pub fn roll_back(service: &mut Service, now: Timestamp) {
     if service.spec.mode.is_job() {
         return;
     }

@@ -1,6 +1,7 @@
 //! Property tests: the invariants of the planning stages hold for any sequence of events.
 
 mod events;
+mod graceful_drain;
 mod invariants;
 mod maintenance;
 mod rebalance;
