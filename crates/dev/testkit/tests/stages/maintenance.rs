@@ -64,6 +64,28 @@ fn only_failures_of_the_task_use_attempts_with_any_history_limit() {
 }
 
 #[test]
+fn replica_that_is_moved_to_nodes_without_its_path_keeps_its_attempts() {
+    const REJECTION: &str = "db.1 rejected cause=missing-bind-source";
+    let cluster = || Cluster::new("node a | node b | db bind=/srv attempts=2 delay=0s : 1→a running");
+    for maintenance in [
+        "node a drain, db.1→a shutdown",
+        "node a drain graceful, db.1→a shutdown",
+        "node a down, db.1→a failed cause=host-shutdown",
+    ] {
+        let mut cluster = cluster();
+        cluster.after(&format!("node b drain, db.1 failed, db.1 running, node b, {maintenance}"));
+
+        for _ in 0..9 {
+            assert_eq!(cluster.after(REJECTION), "db→b assigned/running", "{maintenance}");
+        }
+
+        assert_eq!(cluster.after(&format!("node a, {REJECTION}")), "db→a assigned/running");
+        assert_eq!([(); 2].map(|()| cluster.after("db.1 running, db.1 failed").is_empty()), [false, true]);
+    }
+    assert_eq!(cluster().after(&format!("db.1 failed, {REJECTION}, {REJECTION}")), "");
+}
+
+#[test]
 fn reboot_has_no_restart_delay_and_fails_no_update() {
     let mut cluster = Cluster::new("node a | db v2 delay=3600s : 1→a running v1");
     cluster.0.change_tasks(|task| task.is_stopping(), |task| task.status.state = TaskState::Shutdown);
