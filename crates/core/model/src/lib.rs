@@ -45,6 +45,7 @@ mod service;
 mod status_text;
 mod task;
 mod task_end;
+mod task_place;
 mod task_state;
 mod task_template;
 mod unsupported;

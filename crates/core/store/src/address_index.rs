@@ -29,10 +29,10 @@ impl Default for Block {
     }
 }
 
-/// Returns the addresses of a task that runs or may still run.
+/// Returns the addresses of a task that runs or may still run, or keeps them for its replacement.
 pub(crate) fn held_by(task: &Task) -> &[TaskAddress] {
     let never_runs = task.node.is_none() && task.desired_state.is_stop();
-    if task.status.state.is_terminal() || never_runs { &[] } else { &task.addresses }
+    if task.has_released_place() || never_runs { &[] } else { &task.addresses }
 }
 
 impl AddressIndex {

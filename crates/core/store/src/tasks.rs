@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 
-use model::{ServiceId, Task, TaskId, TaskState};
+use model::{ServiceId, Task, TaskId};
 
 use crate::table::{Map, RowDifference, Set, Table};
 
@@ -62,12 +62,6 @@ impl TaskKey {
     }
 }
 
-/// Returns `true` if the task waits for the scheduler: to get a node, or to have its preassigned node confirmed.
-fn is_pending(task: &Task) -> bool {
-    let is_waiting = task.node.is_none() || task.status.state < TaskState::Assigned;
-    is_waiting && !task.desired_state.is_stop()
-}
-
 impl Block {
     /// Returns the index of a task, or the index at which it has to be inserted.
     fn find(&self, key: &TaskKey) -> Result<usize, usize> {
@@ -112,11 +106,11 @@ impl Tasks {
     /// Writes a task and returns the previous one.
     pub(crate) fn insert(&mut self, task: Arc<Task>) -> Option<Arc<Task>> {
         let key = TaskKey::of(&task);
-        let is_pending_now = is_pending(&task);
+        let is_pending_now = task.is_pending();
         let (before, is_new) = self.change_block(key.block(), |block| match block.find(&key) {
             Ok(at) => {
                 let before = mem::replace(&mut block.tasks[at], task);
-                block.update_pending_count(is_pending(&before), is_pending_now);
+                block.update_pending_count(before.is_pending(), is_pending_now);
                 (Some(before), false)
             }
             Err(at) => {
@@ -147,7 +141,7 @@ impl Tasks {
             self.change_block(number, |block| {
                 while let Some((key, task)) = tasks.next_if(|(key, _)| key.block() == number) {
                     locations.push((key.id, locations.len(), (key.service, key.slot)));
-                    block.update_pending_count(false, is_pending(&task));
+                    block.update_pending_count(false, task.is_pending());
                     let (Ok(at) | Err(at)) = block.find(&key);
                     block.tasks.insert(at, task);
                 }
@@ -173,9 +167,9 @@ impl Tasks {
                 while let Some((key, update)) = changes.next_if(|(key, _)| key.block() == number) {
                     let Ok(at) = block.find(&key) else { continue };
                     let task = Arc::make_mut(&mut block.tasks[at]);
-                    let before = is_pending(task);
+                    let before = task.is_pending();
                     change(task, update);
-                    let after = is_pending(task);
+                    let after = task.is_pending();
                     block.update_pending_count(before, after);
                 }
             });
@@ -185,7 +179,7 @@ impl Tasks {
     fn remove_by_key(&mut self, key: &TaskKey) -> Option<Arc<Task>> {
         self.change_block(key.block(), |block| {
             let task = block.tasks.remove(block.find(key).ok()?);
-            block.update_pending_count(is_pending(&task), false);
+            block.update_pending_count(task.is_pending(), false);
             Some(task)
         })
     }
@@ -229,7 +223,7 @@ impl Tasks {
     pub(crate) fn pending(&self) -> impl Iterator<Item = &Arc<Task>> {
         let blocks = self.pending.iter().filter_map(|key| self.blocks.get(key));
         let mut tasks: Vec<&Arc<Task>> =
-            blocks.flat_map(|block| &block.tasks).filter(|task| is_pending(task)).collect();
+            blocks.flat_map(|block| &block.tasks).filter(|task| task.is_pending()).collect();
         tasks.sort_by_key(|task| task.template_id());
         tasks.into_iter()
     }

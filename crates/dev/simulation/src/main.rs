@@ -7,6 +7,7 @@
 //! It runs no real containers, kernel networks or Engine API: those have tests on the real kernel.
 
 mod batch;
+mod capacity;
 mod clock;
 mod cluster;
 mod controllers;
@@ -111,6 +112,8 @@ enum Workload {
     Maintenance,
     /// Scaling, an update, a failed health check and overload of a service that listens late
     Endpoints,
+    /// Crashes, updates and reboots while a service is scaled beyond the capacity of the cluster
+    Capacity,
 }
 
 impl Workload {
@@ -130,6 +133,7 @@ impl Workload {
             Self::Schedules => "schedules",
             Self::Wan => "wan",
             Self::Maintenance => "maintenance",
+            Self::Capacity => "capacity",
             Self::Endpoints => "endpoints",
         }
     }

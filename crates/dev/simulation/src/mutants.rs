@@ -62,6 +62,11 @@ const ENDPOINTS: [(&str, &str); 4] = [
     ("overloaded-stopped-first", "an overloaded replica is stopped before its successor serves"),
 ];
 
+const CAPACITY: [(&str, &str); 2] = [
+    ("place-not-kept", "a waiting replica takes the reservations of one that restarts"),
+    ("address-not-kept", "a waiting replica takes the address of one that restarts"),
+];
+
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
 #[derive(Debug, Clone, Copy)]
@@ -96,6 +101,7 @@ pub fn all() -> Vec<Mutant> {
         .chain(schedules)
         .chain(maintenance)
         .chain(ENDPOINTS.iter().map(of(Model::Cluster, Workload::Endpoints)))
+        .chain(CAPACITY.iter().map(of(Model::Cluster, Workload::Capacity)))
         .chain(wan)
         .chain(controllers)
         .collect()

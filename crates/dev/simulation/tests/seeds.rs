@@ -62,6 +62,11 @@ fn maintenance_uses_no_attempt_repeats_no_job_and_keeps_unreplaced_tasks() {
 }
 
 #[test]
+fn replicas_keep_their_places_beside_waiting_ones() {
+    assert_seeds_pass(2, &["--model=cluster", "--workload=capacity"]);
+}
+
+#[test]
 fn distant_nodes_have_no_failed_operation_false_election_or_false_failure() {
     assert_seeds_pass(1, &["--model=cluster", "--workload=wan"]);
 }

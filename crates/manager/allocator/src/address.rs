@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::Ipv4Addr;
 
-use model::{Network, NetworkId, Subnet};
+use model::{Network, NetworkId, Subnet, TaskAddress};
 use store::{Draft, View};
 
 use crate::error::WaitReason;
@@ -57,6 +57,25 @@ impl AddressPools {
                 Some(pool) => WaitReason::NoOverflowAddress { network, count: count + pool.capacity() },
             }
         })
+    }
+
+    /// Returns `true` if at most a quarter of the network's addresses would be free after this number of allocations.
+    pub(crate) fn is_scarce(&mut self, view: &View, network: &Network, demand: usize) -> bool {
+        let Some(NetworkPools { own, overflow, .. }) = self.open(view, network) else { return false };
+        let is_scarce = |pool: &AddressPool| pool.free_count() <= pool.capacity() / 4 + demand as u64;
+        is_scarce(own)
+            && (!network.spec.ingress
+                || is_scarce(overflow.get_or_insert_with(|| open_overflow(view, network))))
+    }
+
+    /// Marks an address as used. Returns `false` if it was not free.
+    pub(crate) fn reserve(&mut self, view: &View, held: &TaskAddress) -> bool {
+        let Some(pools) = view.network(held.network).and_then(|network| self.open(view, network)) else {
+            return false;
+        };
+        let free_count = pools.own.free_count();
+        pools.own.reserve(held.address);
+        pools.own.free_count() < free_count
     }
 
     /// Releases an address. A pool that does not exist yet will read it as free from the view.
@@ -203,8 +222,12 @@ impl AddressPool {
         (self.last + 1).saturating_sub(self.first) - self.reserved_count
     }
 
+    fn free_count(&self) -> u64 {
+        (self.last + 1).saturating_sub(self.first).saturating_sub(self.taken_count)
+    }
+
     fn allocate(&mut self) -> Option<Ipv4Addr> {
-        if self.taken_count >= (self.last + 1).saturating_sub(self.first) {
+        if self.free_count() == 0 {
             return None;
         }
         let after = (self.last_offset + 1).clamp(self.first, self.last + 1);

@@ -5,7 +5,7 @@
 //! * [`attach`]: attaches a standalone container to a network, immediately and on any manager.
 //! * [`check_network`] and [`check_ports`]: refuse conflicts before a network or service is stored.
 //!
-//! It never takes resources from a running task. A task waits in state new until all it needs is free, with
+//! It stops a running task only for its own replacement. Tasks are served by [`store::Priority`]; each waits in state new until all it needs is free, with
 //! the reason in its status.
 
 mod address;
@@ -16,6 +16,7 @@ mod network;
 mod node;
 mod port;
 mod service;
+mod shortage;
 mod task;
 
 use store::{Draft, Env, Touched};
@@ -31,14 +32,24 @@ pub use port::check_ports;
 pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     node::plan(draft, touched);
     container::plan(draft);
-    let without_subnet = network::plan(draft);
+    let networks = network::plan(draft);
     let mut address_pools = AddressPools::default();
-    let mut waiting = service::plan(draft, &mut address_pools, &without_subnet);
-    let left = task::plan(draft, &mut address_pools, &without_subnet, &waiting, env.now);
+    let specs = shortage::defer_unschedulable(draft, &mut address_pools, env);
+    // A virtual IP must not take the address that a task inherits.
+    let inherited = shortage::reserve_inherited(draft.view(), &mut address_pools);
+    let services = service::plan(draft, &mut address_pools, &networks);
+    inherited.iter().for_each(|held| address_pools.release(held.network, held.address));
+    let mut obstacles = task::Obstacles { networks, services, specs };
+    let left = task::plan(draft, &mut address_pools, &obstacles, env.now);
     if !left.is_empty() {
         // Written last, so that the reasons are correct after all allocations.
-        service::update_reasons(draft.view(), &mut address_pools, &without_subnet, &mut waiting);
-        task::write_reasons(draft, &mut address_pools, &without_subnet, &waiting, left);
+        service::update_reasons(
+            draft.view(),
+            &mut address_pools,
+            &obstacles.networks,
+            &mut obstacles.services,
+        );
+        task::handle_waiting(draft, &mut address_pools, &obstacles, left);
     }
     address_pools.store_last_addresses(draft);
 }

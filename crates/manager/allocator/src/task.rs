@@ -3,48 +3,72 @@
 use std::sync::Arc;
 
 use model::{Network, StatusText, Task, TaskAddress, TaskState, TaskTemplateId, Timestamp};
-use store::{Draft, TaskKey, View};
+use store::{Draft, Priority, TaskKey, View};
 
 use crate::address::AddressPools;
 use crate::attachment;
 use crate::error::WaitReason;
 use crate::network::UnallocatedNetworks;
 use crate::service::WaitingServices;
+use crate::shortage::{self, DeferredSpecs};
+
+/// The objects whose tasks get no addresses in this pass.
+pub(crate) struct Obstacles {
+    pub(crate) networks: UnallocatedNetworks,
+    pub(crate) services: WaitingServices,
+    pub(crate) specs: DeferredSpecs,
+}
+
+impl Obstacles {
+    fn deferral(&self, view: &View, task: &Task) -> Option<&StatusText> {
+        self.specs.get(&task.template_id()).filter(|_| shortage::is_interchangeable(view, task))
+    }
+}
 
 /// Allocates addresses for new tasks and moves those with an address on each of their networks to pending.
 /// Returns the others.
 pub(crate) fn plan(
     draft: &mut Draft,
     address_pools: &mut AddressPools,
-    unallocated: &UnallocatedNetworks,
-    waiting: &WaitingServices,
+    obstacles: &Obstacles,
     now: Timestamp,
 ) -> Vec<Arc<Task>> {
     let view = draft.view();
+    let pending: Vec<&Arc<Task>> = view.pending_tasks().collect();
+    let is_new = |task: &Task| task.status.state == TaskState::New;
+    let new_count = pending.iter().filter(|task| is_new(task)).count();
+    // The tasks of a removed service are about to be removed too.
+    let specs: Vec<_> = pending
+        .chunk_by(|a, b| a.template_id() == b.template_id())
+        .filter(|tasks| view.service(tasks[0].service).is_some() && tasks.iter().any(|task| is_new(task)))
+        .map(|tasks| (tasks, networks(view, tasks[0].template_id(), obstacles).ok()))
+        .collect();
+    let mut queue = Vec::with_capacity(new_count);
+    for (tasks, networks) in &specs {
+        let is_scarce =
+            networks.iter().flatten().any(|network| address_pools.is_scarce(view, network, new_count));
+        let priorities = match is_scarce && !mutant::is_active("address-not-kept") {
+            true => view.priorities(tasks, |_, old| {
+                old.has_released_place() || shortage::will_release_addresses(view, old)
+            }),
+            false => vec![Priority::AdditionalReplica; tasks.len()],
+        };
+        let new = tasks.iter().zip(priorities).filter(|(task, _)| is_new(task));
+        queue.extend(new.map(|(task, priority)| (priority, *task, networks)));
+    }
+    queue.sort_by_key(|(priority, ..)| *priority);
     let mut allocated: Vec<(TaskKey, Box<[TaskAddress]>)> = Vec::new();
     let mut left = Vec::new();
-    let new: Vec<&Arc<Task>> =
-        view.pending_tasks().filter(|task| task.status.state == TaskState::New).collect();
-    for tasks in new.chunk_by(|a, b| a.template_id() == b.template_id()) {
-        // The tasks of a removed service are about to be removed too.
-        if view.service(tasks[0].service).is_none() {
-            continue;
-        }
-        let networks = networks(view, tasks[0].template_id(), unallocated, waiting);
-        for task in tasks {
-            let addresses = networks
-                .as_ref()
-                .ok()
-                .and_then(|networks| allocate_addresses(view, networks, address_pools).ok());
-            match addresses {
-                Some(addresses) => {
-                    addresses
-                        .iter()
-                        .for_each(|assigned| address_pools.confirm(assigned.network, assigned.address));
-                    allocated.push((TaskKey::of(task), addresses));
-                }
-                None => left.push(Arc::clone(task)),
+    for (_, task, networks) in queue {
+        let networks = networks.as_ref().filter(|_| obstacles.deferral(view, task).is_none());
+        match networks.and_then(|networks| allocate_addresses(view, networks, address_pools).ok()) {
+            Some(addresses) => {
+                addresses
+                    .iter()
+                    .for_each(|assigned| address_pools.confirm(assigned.network, assigned.address));
+                allocated.push((TaskKey::of(task), addresses));
             }
+            None => left.push(Arc::clone(task)),
         }
     }
     let message = StatusText::from("pending task scheduling");
@@ -58,22 +82,33 @@ pub(crate) fn plan(
     left
 }
 
-/// Writes the reason why a task waits into its status.
-pub(crate) fn write_reasons(
+/// Writes the reason why a task waits into its status, and stops the old tasks whose addresses an update needs.
+pub(crate) fn handle_waiting(
     draft: &mut Draft,
     address_pools: &mut AddressPools,
-    unallocated: &UnallocatedNetworks,
-    waiting: &WaitingServices,
+    obstacles: &Obstacles,
     tasks: Vec<Arc<Task>>,
 ) {
     for mut task in tasks {
-        let networks = networks(draft.view(), task.template_id(), unallocated, waiting);
-        if let Err(reason) =
-            networks.and_then(|networks| allocate_addresses(draft.view(), &networks, address_pools))
-            && let reason = reason.to_string()
-            && task.status.err != *reason
-        {
-            Arc::make_mut(&mut task).status.err = reason.into();
+        let reason = match obstacles.deferral(draft.view(), &task) {
+            Some(reason) => reason.clone(),
+            None => {
+                let networks = networks(draft.view(), task.template_id(), obstacles);
+                if let Some(old) = networks
+                    .as_ref()
+                    .ok()
+                    .and_then(|networks| shortage::preempt(draft.view(), &task, networks))
+                {
+                    draft.put(old);
+                }
+                let addresses =
+                    networks.and_then(|networks| allocate_addresses(draft.view(), &networks, address_pools));
+                let Err(reason) = addresses else { continue };
+                reason.to_string().into()
+            }
+        };
+        if task.status.err != reason {
+            Arc::make_mut(&mut task).status.err = reason;
             draft.put(task);
         }
     }
@@ -83,16 +118,15 @@ pub(crate) fn write_reasons(
 fn networks(
     view: &View,
     spec: TaskTemplateId,
-    unallocated: &UnallocatedNetworks,
-    waiting: &WaitingServices,
+    obstacles: &Obstacles,
 ) -> Result<Vec<Arc<Network>>, WaitReason> {
-    if let Some(reason) = waiting.get(&spec.service) {
+    if let Some(reason) = obstacles.services.get(&spec.service) {
         return Err(reason.clone());
     }
     let missing = WaitReason::MissingTemplate { version: spec.version.0 };
     let spec = view.template(spec).ok_or(missing)?;
     let networks = attachment::networks(view, &spec.task, &spec.endpoint)?;
-    attachment::check_ready(&networks, unallocated)?;
+    attachment::check_ready(&networks, &obstacles.networks)?;
     Ok(networks)
 }
 

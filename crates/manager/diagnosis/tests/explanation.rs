@@ -68,11 +68,7 @@ fn repeatedly_failing_task_reports_its_failure_count_and_next_attempt() {
     says(
         "node a | web delay=30s : 1→a failed to-shutdown 20s made=60s err=exit_code_1, \
          1→a rejected to-shutdown 10s made=40s err=no_such_image cause=image-unavailable restarts=63, 1→a ready to-ready made=10s 9s",
-        &[
-            "0 of 1",
-            "web.1 rejected: 64 times, last on a: no such image",
-            "web.1 ready: it starts in 21 s, or once the one before it has stopped",
-        ],
+        &["0 of 1", "web.1 rejected: 64 times, last on a: no such image", "web.1 ready: it starts in 21 s"],
     );
 }
 

@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{RestartPolicy, ServiceId, Task, TaskId, TaskState, Timestamp};
+use model::{RestartPolicy, Service, ServiceId, Task, TaskId, TaskState, Timestamp, UpdateOrder};
 use store::View;
 
 use crate::scope::Scope;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, Slots};
-use crate::{node_loss, restart};
-
-/// The time that a delayed task waits for the previous one to stop, as in Swarm.
-const OLD_TASK_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::{node_loss, restart, rollout};
 
 /// Starts tasks whose delay is over and whose predecessors have stopped, unless their service waits for dependencies.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
@@ -23,11 +20,10 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     for task in delayed_tasks(&service_plan.slots) {
         let key = service_plan.slots.key_of(&task);
         let slot = service_plan.slots.get(key).expect("the task is in this slot");
-        let start = delay_end(service_plan.view(), slot, &task).max(old_task_deadline(
-            service_plan.view(),
-            slot,
-            &task,
-        ));
+        if awaited_predecessor(service_plan.view(), &service_plan.service, slot, &task).is_some() {
+            continue;
+        }
+        let start = delay_end(service_plan.view(), slot, &task);
         if start <= service_plan.env.now {
             service_plan.start(&task);
         } else {
@@ -36,16 +32,24 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     }
 }
 
-/// Returns the delayed tasks of a service with their start times. For a task that ended before its start, it is the
-/// time at which it is replaced.
-pub fn delayed_starts(view: &View, service: ServiceId) -> BTreeMap<TaskId, Timestamp> {
+/// What a prepared task waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DelayedStart {
+    /// The end of its restart delay. A task that ended before its start is replaced then.
+    At(Timestamp),
+    /// The end of this task.
+    After(TaskId),
+}
+
+/// Returns the delayed tasks of a service.
+pub fn delayed_starts(view: &View, service: ServiceId) -> BTreeMap<TaskId, DelayedStart> {
     let Some(service) = view.service(service) else { return BTreeMap::new() };
     let slots = Slots::of(view, service, Scope::All);
     let waiting = |(_, slot)| {
         let waiting = Slot::desired_tasks(slot).filter(|task| task.desired_state < TaskState::Running);
-        waiting.map(move |task| match task.status.state.is_terminal() {
-            true => (task.id, delay_end(view, slot, task)),
-            false => (task.id, delay_end(view, slot, task).max(old_task_deadline(view, slot, task))),
+        waiting.map(move |task| match awaited_predecessor(view, service, slot, task) {
+            Some(old) if task.is_live() => (task.id, DelayedStart::After(old)),
+            Some(_) | None => (task.id, DelayedStart::At(delay_end(view, slot, task))),
         })
     };
     slots.iter().flat_map(waiting).collect()
@@ -71,11 +75,19 @@ pub(crate) fn restart_delay(view: &View, old: &Task, task: &Task) -> Duration {
     }
 }
 
-/// Returns the time until which a task waits for its predecessors to stop.
-fn old_task_deadline(view: &View, slot: &Slot, task: &Task) -> Timestamp {
-    let created_at = task.meta.created_at;
-    let mut stopping = slot.before(task.id).iter().filter(|old| old.desired_state.is_stop());
-    if stopping.all(|old| is_stopped(view, old)) { created_at } else { created_at.plus(OLD_TASK_TIMEOUT) }
+/// Returns an earlier task of the slot that has to end first, however long that takes. A stateless replica with the order
+/// start-first may run beside it.
+pub(crate) fn awaited_predecessor(
+    view: &View,
+    service: &Service,
+    slot: &Slot,
+    task: &Task,
+) -> Option<TaskId> {
+    let old =
+        slot.before(task.id).iter().find(|old| old.desired_state.is_stop() && !is_stopped(view, old))?;
+    let may_overlap = rollout::config_of(service).order == UpdateOrder::StartFirst
+        && view.template(old.template_id()).is_some_and(|spec| spec.is_stateless());
+    (!may_overlap).then_some(old.id)
 }
 
 /// Returns `true` if the task is not running and never will, as far as can be known.
@@ -95,7 +107,7 @@ fn delayed_tasks(slots: &Slots) -> Vec<Arc<Task>> {
 
 #[cfg(test)]
 mod tests {
-    use testkit::notation::{NOW, parse};
+    use testkit::notation::parse;
 
     use super::*;
 
@@ -108,7 +120,11 @@ mod tests {
 
             let starts = delayed_starts(&view, view.service_by_name("web").unwrap().id);
 
-            assert_eq!(Vec::from_iter(starts.values().map(|start| *start > NOW)), [waits], "{state}");
+            assert_eq!(
+                Vec::from_iter(starts.values().map(|start| matches!(start, DelayedStart::After(_)))),
+                [waits],
+                "{state}"
+            );
         }
     }
 }

@@ -193,7 +193,9 @@ impl MoveBudget {
             Ok(0) | Err(_) => usize::MAX,
             Ok(parallelism) => parallelism,
         };
-        let allowed = parallelism.max(service_plan.slots.iter().count() / MOVING_FRACTION);
+        let has_had_node = |slot: &Slot| slot.tasks().iter().any(|task| task.node.is_some());
+        let placed_count = service_plan.slots.iter().filter(|(_, slot)| has_had_node(slot)).count();
+        let allowed = parallelism.max(placed_count / MOVING_FRACTION);
         Self { free: allowed.saturating_sub(moving_count), is_stuck, next_at }
     }
 }

@@ -105,11 +105,13 @@ fn oldest_ended(view: &View, service: &Service, slot: &Slot, limit: usize) -> Ve
 }
 
 /// Returns the ended tasks that are still needed for decisions, regardless of the limit: those for which a delayed
-/// task waits; the last one of a slot, which shows that the slot must not be filled again; those that count as restart
+/// task waits, or whose place a pending one inherits; the last one of a slot, which shows that the slot must not be filled again; those that count as restart
 /// attempts; and during an update the last one of the previous version, which shows that the slot was updated.
 fn needed_for_decisions(view: &View, service: &Service, slot: &Slot) -> BTreeSet<TaskId> {
     let waiting = slot.desired_tasks().filter(|task| task.desired_state < TaskState::Running);
     let predecessors = waiting.filter_map(|task| slot.before(task.id).first());
+    let pending = slot.desired_tasks().filter(|task| task.is_pending());
+    let predecessors = predecessors.chain(pending.filter_map(|task| view.predecessor(task)));
     let is_updated = service.is_rolling_out();
     let is_previous_version = |task: &&Arc<Task>| is_updated && task.spec_version != service.spec_version;
     let previous_version = slot.tasks().iter().find(is_previous_version);

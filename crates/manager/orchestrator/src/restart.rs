@@ -127,11 +127,14 @@ fn replace(service_plan: &mut ServicePlan<'_, '_>, task: &Task) {
     }
     let is_due =
         needs_slot_replacement(service_plan, slot, task) && can_restart(service_plan.view(), slot, task);
+    let starts_at_once = is_lost
+        && delayed_start::awaited_predecessor(service_plan.view(), &service_plan.service, slot, task)
+            .is_none();
     if !(is_lost && mutant::is_active("lost-task-not-stopped")) {
         service_plan.stop(task);
     }
     if is_due {
-        service_plan.create(key, if is_lost { TaskState::Running } else { TaskState::Ready });
+        service_plan.create(key, if starts_at_once { TaskState::Running } else { TaskState::Ready });
     }
 }
 

@@ -7,6 +7,7 @@ mod failure_check;
 mod overlap;
 mod progress;
 mod version;
+mod waiting_slots;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,16 +35,17 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     finish(service_plan, &config);
     restore_old_version(service_plan);
     if !is_in_progress(service_plan) {
+        waiting_slots::revert(service_plan);
         update_skipped_slots(service_plan, config.order);
         return;
     }
+    waiting_slots::update(service_plan);
     if awaits_silent_node(service_plan, &config) {
         service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
         return;
     }
     let delay = batch_delay(service_plan, &config);
-    let progress =
-        UpdateProgress::of(&service_plan.service, &service_plan.slots, delay, service_plan.env.now);
+    let progress = UpdateProgress::of(service_plan, delay);
     if progress.dirty.is_empty() && progress.replacing == 0 {
         complete(service_plan, &config, &progress);
         return;

@@ -85,9 +85,9 @@ fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
 }
 
 /// Creates a task in each of these slots. Slots without history are created in bulk, since no later step of this plan
-/// depends on them. The exception is an eviction, in which the number of slots limits the number of moving tasks.
+/// depends on them.
 fn fill(service_plan: &mut ServicePlan<'_, '_>, numbers: &[u32], ended: &[u32]) {
-    if ended.is_empty() && service_plan.evictions.is_empty() {
+    if ended.is_empty() {
         service_plan.create_many(numbers, TaskState::Running);
         return;
     }

@@ -1,10 +1,11 @@
 //! Candidate nodes, including the tasks assigned in the current pass.
 
-use std::collections::BTreeSet;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use model::{GenericResource, Node, NodeId, ReservedResources};
+use model::{GenericResource, Node, NodeId, Reservations, ReservedResources, TaskId};
 
 use crate::request::{HostPort, ResourceRequest};
 
@@ -34,9 +35,24 @@ pub(crate) struct Candidate {
 pub(crate) struct ResourceUsage {
     reserved: ReservedResources,
     host_ports: BTreeSet<HostPort>,
+    /// The reservations of ended tasks, by the pending tasks for which they are kept.
+    pub(crate) claims: BTreeMap<TaskId, Reservations>,
 }
 
 impl ResourceUsage {
+    /// Keeps reservations for a pending task, unless other tasks have got them.
+    pub(crate) fn add_claim(&mut self, node: &Node, task: TaskId, reservations: Reservations) {
+        if node.description.as_ref().is_some_and(|node| self.with_claims().can_fit(node, &reservations)) {
+            self.claims.insert(task, reservations);
+        }
+    }
+
+    fn with_claims(&self) -> Cow<'_, ReservedResources> {
+        let mut reserved = Cow::Borrowed(&self.reserved);
+        self.claims.values().for_each(|claim| reserved.to_mut().add(claim));
+        reserved
+    }
+
     pub(crate) fn add(&mut self, request: &ResourceRequest) {
         self.reserved.add(&request.reservations);
         self.host_ports.extend(request.host_ports.iter().copied());
@@ -72,13 +88,13 @@ impl Candidate {
     /// Returns `true` if the node has enough free resources. A node without a description has none.
     pub(crate) fn has_enough(&self, request: &ResourceRequest) -> bool {
         let (Some(node), Some(usage)) = (&self.node.description, &self.usage) else { return false };
-        usage.reserved.can_fit(node, &request.reservations)
+        usage.with_claims().can_fit(node, &request.reservations)
     }
 
     /// Returns the resources of which the node has not enough. The result is empty for a node without a description.
     pub(crate) fn shortages(&self, request: &ResourceRequest) -> Vec<Shortage> {
         let (Some(node), Some(usage)) = (&self.node.description, &self.usage) else { return Vec::new() };
-        let (requested, used) = (&request.reservations, &usage.reserved);
+        let (requested, used) = (&request.reservations, usage.with_claims());
         let cpus = Shortage::of("CPUs", "--reserve-cpu", requested.nano_cpus, used.nano_cpus, node.nano_cpus);
         let memory = Shortage::of(
             "memory",

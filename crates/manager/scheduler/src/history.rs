@@ -140,7 +140,7 @@ fn replaced_by_update<'a>(view: &'a View, service: &Service) -> Vec<&'a Task> {
 pub(crate) fn holds_resources(task: &Task) -> bool {
     // A preassigned task has no resources until its node is confirmed.
     let is_assigned = task.node.is_none() || task.status.state >= TaskState::Assigned;
-    is_assigned && !task.status.state.is_terminal()
+    is_assigned && !task.has_released_place()
 }
 
 /// Returns `true` if the reservations of the task are in use, and it is not stopping.

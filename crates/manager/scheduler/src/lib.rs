@@ -6,6 +6,9 @@
 //! * [`refusals`]: returns the reason why each node refuses further tasks, and a possible remedy.
 //! * [`surplus_tasks`]: returns the tasks that have to move for an even spread.
 //!
+//! Tasks are served by [`store::Priority`]. The reservations of an ended task are a claim of the pending task that replaces
+//! it, and count as used for all others.
+//!
 //! Nodes are selected by a list of filters. Among the remaining ones, tasks are spread: the next task goes to the
 //! node with the fewest recent failures of the spec, then with the fewest tasks of the service, then with the fewest
 //! tasks in total. The scheduler never moves an assigned task, and it uses reservations, not the measured load of

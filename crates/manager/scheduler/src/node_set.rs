@@ -1,12 +1,13 @@
 //! The set of nodes during a scheduling pass.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{NodeId, ServiceId, Task, TaskTemplateId};
+use model::{NodeId, Reservations, ServiceId, Task, TaskId, TaskTemplateId};
 use store::View;
 
 use crate::candidate::{Candidate, ResourceUsage};
@@ -37,6 +38,14 @@ pub(crate) struct NodeSet<'a> {
     requirements: BTreeMap<TaskTemplateId, ResourceRequest>,
     /// Selects the tasks whose resources are in use.
     uses_resources: fn(&Task) -> bool,
+}
+
+/// The reservations of an ended task, which its node keeps for the pending task that replaces it.
+#[derive(Debug)]
+pub(crate) struct Claim {
+    pub(crate) task: TaskId,
+    index: usize,
+    reservations: Reservations,
 }
 
 /// The number of recent failures and of tasks of a service on a node. Nodes with lower ranks are preferred.
@@ -195,17 +204,65 @@ impl<'a> NodeSet<'a> {
 
     /// Computes the resources used on a candidate, if the request needs any.
     pub(crate) fn load_usage(&mut self, index: usize, request: &SchedulingRequest) {
-        if request.resources.is_empty() || self.candidates[index].usage.is_some() {
-            return;
+        if !request.resources.is_empty() {
+            self.usage(index);
         }
-        let mut uses = ResourceUsage::default();
-        for task in self.view.tasks_on_node(self.candidates[index].id) {
-            if (self.uses_resources)(task) {
-                uses.add(requirements_of(&mut self.requirements, self.view, task.template_id()));
-                uses.add_names(&task.generic);
+    }
+
+    fn usage(&mut self, index: usize) -> &mut ResourceUsage {
+        let Self { view, candidates, requirements, uses_resources, .. } = self;
+        let Candidate { node, usage, .. } = &mut candidates[index];
+        usage.get_or_insert_with(|| {
+            let (mut usage, mut claims) = (ResourceUsage::default(), Vec::new());
+            for task in view.tasks_on_node(node.id) {
+                let request = requirements_of(requirements, view, task.template_id());
+                if uses_resources(task) {
+                    usage.add(request);
+                    usage.add_names(&task.generic);
+                } else if request.has_reservation()
+                    && task.has_released_place()
+                    && !mutant::is_active("place-not-kept")
+                    && let Some(successor) = view.pending_successor(task)
+                {
+                    claims.push((task.meta.updated_at, successor.id, request.reservations.clone()));
+                }
             }
+            // A task that has ended long before it got a successor may have lost its place.
+            claims.sort_by_key(|(ended_at, ..)| Reverse(*ended_at));
+            claims.into_iter().for_each(|(_, task, reservations)| usage.add_claim(node, task, reservations));
+            usage
+        })
+    }
+
+    /// Returns `true` if a pending task can get the place of its predecessor. Call it between groups.
+    pub(crate) fn passes_on(&mut self, pending: &Task, old: &Task) -> bool {
+        let Some(index) = old.node.and_then(|node| self.available_candidate(node)) else { return false };
+        !old.has_released_place()
+            || !requirements_of(&mut self.requirements, self.view, old.template_id()).has_reservation()
+            || self.usage(index).claims.contains_key(&pending.id)
+    }
+
+    /// Frees the reservations that are kept for a pending task, so that it can get them. Call it between groups.
+    pub(crate) fn take_claim(&mut self, pending: &Task) -> Option<Claim> {
+        let index = self.available_candidate(self.view.predecessor(pending)?.node?)?;
+        let reservations = self.usage(index).claims.remove(&pending.id)?;
+        Some(Claim { task: pending.id, index, reservations })
+    }
+
+    /// Keeps the reservations of a task that has got no node.
+    pub(crate) fn restore_claim(&mut self, Claim { task, index, reservations }: Claim) {
+        let node = Arc::clone(&self.candidates[index].node);
+        self.usage(index).add_claim(&node, task, reservations);
+    }
+
+    fn available_candidate(&mut self, id: NodeId) -> Option<usize> {
+        if !self.is_available(id) {
+            return None;
         }
-        self.candidates[index].usage = Some(uses);
+        self.indexes.get(&id).copied().or_else(|| {
+            self.by_load.insert((self.view.load_of(id), id));
+            self.add_candidate(id)
+        })
     }
 
     /// Assigns a task to a candidate.

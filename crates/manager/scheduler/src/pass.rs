@@ -1,18 +1,19 @@
 //! One pass over the pending tasks.
 
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    GenericResource, Mount, NodeId, StatusText, Task, TaskState, TaskTemplate, TaskVolume, Timestamp,
+    GenericResource, Mount, NodeId, StatusText, Task, TaskId, TaskState, TaskTemplate, TaskVolume, Timestamp,
 };
-use store::{Draft, TaskKey, Touched, View};
+use store::{Draft, Priority, TaskKey, Touched, View};
 
 use crate::disk_pressure::Replacements;
 use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
-use crate::node_set::NodeSet;
+use crate::node_set::{Claim, NodeSet};
+use crate::request::competes_for_room;
 use crate::volume::{Bindings, Location, Replica, bound_volume_names, is_single_replica};
 use crate::{fencing, provisional_stop};
 
@@ -20,6 +21,10 @@ use crate::{fencing, provisional_stop};
 const ASSIGNED_MESSAGE: &str = "scheduler assigned task to node";
 /// The message of a task whose preassigned node was confirmed, as in Swarm.
 const CONFIRMED_MESSAGE: &str = "scheduler confirmed task can run on preassigned node";
+
+/// Pending tasks with the same spec and priority.
+type Batch<'a> = (&'a Arc<TaskTemplate>, Vec<&'a Arc<Task>>);
+type Queue<'a> = BTreeMap<Priority, Vec<Batch<'a>>>;
 
 /// The decision on a pending task.
 enum Decision {
@@ -35,6 +40,7 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     let pending = view.pending_tasks().filter(|task| task.status.state == TaskState::Pending);
     let pending: Vec<&Arc<Task>> = pending.collect();
     let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
+    let mut queue = Queue::new();
     for (spec, tasks) in group_by_spec(view, &pending) {
         let predecessors = fencing::predecessors(draft, spec, now);
         let mut free = Vec::with_capacity(tasks.len());
@@ -52,8 +58,12 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
             }
         }
         if !free.is_empty() {
-            pass.schedule_spec(spec, &free);
+            pass.enqueue(&mut queue, spec, free);
         }
+    }
+    pass.schedule_successors(queue.remove(&Priority::PredecessorEnded).unwrap_or_default());
+    for (spec, tasks) in queue.into_values().flatten() {
+        pass.schedule_spec(spec, &tasks);
     }
     pass.explain_unassigned();
     let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
@@ -120,6 +130,56 @@ impl<'a> Pass<'a> {
             unassigned: Vec::new(),
             assigned_message: ASSIGNED_MESSAGE.into(),
             confirmed_message: CONFIRMED_MESSAGE.into(),
+        }
+    }
+
+    fn enqueue(&mut self, queue: &mut Queue<'a>, spec: &'a Arc<TaskTemplate>, tasks: Vec<&'a Arc<Task>>) {
+        if !competes_for_room(spec) || mutant::is_active("place-not-kept") {
+            // With this priority, all new services get their first nodes in the order of their creation.
+            queue.entry(Priority::FirstReplica).or_default().push((spec, tasks));
+            return;
+        }
+        let priorities = self.view.priorities(&tasks, |task, old| self.node_set.passes_on(task, old));
+        let mut batches: BTreeMap<Priority, Vec<&Arc<Task>>> = BTreeMap::new();
+        for (priority, task) in priorities.into_iter().zip(tasks) {
+            batches.entry(priority).or_default().push(task);
+        }
+        for (priority, tasks) in batches {
+            queue.entry(priority).or_default().push((spec, tasks));
+        }
+    }
+
+    /// Offers each batch the places of its predecessors. Tasks that cannot use their own may then take each other's, as
+    /// when two services exchange their nodes.
+    fn schedule_successors(&mut self, mut batches: Vec<Batch<'a>>) {
+        for batch in batches.chunks_mut(1) {
+            let start = self.decisions.len();
+            self.schedule_with_claims(batch);
+            // The second attempt writes the reasons.
+            self.decisions
+                .extract_if(start.., |(_, decision)| matches!(decision, Decision::Wait(_)))
+                .for_each(drop);
+            self.unassigned.clear();
+        }
+        batches.retain(|(_, tasks)| !tasks.is_empty());
+        self.schedule_with_claims(&mut batches);
+    }
+
+    /// Schedules tasks with the reservations that are kept for them, and removes those that have got a node.
+    fn schedule_with_claims(&mut self, batches: &mut [Batch<'a>]) {
+        let tasks = batches.iter().flat_map(|(_, tasks)| tasks);
+        let claims: Vec<Claim> = tasks.filter_map(|task| self.node_set.take_claim(task)).collect();
+        let start = self.decisions.len();
+        batches.iter().for_each(|(spec, tasks)| self.schedule_spec(spec, tasks));
+        let assigned = self.decisions[start..]
+            .iter()
+            .filter(|(_, decision)| matches!(decision, Decision::Assign { .. }));
+        let assigned: BTreeSet<TaskKey> = assigned.map(|(task, _)| *task).collect();
+        batches.iter_mut().for_each(|(_, tasks)| tasks.retain(|task| !assigned.contains(&TaskKey::of(task))));
+        let left: BTreeSet<TaskId> =
+            batches.iter().flat_map(|(_, tasks)| tasks).map(|task| task.id).collect();
+        for claim in claims.into_iter().filter(|claim| left.contains(&claim.task)) {
+            self.node_set.restore_claim(claim);
         }
     }
 

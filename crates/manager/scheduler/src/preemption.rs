@@ -13,7 +13,7 @@ use crate::candidate::{Candidate, ResourceUsage};
 use crate::group::{TaskGroup, group_by_volumes};
 use crate::history;
 use crate::node_set::NodeSet;
-use crate::request::ResourceRequest;
+use crate::request::{ResourceRequest, competes_for_room};
 use crate::volume::Bindings;
 
 /// A pending task, and the task of another version that it replaces once it runs.
@@ -44,11 +44,10 @@ pub(crate) fn victims(view: &View, now: Timestamp) -> Vec<TaskKey> {
 fn may_preempt(view: &View, spec: &TaskTemplate) -> bool {
     let Some(service) = view.service(spec.id.service) else { return false };
     let state = service.update_status.as_ref().map(|status| status.state);
-    let has_limit = spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 0);
     service.template_id() == spec.id
         && service.spec_version_max.0 > 1
         && !state.is_some_and(UpdateState::is_paused)
-        && (has_limit || !ResourceRequest::of(spec).is_empty())
+        && competes_for_room(spec)
 }
 
 /// Returns the task of another version that keeps running until this one runs.

@@ -22,7 +22,14 @@ pub struct NodeRefusal {
 pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
     let Some(spec) = view.template(spec) else { return Vec::new() };
     let volumes = volume::requirements(&Bindings::new(view), spec, slot);
-    let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut NodeSet::new(view));
+    let mut node_set = NodeSet::new(view);
+    // The places of its own predecessors are free for a task. Slot 0 stands for all slots.
+    let tasks: Vec<_> = match slot {
+        0 => view.tasks_of_service(spec.id.service).collect(),
+        _ => view.tasks_of_slot(spec.id.service, slot).collect(),
+    };
+    tasks.into_iter().filter(|task| task.is_pending()).for_each(|task| drop(node_set.take_claim(task)));
+    let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut node_set);
     refusals.sort_by_key(|refusal| refusal.node);
     refusals
 }

@@ -61,6 +61,12 @@ impl SchedulingRequest {
     }
 }
 
+/// Returns `true` if other tasks can be in the way of this spec's tasks.
+pub(crate) fn competes_for_room(spec: &TaskTemplate) -> bool {
+    spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 0)
+        || !ResourceRequest::of(spec).is_empty()
+}
+
 pub(crate) fn parse_constraints(spec: &TaskTemplate) -> Vec<Constraint> {
     let texts = spec.task.placement.iter().flat_map(|placement| &placement.constraints);
     texts.map(|text| parse_constraint(text)).collect()

@@ -1,5 +1,6 @@
 //! Property tests: the invariants of the planning stages hold for any sequence of events.
 
+mod capacity;
 mod events;
 mod graceful_drain;
 mod invariants;
@@ -12,7 +13,7 @@ use std::time::Duration;
 
 use model::*;
 use proptest::prelude::*;
-use store::{Plan, Touched, View, Wakeups};
+use store::{Change, Plan, Touched, View, Wakeups};
 use testkit::{Stage, TestCluster, notation};
 
 use events::{Event, Report, any_event, apply_event, change_node, create_service, report_state};
@@ -49,12 +50,17 @@ fn plan_as_leader(cluster: &mut TestCluster, before: &View, wakeups: &mut Wakeup
     let next_pass = cluster.plan_stages(STAGES, &Touched::between(&planned_view, &cluster.view));
     assert_eq!(next_pass.changes, second.changes, "a full pass and one over the last plan differ");
     wakeups.advance(cluster.now, next_pass.wakeups);
-    // When a pending task gets a node or is given up, the next task of its service may be replaced: another pass is needed.
-    let has_stopped_waiting = |old: &Arc<Task>| {
-        let is_waiting = |task: &Arc<Task>| task.node.is_none() && !task.desired_state.is_stop();
-        is_waiting(old) && !cluster.view.task(old.id).is_some_and(is_waiting)
-    };
-    if !second.changes.is_empty() && planned_view.tasks().any(has_stopped_waiting) {
+    // Earlier stages see only in the next pass whether a task has got a place.
+    let has_stopped_waiting =
+        |old: &Arc<Task>| !cluster.view.task(old.id).is_some_and(|task| task.is_pending());
+    let has_begun_to_wait =
+        |new: &Arc<Task>| planned_view.task(new.id).is_none_or(|old| old.status != new.status);
+    let is_deletion = |change: &Change| matches!(change, Change::Delete { .. });
+    if !second.changes.is_empty()
+        && (planned_view.pending_tasks().any(has_stopped_waiting)
+            || cluster.view.pending_tasks().any(has_begun_to_wait)
+            || second.changes.iter().all(is_deletion))
+    {
         return plan_as_leader(cluster, &planned_view, wakeups);
     }
     assert_eq!(second.changes, [], "a plan applied twice is not empty");

@@ -9,6 +9,7 @@ use model::{
     Mode, NodeState, PortSet, Protocol, Service, ServiceSpec, Task, TaskId, TaskState, TaskTemplateId,
     Timestamp,
 };
+use orchestrator::DelayedStart;
 use store::View;
 
 use crate::explanation::{Finding, NodeFinding, advice, finding, waiting};
@@ -25,7 +26,7 @@ pub(crate) struct TaskInspector<'a> {
     /// The dependencies that the service waits for.
     waiting_reason: Option<String>,
     /// The start times of delayed tasks.
-    delayed_starts: BTreeMap<TaskId, Timestamp>,
+    delayed_starts: BTreeMap<TaskId, DelayedStart>,
     /// A cache of the nodes' reasons by spec and slot, since hundreds of tasks may wait for the same one. The slot is
     /// 0 unless volumes depend on it.
     refusals: RefCell<BTreeMap<(TaskTemplateId, u32), Vec<NodeFinding>>>,
@@ -144,13 +145,15 @@ impl<'a> TaskInspector<'a> {
             return format!("it waits until {} runs again", dependency.spec.name);
         }
         match self.delayed_starts.get(&task.id) {
-            Some(start) if *start > self.now => {
-                format!(
-                    "it starts in {} s, or once the one before it has stopped",
-                    start.duration_since(self.now).as_secs() + 1
-                )
+            Some(DelayedStart::At(start)) if *start > self.now => {
+                format!("it starts in {} s", start.duration_since(self.now).as_secs() + 1)
             }
-            Some(_) | None => "it is about to start".into(),
+            Some(DelayedStart::After(old)) => {
+                let node = self.view.task(*old).and_then(|old| self.view.node(old.node?));
+                let node = node.map_or_else(|| "its node".to_owned(), |node| node.name());
+                format!("it starts once the one before it has stopped on {node}")
+            }
+            Some(DelayedStart::At(_)) | None => "it is about to start".into(),
         }
     }
 
@@ -184,10 +187,13 @@ impl<'a> TaskInspector<'a> {
         let cause = if last.status.err.is_empty() { &last.status.message } else { &last.status.err };
         let (state, help) =
             (last.status.state.as_str(), advice(last.end_cause()?, &self.service.spec.name, &node));
-        let next = self.delayed_starts.get(&last.id).filter(|next| **next > self.now);
-        let next = next
-            .map(|next| format!("; the next try is in {} s", next.duration_since(self.now).as_secs() + 1));
-        let reason = format!("{times}, last on {node}: {cause}{}", next.unwrap_or_default());
+        let next = match self.delayed_starts.get(&last.id) {
+            Some(DelayedStart::At(next)) if *next > self.now => {
+                format!("; the next try is in {} s", next.duration_since(self.now).as_secs() + 1)
+            }
+            Some(DelayedStart::At(_) | DelayedStart::After(_)) | None => String::new(),
+        };
+        let reason = format!("{times}, last on {node}: {cause}{next}");
         let tasks = vec![self.name(last)];
         Some(Finding { tasks, state, since: last.status.at, reason, help, nodes: Vec::new() })
     }

@@ -28,8 +28,7 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     failed.retain(|task| !is_expected_end(service_plan, task));
     failed.extend(not_listening(&service_plan.service, &service_plan.slots, service_plan.env.now));
     let Some(last) = failed.last() else { return };
-    let progress =
-        UpdateProgress::of(&service_plan.service, &service_plan.slots, config.delay, service_plan.env.now);
+    let progress = UpdateProgress::of(service_plan, config.delay);
     let slot_count = progress.updated + progress.dirty.len();
     if failed.len() as f64 <= f64::from(config.max_failure_ratio) * slot_count as f64 {
         return;

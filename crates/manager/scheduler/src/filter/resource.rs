@@ -26,7 +26,7 @@ impl Filter for Resource {
         format!("insufficient resources on {}", count_nodes(nodes))
     }
 
-    fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
+    fn explain(&self, view: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
         let shortages = node.shortages(&request.resources);
         if shortages.is_empty() {
             return Reason::no_description();
@@ -34,8 +34,12 @@ impl Filter for Resource {
         let reasons: Vec<String> = shortages.iter().map(Shortage::to_string).collect();
         let mut flags: Vec<&str> = shortages.iter().map(|shortage| shortage.flag).collect();
         flags.dedup();
+        let mut claims = node.usage.iter().flat_map(|usage| usage.claims.keys());
+        let claim = claims.find_map(|task| view.service(view.task(*task)?.service));
+        let claim =
+            claim.map(|service| format!(", and keeps the place of a replica of {}", service.spec.name));
         Reason::new(
-            format!("has {}", reasons.join(" and ")),
+            format!("has {}{}", reasons.join(" and "), claim.unwrap_or_default()),
             format!("lower {}, or add a node with that much free", flags.join(" and ")),
         )
     }
