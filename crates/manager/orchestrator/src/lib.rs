@@ -14,6 +14,7 @@
 
 mod delayed_start;
 mod dependencies;
+mod displacement;
 mod eviction;
 mod global;
 mod graceful_drain;

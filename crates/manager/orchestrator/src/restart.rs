@@ -8,7 +8,7 @@ use store::View;
 
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
-use crate::{delayed_start, job, node_loss, rollout};
+use crate::{delayed_start, displacement, job, node_loss, rollout};
 
 /// Shuts down tasks that have ended or whose node is lost, and creates replacements in the same slots if the restart
 /// policy allows it.
@@ -57,22 +57,24 @@ pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
         RestartCondition::OnFailure | RestartCondition::Any => {}
     }
     policy.max_attempts == 0
-        || !uses_attempt(task)
+        || !uses_attempt(slot, task)
         || restart_count(view, slot, task, &policy) < policy.max_attempts
 }
 
-/// Returns the earlier tasks that [`can_restart`] needs to find that the attempts of this one are used up.
+/// Returns the earlier tasks that [`can_restart`] needs to decide whether the attempts of this one are used up.
 pub(crate) fn counted_attempts<'a>(
     view: &View,
     slot: &'a Slot,
     task: &'a Task,
 ) -> impl Iterator<Item = &'a Arc<Task>> {
     let limit = usize::try_from(policy_of(view, task).max_attempts).unwrap_or(usize::MAX);
-    attempts(slot, task).take(limit).flat_map(|(restart, old)| [restart, old])
+    let moved = displacement::moved_predecessor(slot, task).filter(|_| limit > 0);
+    attempts(slot, task).take(limit).flat_map(|(restart, old)| [restart, old]).chain(moved)
 }
 
-fn uses_attempt(task: &Task) -> bool {
-    task.has_ended_by_itself() || mutant::is_active("maintenance-uses-attempt")
+fn uses_attempt(slot: &Slot, task: &Task) -> bool {
+    task.has_ended_by_itself() && !displacement::is_displaced(slot, task)
+        || mutant::is_active("maintenance-uses-attempt")
 }
 
 /// Returns the restarts of a version or a run that have led to this task and count as attempts, newest first. Each comes
@@ -83,7 +85,7 @@ fn attempts<'a>(slot: &'a Slot, task: &'a Task) -> impl Iterator<Item = (&'a Arc
         .take_while(|(_, old)| {
             old.run == task.run && (task.run.is_some() || old.spec_version == task.spec_version)
         })
-        .filter(|(_, old)| uses_attempt(old))
+        .filter(|(_, old)| uses_attempt(slot, old))
 }
 
 /// Returns the restart policy of the task's spec.
@@ -130,6 +132,7 @@ fn replace(service_plan: &mut ServicePlan<'_, '_>, task: &Task) {
     let starts_at_once = is_lost
         && delayed_start::awaited_predecessor(service_plan.view(), &service_plan.service, slot, task)
             .is_none();
+    displacement::record(service_plan, task);
     if !(is_lost && mutant::is_active("lost-task-not-stopped")) {
         service_plan.stop(task);
     }
