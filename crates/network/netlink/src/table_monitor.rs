@@ -49,3 +49,22 @@ impl AsRawFd for TableMonitor {
         self.0.as_raw_fd()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_deletion_of_a_table_is_reported() {
+        let test = || {
+            nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+            let monitor = TableMonitor::open().unwrap();
+            ["add table ip a", "flush ruleset", "list ruleset"].map(|command| {
+                assert!(std::process::Command::new("nft").arg(command).status().unwrap().success());
+                monitor.read_deletions().is_ok()
+            })
+        };
+
+        assert_eq!(std::thread::spawn(test).join().unwrap(), [false, true, false]);
+    }
+}
