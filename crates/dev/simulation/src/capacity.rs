@@ -26,7 +26,7 @@ enum Event {
 /// Runs each event once, and returns the time in which the cluster has converged after the last one.
 pub fn run(cluster: &mut Cluster, seed: u64) -> Duration {
     // Each of the four nodes has room for two replicas, and the network has 13 addresses.
-    let (needs, capacity) = if seed.is_multiple_of(2) { ("mem=2gb", 8) } else { ("on=small", 10) };
+    let (needs, capacity) = if seed.is_multiple_of(2) { ("mem=100gb", 8) } else { ("on=small", 10) };
     create_services(cluster, needs);
     await_replicas(cluster, |counts| counts == [1; 3]);
     for name in SCALED_SERVICES {
@@ -54,8 +54,9 @@ fn create_services(cluster: &mut Cluster, needs: &'static str) {
         let network = view.network_by_name("small").expect("the notation has it").spec.clone();
         control.create_network(network).await.expect("a network can be created");
         for name in SERVICES {
-            let service =
-                notation::service(&format!("{name} {needs} delay=1s order={order} parallel=3 monitor=1s"));
+            let service = notation::service(&format!(
+                "{name} {needs} delay=1s order={order}-first parallel=3 monitor=1s"
+            ));
             control.create_service(service.spec).await.expect("a service can be created");
         }
     });

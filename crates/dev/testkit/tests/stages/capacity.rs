@@ -84,7 +84,7 @@ fn replacement_gets_the_place_of_its_predecessor() {
             ("db.1 failed".to_owned(), "api api db"),
             ("db.1 failed, db.1 rejected".to_owned(), "api api db"),
             (format!("service db v2 {needs}"), "api api db:2"),
-            (format!("service db v2 {needs} order=start"), "api api db:2"),
+            (format!("service db v2 {needs} order=start-first"), "api api db:2"),
             (format!("service api x6 v2 {needs}, db.1 failed"), "api:2 api:2 db"),
             (format!("service added {needs}, db.1 failed"), "api api db"),
             (format!("{node} down, db.1→a failed cause=host-shutdown, {node}"), "api api db"),
@@ -146,7 +146,7 @@ fn update_reaches_all_replicas_that_have_a_place() {
         for order in ["stop", "start"] {
             let mut cluster = Cluster::full(shortage);
 
-            cluster.after(&format!("service api x6 v2 {needs} order={order}"));
+            cluster.after(&format!("service api x6 v2 {needs} order={order}-first"));
 
             assert_eq!(
                 cluster.0.view.tasks().filter(|task| task.is_stopping()).count(),
