@@ -15,8 +15,9 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
         exit 1
     fi
     secret=$(mktemp)
-    chown postgres "$secret"
     printf '%s\n' "$POSTGRES_PASSWORD" >"$secret"
+    # After the write: with fs.protected_regular, not even root may write to a file of another user in /tmp.
+    chown postgres "$secret"
     as_postgres initdb --username="${POSTGRES_USER:-postgres}" --pwfile="$secret" \
         --auth-local=trust --auth-host=scram-sha-256 --no-sync
     rm "$secret"
