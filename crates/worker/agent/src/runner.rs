@@ -356,12 +356,14 @@ impl Runner {
         }
         self.wait_for_withdrawal().await;
         let items = self.networks.borrow().items.clone();
-        let scope = DrainScope::of(assignment, &items);
+        let drained = async {
+            self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
+            drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
+        };
         tokio::select! {
-            () = self.runtime.drain(assignment, &scope) => {}
+            () = drained => {}
             () = wait_until_unhealthy(&*self.runtime, assignment.task.id) => {}
         }
-        drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }
 
     /// Waits, for a limited time, until managers have withdrawn the endpoints of the task, and all nodes have applied that.
