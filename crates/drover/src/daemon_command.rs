@@ -79,6 +79,7 @@ async fn reduce_resident_memory() {
 
 fn prepare_host(config: &mut Config) -> Result<(), TooOld> {
     raise_open_files_limit();
+    crate::memory_pressure::protect_process();
     config.warnings.extend(check_kernel(config)?);
     crate::runtime::prepare_host(config);
     for warning in &config.warnings {

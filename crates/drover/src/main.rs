@@ -4,6 +4,7 @@ mod config;
 mod daemon_command;
 mod lab_command;
 mod manual;
+mod memory_pressure;
 mod reexec;
 mod runtime;
 mod service_manager;
@@ -91,8 +92,14 @@ fn main() -> ExitCode {
     match args.next().as_deref().and_then(OsStr::to_str) {
         Some("shim") => return container::shim_main(args),
         Some(log_driver::SUBCOMMAND) => return log_driver::forwarder_main(args),
-        Some(dataplane::SUBCOMMAND) => return dataplane::main(args, packet_filter::port_redirect::start),
-        Some(userspace_wireguard::SUBCOMMAND) => return userspace_wireguard::main(),
+        Some(dataplane::SUBCOMMAND) => {
+            memory_pressure::protect_process();
+            return dataplane::main(args, packet_filter::port_redirect::start);
+        }
+        Some(userspace_wireguard::SUBCOMMAND) => {
+            memory_pressure::protect_process();
+            return userspace_wireguard::main();
+        }
         Some(_) | None => {}
     }
     let args: Vec<OsString> = std::env::args_os().collect();
