@@ -31,6 +31,7 @@ mod disk_space;
 mod dns;
 mod docker_client;
 mod encryption;
+mod endpoints;
 mod engine_api;
 mod failed_deployments;
 mod failing_replicas;
