@@ -70,6 +70,11 @@ pub(crate) fn preempt(view: &View, new: &Task, networks: &[Arc<Network>]) -> Opt
     let service = view.service(new.service)?;
     service.update_status.as_ref().filter(|status| status.state.is_in_progress())?;
     let old = view.predecessor(new).filter(|old| old.is_live() && old.spec_version != new.spec_version)?;
+    let (before, after) = (&view.template(old.template_id())?.task, &view.template(new.template_id())?.task);
+    if (&before.placement, before.reservations()) != (&after.placement, after.reservations()) {
+        // The new task might find no node.
+        return None;
+    }
     let has_address = |network: &Arc<Network>| old.addresses.iter().any(|held| held.network == network.id);
     let holders: Vec<&Arc<Task>> = view
         .tasks_of_service(service.id)

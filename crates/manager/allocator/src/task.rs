@@ -45,8 +45,8 @@ pub(crate) fn plan(
         .collect();
     let mut queue = Vec::with_capacity(new_count);
     for (tasks, networks) in &specs {
-        let is_scarce =
-            networks.iter().flatten().any(|network| address_pools.is_scarce(view, network, new_count));
+        let is_scarce = networks.is_none()
+            || networks.iter().flatten().any(|network| address_pools.is_scarce(view, network, new_count));
         let priorities = match is_scarce && !mutant::is_active("address-not-kept") {
             true => view.priorities(tasks, |_, old| {
                 old.has_released_place() || shortage::will_release_addresses(view, old)
@@ -58,8 +58,11 @@ pub(crate) fn plan(
     }
     queue.sort_by_key(|(priority, ..)| *priority);
     let mut allocated: Vec<(TaskKey, Box<[TaskAddress]>)> = Vec::new();
-    let mut left = Vec::new();
-    for (_, task, networks) in queue {
+    let (mut left, mut inherited) = (Vec::new(), Vec::new());
+    for (priority, task, networks) in queue {
+        if priority > Priority::PredecessorEnded {
+            inherited.drain(..).for_each(|held| _ = address_pools.reserve(view, held));
+        }
         let networks = networks.as_ref().filter(|_| obstacles.deferral(view, task).is_none());
         match networks.and_then(|networks| allocate_addresses(view, networks, address_pools).ok()) {
             Some(addresses) => {
@@ -68,7 +71,15 @@ pub(crate) fn plan(
                     .for_each(|assigned| address_pools.confirm(assigned.network, assigned.address));
                 allocated.push((TaskKey::of(task), addresses));
             }
-            None => left.push(Arc::clone(task)),
+            None => {
+                // The slot keeps these addresses, for this task or for a rollback.
+                if priority == Priority::PredecessorEnded
+                    && let Some(old) = view.predecessor(task)
+                {
+                    inherited.extend(&old.addresses);
+                }
+                left.push(Arc::clone(task));
+            }
         }
     }
     let message = StatusText::from("pending task scheduling");

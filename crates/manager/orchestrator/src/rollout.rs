@@ -35,11 +35,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     finish(service_plan, &config);
     restore_old_version(service_plan);
     if !is_in_progress(service_plan) {
-        waiting_slots::revert(service_plan);
         update_skipped_slots(service_plan, config.order);
         return;
     }
-    waiting_slots::update(service_plan);
     if awaits_silent_node(service_plan, &config) {
         service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
         return;
@@ -48,6 +46,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     let progress = UpdateProgress::of(service_plan, delay);
     if progress.dirty.is_empty() && progress.replacing == 0 {
         complete(service_plan, &config, &progress);
+        update_skipped_slots(service_plan, config.order);
         return;
     }
     if let Some(time) = progress.listen_deadline {
@@ -190,8 +189,8 @@ fn start(service_plan: &mut ServicePlan<'_, '_>) {
     set_status(service_plan, UpdateStatus { state, started_at, completed_at: None, message });
 }
 
-/// Updates slots that a finished update skipped because their nodes were unavailable. All are updated at once, as in
-/// Swarm.
+/// Updates slots that a finished update skipped because they had no room, or their nodes were unavailable. All are
+/// updated at once, as in Swarm.
 fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrder) {
     let state = service_plan.service.update_status.as_ref().map(|status| status.state);
     if !state.is_some_and(UpdateState::is_completed) {
@@ -199,7 +198,7 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
     }
     let slots = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
     for key in slots.map(|(key, _)| key).collect::<Vec<_>>() {
-        update_slot(service_plan, key, order);
+        waiting_slots::update(service_plan, key, order);
     }
 }
 

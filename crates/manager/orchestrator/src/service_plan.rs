@@ -185,7 +185,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
     }
 
     /// Returns the version of the oldest ready task, since the previous version may have failed too.
-    pub(crate) fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
+    fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
         let Service { id, spec_version, previous, fallback, .. } = &*self.service;
         let ready = self.view().tasks_of_service(*id).filter(|task| task.is_live() && task.is_ready());
         let oldest = ready.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);

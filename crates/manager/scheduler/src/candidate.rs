@@ -35,7 +35,7 @@ pub(crate) struct Candidate {
 pub(crate) struct ResourceUsage {
     reserved: ReservedResources,
     host_ports: BTreeSet<HostPort>,
-    /// The reservations of ended tasks, by the pending tasks for which they are kept.
+    /// The reservations of ended tasks, by the pending tasks for which they are kept; for a rollback, by the ended ones.
     pub(crate) claims: BTreeMap<TaskId, Reservations>,
 }
 

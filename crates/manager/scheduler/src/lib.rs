@@ -27,6 +27,7 @@ mod preemption;
 mod provisional_stop;
 mod refusal;
 mod request;
+mod rollback_claims;
 mod spread;
 mod surplus;
 mod volume;

@@ -7,12 +7,13 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{NodeId, Reservations, ServiceId, Task, TaskId, TaskTemplateId};
+use model::{NodeId, Reservations, ServiceId, Task, TaskTemplateId};
 use store::View;
 
 use crate::candidate::{Candidate, ResourceUsage};
 use crate::history::{self, ServiceHistory};
 use crate::request::{ResourceRequest, SchedulingRequest};
+use crate::rollback_claims;
 
 /// The number of active tasks of a node, and its id. The number comes first, so that loads are ordered by it.
 pub(crate) type Load = (u32, NodeId);
@@ -38,12 +39,13 @@ pub(crate) struct NodeSet<'a> {
     requirements: BTreeMap<TaskTemplateId, ResourceRequest>,
     /// Selects the tasks whose resources are in use.
     uses_resources: fn(&Task) -> bool,
+    has_rollback_claims: bool,
 }
 
 /// The reservations of an ended task, which its node keeps for the pending task that replaces it.
 #[derive(Debug)]
 pub(crate) struct Claim {
-    pub(crate) task: TaskId,
+    pub(crate) task: Arc<Task>,
     index: usize,
     reservations: Reservations,
 }
@@ -83,6 +85,7 @@ impl<'a> NodeSet<'a> {
             assigned: BTreeMap::new(),
             requirements: BTreeMap::new(),
             uses_resources: history::holds_resources,
+            has_rollback_claims: false,
         }
     }
 
@@ -210,7 +213,7 @@ impl<'a> NodeSet<'a> {
     }
 
     fn usage(&mut self, index: usize) -> &mut ResourceUsage {
-        let Self { view, candidates, requirements, uses_resources, .. } = self;
+        let Self { view, candidates, requirements, uses_resources, has_rollback_claims, .. } = self;
         let Candidate { node, usage, .. } = &mut candidates[index];
         usage.get_or_insert_with(|| {
             let (mut usage, mut claims) = (ResourceUsage::default(), Vec::new());
@@ -230,8 +233,19 @@ impl<'a> NodeSet<'a> {
             // A task that has ended long before it got a successor may have lost its place.
             claims.sort_by_key(|(ended_at, ..)| Reverse(*ended_at));
             claims.into_iter().for_each(|(_, task, reservations)| usage.add_claim(node, task, reservations));
+            if *has_rollback_claims {
+                rollback_claims::add(view, node, &mut usage);
+            }
             usage
         })
+    }
+
+    /// Counts the room that rollbacks would need as used, for all further groups.
+    pub(crate) fn add_rollback_claims(&mut self) {
+        self.has_rollback_claims = true;
+        for Candidate { node, usage, .. } in &mut self.candidates {
+            usage.iter_mut().for_each(|usage| rollback_claims::add(self.view, node, usage));
+        }
     }
 
     /// Returns `true` if a pending task can get the place of its predecessor. Call it between groups.
@@ -243,16 +257,16 @@ impl<'a> NodeSet<'a> {
     }
 
     /// Frees the reservations that are kept for a pending task, so that it can get them. Call it between groups.
-    pub(crate) fn take_claim(&mut self, pending: &Task) -> Option<Claim> {
+    pub(crate) fn take_claim(&mut self, pending: &Arc<Task>) -> Option<Claim> {
         let index = self.available_candidate(self.view.predecessor(pending)?.node?)?;
         let reservations = self.usage(index).claims.remove(&pending.id)?;
-        Some(Claim { task: pending.id, index, reservations })
+        Some(Claim { task: Arc::clone(pending), index, reservations })
     }
 
     /// Keeps the reservations of a task that has got no node.
     pub(crate) fn restore_claim(&mut self, Claim { task, index, reservations }: Claim) {
         let node = Arc::clone(&self.candidates[index].node);
-        self.usage(index).add_claim(&node, task, reservations);
+        self.usage(index).add_claim(&node, task.id, reservations);
     }
 
     fn available_candidate(&mut self, id: NodeId) -> Option<usize> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    GenericResource, Mount, NodeId, StatusText, Task, TaskId, TaskState, TaskTemplate, TaskVolume, Timestamp,
+    GenericResource, Mount, NodeId, StatusText, Task, TaskState, TaskTemplate, TaskVolume, Timestamp,
 };
 use store::{Draft, Priority, TaskKey, Touched, View};
 
@@ -13,7 +13,7 @@ use crate::disk_pressure::Replacements;
 use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
 use crate::node_set::{Claim, NodeSet};
-use crate::request::competes_for_room;
+use crate::request::{competes_for_room, parse_constraints};
 use crate::volume::{Bindings, Location, Replica, bound_volume_names, is_single_replica};
 use crate::{fencing, provisional_stop};
 
@@ -62,8 +62,11 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
         }
     }
     pass.schedule_successors(queue.remove(&Priority::PredecessorEnded).unwrap_or_default());
-    for (spec, tasks) in queue.into_values().flatten() {
-        pass.schedule_spec(spec, &tasks);
+    for (priority, batches) in queue {
+        if priority == Priority::AdditionalReplica {
+            pass.node_set.add_rollback_claims();
+        }
+        batches.iter().for_each(|(spec, tasks)| pass.schedule_spec(spec, tasks));
     }
     pass.explain_unassigned();
     let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
@@ -149,24 +152,21 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Offers each batch the places of its predecessors. Tasks that cannot use their own may then take each other's, as
-    /// when two services exchange their nodes.
-    fn schedule_successors(&mut self, mut batches: Vec<Batch<'a>>) {
-        for batch in batches.chunks_mut(1) {
-            let start = self.decisions.len();
-            self.schedule_with_claims(batch);
-            // The second attempt writes the reasons.
-            self.decisions
-                .extract_if(start.., |(_, decision)| matches!(decision, Decision::Wait(_)))
-                .for_each(drop);
-            self.unassigned.clear();
-        }
-        batches.retain(|(_, tasks)| !tasks.is_empty());
-        self.schedule_with_claims(&mut batches);
+    /// Offers each batch the places of its predecessors. Those whose constraints exclude these nodes share their places,
+    /// so that two services can exchange their nodes.
+    fn schedule_successors(&mut self, batches: Vec<Batch<'a>>) {
+        let view = self.view;
+        let (moving, staying): (Vec<_>, Vec<_>) = batches.into_iter().partition(|(spec, tasks)| {
+            let constraints = parse_constraints(spec);
+            let mut nodes = tasks.iter().filter_map(|task| view.node(view.predecessor(task)?.node?));
+            nodes.all(|node| !constraints.iter().all(|constraint| constraint.matches(node)))
+        });
+        staying.chunks(1).for_each(|batch| self.schedule_with_claims(batch));
+        self.schedule_with_claims(&moving);
     }
 
-    /// Schedules tasks with the reservations that are kept for them, and removes those that have got a node.
-    fn schedule_with_claims(&mut self, batches: &mut [Batch<'a>]) {
+    /// Schedules tasks with the reservations that are kept for them.
+    fn schedule_with_claims(&mut self, batches: &[Batch<'a>]) {
         let tasks = batches.iter().flat_map(|(_, tasks)| tasks);
         let claims: Vec<Claim> = tasks.filter_map(|task| self.node_set.take_claim(task)).collect();
         let start = self.decisions.len();
@@ -175,10 +175,7 @@ impl<'a> Pass<'a> {
             .iter()
             .filter(|(_, decision)| matches!(decision, Decision::Assign { .. }));
         let assigned: BTreeSet<TaskKey> = assigned.map(|(task, _)| *task).collect();
-        batches.iter_mut().for_each(|(_, tasks)| tasks.retain(|task| !assigned.contains(&TaskKey::of(task))));
-        let left: BTreeSet<TaskId> =
-            batches.iter().flat_map(|(_, tasks)| tasks).map(|task| task.id).collect();
-        for claim in claims.into_iter().filter(|claim| left.contains(&claim.task)) {
+        for claim in claims.into_iter().filter(|claim| !assigned.contains(&TaskKey::of(&claim.task))) {
             self.node_set.restore_claim(claim);
         }
     }

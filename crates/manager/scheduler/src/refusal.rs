@@ -24,11 +24,15 @@ pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) ->
     let volumes = volume::requirements(&Bindings::new(view), spec, slot);
     let mut node_set = NodeSet::new(view);
     // The places of its own predecessors are free for a task. Slot 0 stands for all slots.
-    let tasks: Vec<_> = match slot {
+    let mut tasks: Vec<_> = match slot {
         0 => view.tasks_of_service(spec.id.service).collect(),
         _ => view.tasks_of_slot(spec.id.service, slot).collect(),
     };
-    tasks.into_iter().filter(|task| task.is_pending()).for_each(|task| drop(node_set.take_claim(task)));
+    tasks.retain(|task| task.is_pending());
+    tasks.iter().for_each(|task| drop(node_set.take_claim(task)));
+    if tasks.iter().any(|task| view.predecessor(task).is_none()) {
+        node_set.add_rollback_claims();
+    }
     let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut node_set);
     refusals.sort_by_key(|refusal| refusal.node);
     refusals

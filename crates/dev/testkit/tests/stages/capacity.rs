@@ -107,6 +107,36 @@ fn failed_update_keeps_the_place_for_its_rollback() {
 }
 
 #[test]
+fn room_that_an_update_frees_is_kept_until_it_has_completed() {
+    for (outcome, expected) in [("running", "api api db:2"), ("failed", "api db")] {
+        let mut cluster = Cluster::new("node a cpu=3 | api x5 cpu=1 | db cpu=2");
+
+        cluster.after("service db v2 cpu=1 on-failure=rollback, db.1→a shutdown");
+
+        assert_eq!(cluster.after(&format!("db.1 {outcome}")).settle(), expected);
+    }
+}
+
+#[test]
+fn place_of_a_failed_update_goes_to_no_other_update() {
+    let mut cluster = Cluster::new("node a cpu=3 | api cpu=1 | db cpu=2");
+
+    cluster.after("service api v2 cpu=2, service db v2 cpu=2 where=node.hostname==typo").settle();
+
+    assert_eq!(cluster.after("service db cpu=2").settle(), "db");
+}
+
+#[test]
+fn full_network_costs_no_replica_for_a_version_that_cannot_start() {
+    let mut cluster = Cluster::full(SHORTAGES[3]);
+
+    assert_eq!(cluster.after("service db v2 on=back order=start-first cpu=999").settle(), "api api db");
+    assert_eq!(cluster.after("service db v3 on=back on=missing").settle(), "api api");
+
+    assert_eq!(cluster.after("service db v4 on=back").settle(), "api api db:4");
+}
+
+#[test]
 fn services_exchange_their_nodes() {
     let on = |node: &str| format!("cpu=1 where=node.hostname=={node}");
     let mut cluster =

@@ -38,13 +38,17 @@ pub(crate) struct UpdateProgress {
 impl UpdateProgress {
     pub(crate) fn of(service_plan: &ServicePlan<'_, '_>, delay: Duration) -> Self {
         let (service, slots, now) = (&*service_plan.service, &service_plan.slots, service_plan.env.now);
-        let ignored = waiting_slots::ignored(service_plan);
-        let dirty = slots.iter().filter(|(_, slot)| is_dirty(slot, service)).map(|(key, _)| key).collect();
+        let skipped = waiting_slots::skipped(service_plan);
+        let dirty = slots
+            .iter()
+            .filter(|(key, slot)| is_dirty(slot, service) && !skipped.contains(key))
+            .map(|(key, _)| key)
+            .collect();
         let mut progress = Self { dirty, ..Self::default() };
         for (slot, new) in tasks_of_update(service, slots) {
             if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task, now)) {
                 progress.count_waiting(deadline, now);
-            } else if new.first().is_some_and(|task| !ignored.contains(&slots.key_of(task))) {
+            } else if new.first().is_some_and(|task| !skipped.contains(&slots.key_of(task))) {
                 progress.count(&new, has_standby(slot, service), delay, now);
             }
         }
