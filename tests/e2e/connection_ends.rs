@@ -68,7 +68,7 @@ fn create_service(lab: &Lab, index: usize) {
     let mut flags = format!(
         "drover service create --detach --name {name} --constraint node.hostname=={node} --network back --init \
          --restart-condition none --label drover.drain.timeout=1s --balance-requests 81 --route http://{name}.test \
-         --publish {tcp}:80 --publish published={http},target=80,app_protocol=http"
+         --publish {tcp}:80 --publish published={http},target=81,app_protocol=http --label drover.route.port=81"
     );
     // The host's Python starts sooner than an image is loaded.
     for path in ["/usr", "/lib", "/lib64"].into_iter().filter(|path| Path::new(path).exists()) {

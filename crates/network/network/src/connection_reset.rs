@@ -62,9 +62,13 @@ impl NetworkController {
                 self.find_overlay(id).map(|overlay| Affected::find(overlay.namespace()?, None, &[lost])),
             );
         }
+        // On an isolated overlay, the only peers of containers are the proxies of nodes.
+        let is_node_down =
+            losses.values().flat_map(BTreeMap::values).any(|loss| matches!(loss, Loss::NodeDown(_)));
         for (filter, overlays) in self.containers_on_overlays() {
-            let shared =
-                overlays.iter().filter(|overlay| !overlay.attach_settings().is_ok_and(|it| it.is_isolated));
+            let shared = overlays
+                .iter()
+                .filter(|overlay| is_node_down || !overlay.attach_settings().is_ok_and(|it| it.is_isolated));
             let lost: Vec<_> = shared.filter_map(|overlay| losses.get(overlay.id())).collect();
             if !lost.is_empty() {
                 let affected =

@@ -389,10 +389,12 @@ impl Network {
         const ACTION: &str = "subscribe to changes of nftables";
         /// A repair replaces tables too, and must not repeat without a pause.
         const PAUSE: Duration = Duration::from_millis(250);
+        // SAFETY: the monitor owns its only descriptor, and closes it only when it is dropped.
+        let register = |monitor| unsafe { AsyncFd::register(monitor) }.map_err(std::io::Error::from);
         let open = || TableMonitor::open().map_err(Error::kernel(ACTION));
         let monitor = run_on_thread(self.controller.namespace(), ACTION, open)
             .await
-            .and_then(|monitor| AsyncFd::new(monitor).map_err(Error::kernel(ACTION)))
+            .and_then(|monitor| register(monitor).map_err(Error::kernel(ACTION)))
             .inspect_err(|error| tracing::warn!(%error, "deleted tables are restored with a delay"))
             .ok();
         loop {

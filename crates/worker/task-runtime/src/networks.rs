@@ -304,7 +304,7 @@ impl Networks {
         let overlays: Vec<Overlay> = state.overlays.iter().map(overlay).collect::<Result<_, _>>()?;
         self.lost_endpoints
             .lock()
-            .replace(state.overlays.iter().map(|it| (it.id, &it.peers[..])), Instant::now());
+            .replace(state.overlays.iter().map(|it| (it.id, all_peers(it))).collect(), Instant::now());
         // Comes before the addresses, since a name is resolved before its address is used.
         self.dns_server.set_overlays(&state.overlays);
         self.dns_server.restore_stacks(&state.task_stacks);
@@ -503,8 +503,7 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
     let net = |address, prefix| {
         Ipv4Net::new(address, prefix).ok_or(NetworkError::InvalidSubnet { address, prefix })
     };
-    let mut peers: Vec<Peer> = overlay.peers.iter().map(peer).collect();
-    peers.extend(overlay.ingress_peers.iter().map(node_peer));
+    let peers = all_peers(overlay).iter().map(peer).collect();
     Ok(Overlay {
         network_id: overlay.id.to_string(),
         vni: overlay.vni,
@@ -532,6 +531,18 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
         transparent_proxies: Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX)
             .filter(|_| overlay.is_ingress && network::supports_transparent_proxies()),
     })
+}
+
+/// Returns the containers and the proxies of other nodes.
+fn all_peers(overlay: &agent::Overlay) -> Vec<agent::Peer> {
+    let proxies = overlay.ingress_peers.iter().map(node_peer);
+    let proxies = proxies.map(|Peer { address, node, .. }| agent::Peer {
+        address,
+        node,
+        task: None,
+        is_node_down: false,
+    });
+    overlay.peers.iter().copied().chain(proxies).collect()
 }
 
 fn peer(peer: &agent::Peer) -> Peer {
