@@ -22,18 +22,24 @@ impl WarmUp {
     pub fn of(view: &View, service: &Service, now: Timestamp) -> Self {
         let has_no_server = |task: &Task| {
             let uptime =
-                if task.is_live() { now.duration_since(task.meta.updated_at) } else { task.final_uptime() };
+                if task.is_live() { now.duration_since(last_step_at(task)) } else { task.final_uptime() };
             listener_timeout(task).is_some_and(|timeout| uptime >= timeout)
         };
         let awaits_listener = !view.tasks_of_service(service.id).any(|task| has_no_server(task));
         Self { period: service.spec.labels.extensions().autoscale.warm_up, awaits_listener, now }
     }
 
-    /// Returns `true` if a ready task has finished its start. Opening a port changes the task, which begins the period.
+    /// Returns `true` if a ready task has finished its start.
     pub fn is_over(&self, task: &Task) -> bool {
         let is_starting = self.awaits_listener && listener_timeout(task).is_some();
-        !is_starting && self.now.duration_since(task.meta.updated_at) >= self.period
+        !is_starting && self.now.duration_since(last_step_at(task)) >= self.period
     }
+}
+
+/// Returns the time at which a task began to run or opened a port. Other writes, as for an overloaded health check, only bound
+/// the time, since the clock of its node may be wrong.
+fn last_step_at(task: &Task) -> Timestamp {
+    task.status.at.max(task.meta.created_at).min(task.meta.updated_at)
 }
 
 /// Returns the time in which a task should begin to listen, or `None` if it does, or has no known port.
@@ -71,7 +77,7 @@ mod tests {
         ] {
             let mut view = parse(&format!("node a | web {label} : 1→a running"));
             let mut task = Task::clone(view.tasks().next().unwrap());
-            task.meta.updated_at = NOW;
+            (task.status.at, task.meta.updated_at) = (NOW, NOW.plus(Duration::from_secs(seconds)));
             task.expected_ports =
                 Some(Arc::new(ExpectedPorts { targets: target.into_iter().collect(), ..Default::default() }));
             let listeners: &mut Listeners = Arc::make_mut(task.status.listeners.get_or_insert_default());

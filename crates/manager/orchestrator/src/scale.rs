@@ -1,9 +1,9 @@
 //! Scaling: adjusts the number of slots to the number of replicas.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Availability, NodeId, NodeState, StopCause, Task, TaskState};
+use model::{Availability, NodeId, NodeState, Service, ServiceId, ServiceSpec, StopCause, Task, TaskState};
 use store::View;
 
 use crate::restart;
@@ -65,10 +65,13 @@ fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
         .any(|task| task.is_live() && task.status.state < TaskState::Starting && !task.status.err.is_empty());
     let is_stopped = service.spec.replicas() == Some(0) && service.current_scaling_decision().is_none();
     let ends_all = has_waiting_replica || is_stopped || service.spec.autoscale_bounds().is_none();
+    let contested = contested_nodes(view, service);
     let is_in_the_way = |task: &Task| {
         let node = task.node.and_then(|node| view.node(node));
         let may_stay = node.is_some_and(|node| {
-            node.spec.availability != Availability::Drain && node.status.state != NodeState::Down
+            node.spec.availability != Availability::Drain
+                && node.status.state != NodeState::Down
+                && !contested.contains(&node.id)
         });
         ends_all || !may_stay || task.spec_version != service.spec_version
     };
@@ -79,9 +82,32 @@ fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
         service_plan.draft.put(task);
     }
     if !kept.is_empty() {
-        // A replica that begins to wait causes a pass only over its own slot.
+        // A replica that begins to wait causes a pass only over its own slot and service.
         service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
     }
+}
+
+/// Returns the nodes on which a task of this service may hold what a waiting task of any service lacks.
+fn contested_nodes(view: &View, service: &Service) -> BTreeSet<NodeId> {
+    let waiting = view.pending_tasks().filter(|task| task.is_unschedulable());
+    let waiting: BTreeSet<(ServiceId, TaskState)> =
+        waiting.map(|task| (task.service, task.status.state)).collect();
+    let mut nodes = BTreeSet::new();
+    for (id, state) in waiting {
+        let Some(other) = view.service(id) else { continue };
+        let both = |has: fn(&ServiceSpec) -> bool| has(&service.spec) && has(&other.spec);
+        if state == TaskState::New {
+            let mut networks = service.spec.task.networks.iter();
+            if networks.any(|own| other.spec.task.networks.iter().any(|it| it.target == own.target)) {
+                return view.node_ids().collect();
+            }
+        } else if both(|spec| spec.task.reservations().is_some())
+            || both(|spec| spec.endpoint.host_ports().next().is_some())
+        {
+            nodes.extend(crate::eligible_nodes(view, other));
+        }
+    }
+    nodes
 }
 
 /// Creates a task in each of these slots. Slots without history are created in bulk, since no later step of this plan
