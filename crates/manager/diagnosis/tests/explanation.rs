@@ -266,3 +266,12 @@ fn million_replicas_are_checked_only_up_to_a_limit() {
             .contains(" 10000 of 1000000 replicas fit; the rest were not checked")
     );
 }
+
+#[test]
+fn deferred_task_is_explained_by_the_nodes() {
+    let node = "- a has 1 of 1 CPUs free (2 asked for)";
+    says(
+        "node a cpu=1 | web x2 cpu=2 : 1 pending err=full, 2 new err=full",
+        &["0 of 2", "web.1 pending: full", node, "web.2 new: full", node],
+    );
+}

@@ -443,3 +443,16 @@ fn version_is_a_server_if_one_of_its_tasks_has_listened() {
 
     assert_eq!(problems(&view, &Reports::new())[0].remedy.command, "");
 }
+
+#[test]
+fn update_is_blocked_by_a_waiting_replacement_but_not_by_an_additional_replica() {
+    for (old, is_blocked) in [("2→a shutdown v1 to-shutdown,", true), ("", false)] {
+        let view = cluster(&format!(
+            "node a cpu=1 | web x2 v2 cpu=1 status=updating : 1→a running, {old} 2 pending err=full"
+        ));
+
+        let found = format!("{:?}", problems(&view, &Reports::new()));
+
+        assert_eq!(found.contains("the update does not continue"), is_blocked, "{found}");
+    }
+}

@@ -20,6 +20,23 @@ pub struct PlacementLimit {
     pub reason: String,
 }
 
+/// The reasons for which tasks of a service find no node. On a network that is short of addresses, the allocator copies
+/// them to the new tasks that it defers.
+pub(crate) struct Deferrals<'a>(BTreeSet<&'a str>);
+
+impl<'a> Deferrals<'a> {
+    pub(crate) fn of(view: &'a View, service: &Service) -> Self {
+        let pending =
+            view.tasks_of_service(service.id).filter(|task| task.status.state == TaskState::Pending);
+        Self(pending.map(|task| &*task.status.err).collect())
+    }
+
+    /// Returns `true` if a new task lacks a node rather than an address.
+    pub(crate) fn contains(&self, task: &Task) -> bool {
+        self.0.contains(&*task.status.err)
+    }
+}
+
 /// Plans a service with this many replicas. Returns `None` if all get their addresses and a node.
 pub fn placement_limit(
     view: &View,
@@ -90,7 +107,8 @@ pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<
     if let Some(task) = first_in(TaskState::Pending) {
         lines.extend(node_shortages(&view, service, task, now));
     }
-    if let Some(task) = first_in(TaskState::New) {
+    let deferrals = Deferrals::of(&view, service);
+    if let Some(task) = first_in(TaskState::New).filter(|task| !deferrals.contains(task)) {
         lines.push(format!(
             "{}; free what is missing, or use another port or a network with a larger --subnet",
             task.status.err

@@ -12,6 +12,7 @@ use model::{
 use orchestrator::DelayedStart;
 use store::View;
 
+use crate::explanation::capacity::Deferrals;
 use crate::explanation::{Finding, NodeFinding, advice, finding, waiting};
 
 /// The time for which failures are reported after the task runs again. It equals the time for which they affect the
@@ -27,6 +28,7 @@ pub(crate) struct TaskInspector<'a> {
     waiting_reason: Option<String>,
     /// The start times of delayed tasks.
     delayed_starts: BTreeMap<TaskId, DelayedStart>,
+    deferrals: Deferrals<'a>,
     /// A cache of the nodes' reasons by spec and slot, since hundreds of tasks may wait for the same one. The slot is
     /// 0 unless volumes depend on it.
     refusals: RefCell<BTreeMap<(TaskTemplateId, u32), Vec<NodeFinding>>>,
@@ -36,7 +38,8 @@ impl<'a> TaskInspector<'a> {
     pub(crate) fn new(view: &'a View, service: &'a Service, now: Timestamp) -> Self {
         let delayed_starts = orchestrator::delayed_starts(view, service.id);
         let waiting_reason = waiting::waiting_reason(view, service, now);
-        Self { view, service, now, waiting_reason, delayed_starts, refusals: RefCell::default() }
+        let deferrals = Deferrals::of(view, service);
+        Self { view, service, now, deferrals, waiting_reason, delayed_starts, refusals: RefCell::default() }
     }
 
     /// Explains the tasks of one slot, which are ordered from the newest to the oldest.
@@ -84,12 +87,12 @@ impl<'a> TaskInspector<'a> {
                     .into(),
             ),
             TaskState::New if err.is_empty() => ("it has no addresses yet".to_owned(), String::new()),
-            TaskState::New => (
+            TaskState::New if !self.deferrals.contains(task) => (
                 err.to_string(),
                 "free what is missing, or name another network or port; the task then continues by itself"
                     .into(),
             ),
-            TaskState::Pending => {
+            TaskState::New | TaskState::Pending => {
                 nodes = self.refusals(task);
                 let reason = if err.is_empty() { "it waits for a node".to_owned() } else { err.to_string() };
                 (reason, String::new())

@@ -39,8 +39,10 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
     let mut found = volume::extract_unavailable(replicas, &mut waiting);
     // The tasks of a job take turns.
     let is_queue = replicas.service.spec.mode.is_job() && replicas.live().any(Task::may_be_running);
-    // A waiting task of the new version blocks an update, so its reason comes first.
-    waiting.sort_by_key(|task| task.spec_version != replicas.service.spec_version);
+    // A waiting task of the new version may block an update, so its reason comes first. New tasks may only wait behind a pending one.
+    waiting.sort_by_key(|task| {
+        (task.spec_version != replicas.service.spec_version, task.status.state == TaskState::New)
+    });
     if let Some(first) = waiting.first().filter(|_| !is_queue) {
         let (evidence, remedy) = match first.status.state == TaskState::New {
             true => (
@@ -52,7 +54,12 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
         let remedy = replicas.wait_for_update(first).unwrap_or(remedy);
         let problem =
             replicas.problem(kind::UNSCHEDULABLE, replicas.severity(&waiting), &*first.status.err, remedy);
-        found.push(problem.evidence([replicas.affected(&waiting)]).evidence(evidence));
+        found.push(
+            problem
+                .evidence([replicas.affected(&waiting)])
+                .evidence(blocked_update(replicas, &waiting))
+                .evidence(evidence),
+        );
     } else if lacks_eligible_node(replicas) {
         let (evidence, remedy) = explain(replicas, None, budget, now);
         let cause = "no node is eligible for its tasks";
@@ -60,6 +67,18 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
         found.push(replicas.problem(kind::UNSCHEDULABLE, severity, cause, remedy).evidence(evidence));
     }
     found.into_iter().map(|problem| problem.delay(DELAY)).collect()
+}
+
+/// Returns the evidence for an update whose new version does not fit in the place of an old task. Additional replicas hold up no update.
+fn blocked_update(replicas: &Replicas<'_>, waiting: &[&Task]) -> Option<String> {
+    let service = replicas.service;
+    service.update_status.as_ref().filter(|status| status.state.is_in_progress())?;
+    let is_replaced = |old: &Task| {
+        old.spec_version != service.spec_version && replicas.node(old).is_some_and(scheduler::is_available)
+    };
+    let mut updated = waiting.iter().filter(|task| task.spec_version == service.spec_version);
+    let is_blocked = updated.any(|task| replicas.view.predecessor(task).is_some_and(|old| is_replaced(old)));
+    is_blocked.then(|| "the update does not continue until its new task has room".to_owned())
 }
 
 /// Returns `true` if the task of a slot waits, and not for its predecessor to stop.
