@@ -127,6 +127,18 @@ pub(crate) fn is_connection_option(name: &str, headers: &[Header<'_>]) -> bool {
         .any(|item| item.eq_ignore_ascii_case(name.as_bytes()))
 }
 
+/// Returns `true` for a field with credentials that servers apply to all further requests of the connection.
+#[inline]
+pub fn authenticates_connection(name: &str, value: &[u8]) -> bool {
+    // Prefixes, since servers differ in what they accept after the scheme. `Nego2` is a variant of `Negotiate`.
+    const SCHEMES: [&[u8]; 3] = [b"ntlm", b"nego", b"kerberos"];
+    let has_scheme = |scheme: &&[u8]| {
+        value.trim_ascii_start().get(..scheme.len()).is_some_and(|start| start.eq_ignore_ascii_case(scheme))
+    };
+    (name.eq_ignore_ascii_case("authorization") || name.eq_ignore_ascii_case("proxy-authorization"))
+        && SCHEMES.iter().any(has_scheme)
+}
+
 /// Returns the elements of a comma-separated list.
 pub(crate) fn list_elements(value: &[u8]) -> impl Iterator<Item = &[u8]> {
     value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).filter(|item| !item.is_empty())

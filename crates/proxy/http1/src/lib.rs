@@ -24,10 +24,10 @@ mod response;
 pub use body::{Body, Chunking, Consumed};
 pub use chunked::ChunkError;
 pub use error::{RequestError, ResponseError};
-pub use fields::write_field;
+pub use fields::{authenticates_connection, write_field};
 pub use forwarded::{ClientInfo, ProxyRole, is_proxy_field};
 pub use head::Head;
-pub use request::{Request, Version, is_health_check, is_valid_host, read_request};
+pub use request::{Request, Version, is_health_check, is_idempotent, is_valid_host, read_request};
 pub use response::{ForwardedFields, Response, ResponseContext, parse_response, read_response};
 
 /// The limit of header fields; browsers send some thirty.

@@ -6,8 +6,8 @@ use httparse::{Header, Status};
 
 use crate::body::{Body, Chunking};
 use crate::fields::{
-    BodyLength, ConnectionOptions, HeaderKind, HeaderKinds, has_bare_lf, is_connection_option, list_elements,
-    write_field,
+    BodyLength, ConnectionOptions, HeaderKind, HeaderKinds, authenticates_connection, has_bare_lf,
+    is_connection_option, list_elements, write_field,
 };
 use crate::forwarded::{ClientInfo, ProxyRole, is_proxy_field, write_forwarded};
 use crate::{FIELDS_MAX, RequestError};
@@ -29,6 +29,8 @@ pub struct Request {
     pub is_head: bool,
     /// The method is idempotent (RFC 9110 §9.2.2), so that the request may be retried.
     pub is_idempotent: bool,
+    /// It has credentials of NTLM or Negotiate.
+    pub authenticates_connection: bool,
 }
 
 /// The minor version of HTTP/1.
@@ -106,8 +108,14 @@ pub fn read_request(
         keeps_backend: forwarded_version == Version::Http11,
         offers_upgrade,
         is_head: method == "HEAD",
-        is_idempotent: matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE" | "PUT" | "DELETE"),
+        is_idempotent: is_idempotent(method),
+        authenticates_connection: headers.iter().any(|it| authenticates_connection(it.name, it.value)),
     }))
+}
+
+/// Returns `true` if a request with this method has the same effect when it is repeated.
+pub fn is_idempotent(method: &str) -> bool {
+    matches!(method, "GET" | "HEAD" | "OPTIONS" | "TRACE" | "QUERY" | "PUT" | "DELETE")
 }
 
 const BARE_LF: RequestError = RequestError::Malformed("bare LF in the header");

@@ -25,12 +25,17 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 static RUNTIME: OnceCell<Runtime> = OnceCell::const_new();
 static CLIENT: OnceCell<reqwest::Client> = OnceCell::const_new();
+/// For credentials that authenticate their connection.
+static UNPOOLED_CLIENT: OnceCell<reqwest::Client> = OnceCell::const_new();
 
 /// Sends a request without a body. It follows no redirect.
 pub async fn send(url: String, method: Method, fields: HeaderMap) -> Result<Response<Vec<u8>>, AuthError> {
     let runtime = RUNTIME.get_or_try_init(start_runtime).await.map_err(AuthError::transport)?;
     let task = runtime.spawn(async move {
-        let client = CLIENT.get_or_try_init(create_client).await.map_err(AuthError::transport)?;
+        let is_private = crate::http::authenticates_connection(&fields);
+        let (client, idle_max) = if is_private { (&UNPOOLED_CLIENT, 0) } else { (&CLIENT, usize::MAX) };
+        let client =
+            client.get_or_try_init(|| create_client(idle_max)).await.map_err(AuthError::transport)?;
         let sent = client.request(method, url).headers(fields).send().await;
         // The query may have a token.
         let response = sent.map_err(|error| AuthError::transport(error.without_url()))?;
@@ -66,9 +71,10 @@ async fn start_runtime() -> io::Result<Runtime> {
         .build()
 }
 
-async fn create_client() -> reqwest::Result<reqwest::Client> {
+async fn create_client(idle_connections_max: usize) -> reqwest::Result<reqwest::Client> {
     http_client::builder(&Proxies::default(), Tls::default())
         .redirect(reqwest::redirect::Policy::none())
         .pool_idle_timeout(IDLE_TIMEOUT)
+        .pool_max_idle_per_host(idle_connections_max)
         .build()
 }

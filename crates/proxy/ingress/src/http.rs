@@ -1,5 +1,6 @@
 //! HTTP ports: each request is balanced on its own, whatever connection it came on.
 
+mod affinity;
 mod backend_selector;
 mod client;
 mod connection_pool;
@@ -19,6 +20,7 @@ mod session;
 mod stall;
 mod tunnel;
 
+pub(crate) use affinity::authenticates_connection;
 pub(crate) use health::{Health, serve_health_port};
 pub(crate) use idle_connections::close_expired;
 pub(crate) use session::serve;
@@ -29,6 +31,7 @@ use router::AdmittedRequest;
 
 use crate::port::{Namespace, Port};
 use crate::timeouts::limit;
+use connection_pool::Scope;
 
 /// Closes expired idle connections to backends, and those to draining ones.
 pub(crate) fn trim_backends() {
@@ -50,8 +53,12 @@ pub(crate) fn close_pooled() {
 
 /// Closes the idle connections from a container to backends.
 pub(crate) fn close_pooled_of(container: u64) {
-    connection_pool::clear_namespace(Namespace::Container(container));
-    http2::clear_namespace(Namespace::Container(container));
+    close_scope(Scope::Shared(Namespace::Container(container)));
+}
+
+fn close_scope(scope: Scope) {
+    connection_pool::clear_scope(scope);
+    http2::clear_scope(scope);
 }
 
 /// The timeouts of HTTP connections.

@@ -18,11 +18,12 @@ pub enum Unit {
 pub struct Attempts {
     pub tried: TriedBackends,
     pub(crate) unit: Unit,
-    /// The id of the backend that a sticky cookie names.
+    /// The id of the backend that a sticky cookie names, or that has authenticated the connection.
     pub(crate) sticky: Option<u64>,
     /// The end of its time in the queue, from the first wait on.
     pub(crate) deadline: Option<Instant>,
     pub(crate) had_backend: bool,
+    pub(crate) refusals: u32,
     reserved: Option<BackendGuard>,
     has_arrived: bool,
     is_retry: bool,
@@ -36,6 +37,7 @@ impl Attempts {
             sticky: None,
             deadline: None,
             had_backend: false,
+            refusals: 0,
             reserved: None,
             has_arrived: false,
             is_retry: false,
@@ -78,11 +80,6 @@ impl Attempts {
         self.is_retry
     }
 
-    /// Returns `true` if [`Attempts::retry_delivered`] would succeed at this moment.
-    pub fn can_retry_delivered(&self, member: &PoolMember) -> bool {
-        !self.is_retry && member.service.can_retry()
-    }
-
     /// Asks to repeat a request that a backend has received. Returns `true` at most once, since the request may be what
     /// made the backend fail.
     pub fn retry_delivered(&mut self, member: &PoolMember) -> bool {
@@ -93,7 +90,7 @@ impl Attempts {
 
     /// Records that a pooled connection was closed. Its backend may have closed an idle connection, or crashed. It is
     /// tried again only for its sticky clients, or if no other is available.
-    pub fn record_stale_connection(&mut self, member: &PoolMember, upstream: &Upstream) {
+    pub(crate) fn record_stale_connection(&mut self, member: &PoolMember, upstream: &Upstream) {
         if self.sticky == Some(member.id) || !upstream.pool().has_available(&self.tried) {
             self.tried.forget(member.id);
         }

@@ -251,9 +251,14 @@ impl BackendGuard {
         self.member.has_failed_recently()
     }
 
+    /// Counts a failure that is no reason to avoid the backend.
+    pub fn count_failure(&self) {
+        self.member.failed.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Records a failure, and ejects the backend for a while.
     pub fn record_failure(&self, ejection_time: Duration) {
-        self.member.failed.fetch_add(1, Ordering::Relaxed);
+        self.count_failure();
         let until = self.member.age_ms() + ejection_time.as_millis() as u64;
         self.member.ejected_until_ms.store(until, Ordering::Relaxed);
     }
@@ -265,8 +270,14 @@ impl BackendGuard {
         }
     }
 
-    /// Records the head of a response, for outlier detection.
+    /// Records the head of a response. A backend that answers is no longer avoided, unless it is an outlier.
     pub fn record_response(&mut self, class: ResponseClass) {
+        self.record_success();
+        self.record_class(class);
+    }
+
+    /// Records the result of a request for outlier detection.
+    pub(crate) fn record_class(&mut self, class: ResponseClass) {
         match std::mem::take(&mut self.is_probe) {
             true => self.member.service.record_probe(&self.member, class),
             false => self.member.service.record_response(&self.member, class),

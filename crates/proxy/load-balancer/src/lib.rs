@@ -1,7 +1,8 @@
 //! The choice of a backend for each connection or request of the proxy, and the policies of services.
 //!
 //! * An [`Upstream`] has the backends of one port or route. It picks the less loaded of two, as a [`BackendGuard`].
-//! * [`Attempts`] is the state of one connection or request, from its first backend to its last.
+//! * [`Attempts`] is the state of one connection or request, from its first backend to its last. [`Attempts::after`]
+//!   decides on retries, for all versions of HTTP.
 //! * A [`Service`] has what all its upstreams and all threads share: the [`Policy`], the queue, the retry budget,
 //!   outlier detection and the [`Load`]. A replica is identified by its task, whatever addresses it has.
 //!
@@ -22,6 +23,7 @@ mod p2c;
 mod policy;
 mod pool;
 mod queue;
+mod retry;
 mod retry_budget;
 mod service;
 mod services;
@@ -39,6 +41,7 @@ pub use p2c::TriedBackends;
 pub use policy::Policy;
 pub use pool::PickError;
 pub use queue::Rejection;
+pub use retry::{Decision, Failure, RETRY_BODY_BYTES_MAX, Replay};
 pub use service::{Service, ServiceCounters};
 pub use services::Services;
 pub use upstream::{Upstream, UpstreamCounters};

@@ -1,12 +1,11 @@
 //! Selects the connections to backends for one HTTP/1 request.
 
-use http1::Request;
-use load_balancer::{Attempts, BackendGuard, PickError, PoolMember};
+use load_balancer::{Attempts, BackendGuard, PickError, PoolMember, Replay};
 use tokio::net::TcpStream;
 
-use super::connection_pool::{self, Retry};
+use super::client::ClientConnection;
+use super::connection_pool::{self, Retry, Scope};
 use super::local_reply::ProxyError;
-use crate::client_stream::ClientStream;
 use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
 use crate::port::Port;
 use crate::worker_state::WorkerState;
@@ -16,14 +15,14 @@ pub(super) struct BackendConnection {
     pub(super) counted: BackendGuard,
     pub(super) server: TcpStream,
     /// It has served other requests before.
-    is_reused: bool,
+    pub(super) is_reused: bool,
 }
 
 /// Selects connections for a request, one after another.
 pub(super) struct BackendSelector {
     pub(super) attempts: Attempts,
     /// The error if no further backend is found.
-    problem: ProxyError,
+    pub(super) problem: ProxyError,
 }
 
 impl BackendSelector {
@@ -35,8 +34,8 @@ impl BackendSelector {
     pub(super) async fn next(
         &mut self,
         port: &Port,
-        request: &Request,
-        client: &mut ClientStream,
+        replay: Replay,
+        client: &mut ClientConnection,
         state: &WorkerState,
     ) -> Result<Option<BackendConnection>, ProxyError> {
         // The futures are boxed, as they are large and rarely needed.
@@ -49,10 +48,10 @@ impl BackendSelector {
                     waited = Box::pin(self.attempts.wait(&port.upstream)) => {
                         waited.map_err(|rejection| self.problem.after(rejection))?
                     }
-                    () = Box::pin(client.closed()) => return Ok(None),
+                    () = Box::pin(client.stream.closed()) => return Ok(None),
                 },
             };
-            if let Some(server) = self.pooled(port, counted.member(), request) {
+            if let Some(server) = self.pooled(client.affinity.scope(port), counted.member(), replay) {
                 return Ok(Some(BackendConnection { counted, server, is_reused: true }));
             }
             let policy = &state.connect_policy;
@@ -67,31 +66,12 @@ impl BackendSelector {
         }
     }
 
-    fn pooled(&self, port: &Port, member: &PoolMember, request: &Request) -> Option<TcpStream> {
+    fn pooled(&self, scope: Scope, member: &PoolMember, replay: Replay) -> Option<TcpStream> {
         // The only retry must not be spent on a stale connection.
-        if self.problem == ProxyError::BackendClosed {
+        if self.attempts.is_retry() {
             return None;
         }
-        let can_retry = request.is_idempotent && self.attempts.can_retry_delivered(member);
-        connection_pool::take(
-            port.namespace(),
-            member,
-            if can_retry { Retry::Allowed } else { Retry::Forbidden },
-        )
-    }
-
-    /// Records that a backend closed the connection before it answered.
-    pub(super) fn record_disconnect(
-        &mut self,
-        connection: &BackendConnection,
-        port: &Port,
-        state: &WorkerState,
-    ) {
-        self.problem = ProxyError::BackendClosed;
-        if connection.is_reused {
-            self.attempts.record_stale_connection(connection.counted.member(), &port.upstream);
-        } else {
-            connection.counted.record_failure(state.connect_policy.ejection_time);
-        }
+        let can_retry = self.attempts.would_retry(replay, member);
+        connection_pool::take(scope, member, if can_retry { Retry::Allowed } else { Retry::Forbidden })
     }
 }

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 use http1::{ClientInfo, ProxyRole, Request, RequestError, read_request};
 use router::forwarded::Trust;
 
+use super::affinity::Affinity;
 use crate::client_stream::ClientStream;
 use crate::read_buffer;
 
@@ -17,6 +18,7 @@ pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(crate) struct ClientConnection {
     pub(crate) stream: ClientStream,
     pub(crate) parser: RequestParser,
+    pub(crate) affinity: Affinity,
 }
 
 /// The parser's state of a client's connection.
@@ -45,7 +47,7 @@ pub(crate) enum ClientEvent {
 impl ClientConnection {
     pub(crate) fn new(stream: ClientStream, caller: ClientInfo) -> ClientConnection {
         let parser = RequestParser { buffered: Vec::new(), caller, role: caller.role, is_http1: false };
-        ClientConnection { stream, parser }
+        ClientConnection { stream, parser, affinity: Affinity::default() }
     }
 
     /// Returns a pipelined request that was already read.
@@ -64,7 +66,7 @@ impl ClientConnection {
         trust: &Trust,
         mut on_begin: impl FnMut(),
     ) -> Poll<ClientEvent> {
-        let ClientConnection { stream, parser } = self;
+        let ClientConnection { stream, parser, .. } = self;
         loop {
             let read = read_buffer::poll_read(stream, context, |_, bytes, _| {
                 // Most heads are complete after one read, and are not copied.

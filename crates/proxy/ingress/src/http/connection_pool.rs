@@ -25,10 +25,18 @@ thread_local! {
     static POOL: RefCell<ConnectionPool> = RefCell::default();
 }
 
-/// The idle connections by their namespace and the id of their backend.
+/// The clients that may use a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope {
+    Shared(Namespace),
+    /// One connection of a client, by the id of its [`Affinity`](super::affinity::Affinity).
+    Client(u64),
+}
+
+/// The idle connections by their scope and the id of their backend.
 #[derive(Default)]
 struct ConnectionPool {
-    members: BTreeMap<(Namespace, u64), IdleStreams>,
+    members: BTreeMap<(Scope, u64), IdleStreams>,
     count: usize,
 }
 
@@ -47,12 +55,14 @@ pub(crate) enum Retry {
 }
 
 /// Takes an open connection to a backend out of the pool.
-pub(crate) fn take(namespace: Namespace, member: &PoolMember, repeat: Retry) -> Option<TcpStream> {
+pub(crate) fn take(scope: Scope, member: &PoolMember, repeat: Retry) -> Option<TcpStream> {
+    // A new connection cannot replace one that is authenticated.
+    let needs_recent = repeat == Retry::Forbidden && matches!(scope, Scope::Shared(_));
     POOL.with_borrow_mut(|idle| {
-        let waiting = idle.members.get_mut(&(namespace, member.id))?;
+        let waiting = idle.members.get_mut(&(scope, member.id))?;
         while let Some((stream, since)) = waiting.streams.pop() {
             idle.count -= 1;
-            if repeat == Retry::Forbidden && since.elapsed() > AGE_MAX_WITHOUT_RETRY {
+            if needs_recent && since.elapsed() > AGE_MAX_WITHOUT_RETRY {
                 // All others have been idle for longer.
                 idle.count += 1;
                 waiting.streams.push((stream, since));
@@ -67,19 +77,17 @@ pub(crate) fn take(namespace: Namespace, member: &PoolMember, repeat: Retry) -> 
 }
 
 /// Returns `true` if the pool has a connection to a backend.
-pub(crate) fn has_idle(namespace: Namespace, member: &PoolMember) -> bool {
-    POOL.with_borrow(|idle| {
-        idle.members.get(&(namespace, member.id)).is_some_and(|it| !it.streams.is_empty())
-    })
+pub(crate) fn has_idle(scope: Scope, member: &PoolMember) -> bool {
+    POOL.with_borrow(|idle| idle.members.get(&(scope, member.id)).is_some_and(|it| !it.streams.is_empty()))
 }
 
 /// Returns a connection to the pool.
-pub(crate) fn put(namespace: Namespace, member: &Arc<PoolMember>, stream: TcpStream) {
+pub(crate) fn put(scope: Scope, member: &Arc<PoolMember>, stream: TcpStream) {
     POOL.with_borrow_mut(|idle| {
         if member.is_draining() || idle.count >= CONNECTIONS_MAX {
             return;
         }
-        let key = (namespace, member.id);
+        let key = (scope, member.id);
         let waiting = idle.members.entry(key);
         let waiting = waiting.or_insert_with(|| IdleStreams {
             member: member.clone(),
@@ -92,7 +100,7 @@ pub(crate) fn put(namespace: Namespace, member: &Arc<PoolMember>, stream: TcpStr
     });
 }
 
-fn close_idle(key: (Namespace, u64)) {
+fn close_idle(key: (Scope, u64)) {
     POOL.with_borrow_mut(|idle| {
         idle.count -= idle.members.remove(&key).map_or(0, |waiting| waiting.streams.len())
     });
@@ -112,12 +120,12 @@ pub(crate) fn trim() {
     });
 }
 
-/// Closes the connections of a namespace.
-pub(crate) fn clear_namespace(namespace: Namespace) {
+/// Closes the connections of a scope.
+pub(crate) fn clear_scope(scope: Scope) {
     // The pool is gone once the thread ends.
     let _ = POOL.try_with(|idle| {
         let idle = &mut *idle.borrow_mut();
-        let closed = idle.members.extract_if(.., |key, _| key.0 == namespace);
+        let closed = idle.members.extract_if((scope, 0)..=(scope, u64::MAX), |_, _| true);
         idle.count -= closed.map(|(_, waiting)| waiting.streams.len()).sum::<usize>();
     });
 }
@@ -145,7 +153,7 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let member =
             load_balancer::BackendRegistry::default().register(Backend::new(address, "t"), &Arc::default());
-        put(Namespace::Worker, &member, TcpStream::connect(address).await.unwrap());
+        put(Scope::Shared(Namespace::Worker), &member, TcpStream::connect(address).await.unwrap());
         let since = crate::coarse_timer::now();
 
         while since.elapsed() <= AGE_MAX_WITHOUT_RETRY {
@@ -153,7 +161,7 @@ mod tests {
             crate::coarse_timer::tick();
         }
 
-        assert!(take(Namespace::Worker, &member, Retry::Forbidden).is_none());
-        assert!(take(Namespace::Worker, &member, Retry::Allowed).is_some());
+        assert!(take(Scope::Shared(Namespace::Worker), &member, Retry::Forbidden).is_none());
+        assert!(take(Scope::Shared(Namespace::Worker), &member, Retry::Allowed).is_some());
     }
 }

@@ -3,10 +3,11 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use crate::coarse_timer::Timer;
 use http1::{Head, Request, Response, ResponseContext, Version};
-use load_balancer::{Attempts, ResponseClass, Unit};
+use load_balancer::{Attempts, Decision, Failure, ResponseClass};
 use router::{AdmittedRequest, Reply};
 
 use super::Timeouts;
@@ -52,13 +53,12 @@ pub(crate) async fn exchange(
         && !state.is_draining()
         && !port.is_closing()
         && !state.routes.health.ends_keep_alive();
-    let (mut route, mut attempts, mut entry) = (None, Attempts::new(Unit::Request), None);
+    let (mut route, mut attempts, mut entry) = (None, client.affinity.attempts(port), None);
     if client.parser.caller.role.is_edge() {
         // Authentication takes time, and the connection must not be evicted meanwhile.
         timer.set_work(state.timeouts.of(port).stall);
-        match routing::route(&mut Head::new(&mut head, 0), client.parser.caller, client.parser.role, state)
-            .await
-        {
+        let (caller, role) = (client.parser.caller, client.parser.role);
+        match routing::route(&mut Head::new(&mut head, 0), caller, role, &client.affinity, state).await {
             Ok(mut routed) => {
                 if request.version == Version::Http10 {
                     routed.admitted.disable_compression();
@@ -76,15 +76,13 @@ pub(crate) async fn exchange(
     let port = route.map_or(port, |route| &route.target.upstream);
     let span = state.tracer.begin(&mut head, client.parser.caller.role.scheme());
     let observation = Observation::begin(port, &state.tracer, span, entry);
-    let whole_bytes_max = state.connect_policy.retry_buffer_bytes_max.max(head.len());
+    let has_credentials = request.authenticates_connection || has_added_credentials(&mut head, route);
+    if has_credentials {
+        client.affinity.isolate();
+    }
     let body_limit_bytes = route.and_then(AdmittedRequest::body_limit_bytes);
-    let (request_stream, begin_result) = RequestStream::new(
-        head,
-        request.body,
-        &mut client.parser.buffered,
-        whole_bytes_max,
-        body_limit_bytes,
-    );
+    let (request_stream, begin_result) =
+        RequestStream::new(head, &request, &mut client.parser.buffered, body_limit_bytes);
     let response_stream = ResponseStream::new();
     let mut exchange =
         Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, observation };
@@ -93,7 +91,7 @@ pub(crate) async fn exchange(
     }
     let mut selector = BackendSelector::new(attempts);
     loop {
-        let next = selector.next(port, &exchange.request, &mut exchange.client.stream, state).await;
+        let next = selector.next(port, exchange.request_stream.replay(), exchange.client, state).await;
         let mut connection = match next {
             Ok(Some(connection)) => connection,
             Ok(None) => return Disposition::Close,
@@ -102,17 +100,26 @@ pub(crate) async fn exchange(
                 return exchange.refuse(problem).await;
             }
         };
+        if has_credentials {
+            exchange.client.affinity.bind(connection.counted.member());
+        }
         let timeouts = state.timeouts.of(port).of_route(route);
         let ended = exchange.run(&mut connection, &selector.attempts, timeouts, timer).await;
-        if ended == Outcome::BackendClosed && exchange.prepare_retry(&connection, &mut selector.attempts) {
-            selector.record_disconnect(&connection, port, state);
-            continue;
+        let ejection_time = state.connect_policy.ejection_time;
+        match exchange.decide(ended, &mut connection, &mut selector.attempts, ejection_time) {
+            // Only HTTP/2 backends cause a backoff.
+            Some(Decision::Retry { backoff: _ }) => selector.problem = ProxyError::BackendClosed,
+            Some(Decision::Fail) | None => return exchange.finish(ended, connection).await,
         }
-        if matches!(ended, Outcome::BackendClosed | Outcome::TimedOut) {
-            connection.counted.record_failure(state.connect_policy.ejection_time);
-        }
-        return exchange.finish(ended, connection).await;
+        exchange.request_stream.rewind();
+        exchange.response_stream.rewind();
     }
+}
+
+/// Returns `true` if a middleware has added credentials that authenticate the connection.
+fn has_added_credentials(head: &mut Vec<u8>, route: Option<&AdmittedRequest<Port>>) -> bool {
+    route.is_some_and(|route| !route.target.route.policy.middlewares.is_empty())
+        && Head::new(head, 0).fields().any(|(name, value)| http1::authenticates_connection(name, value))
 }
 
 /// Sends a local reply, and decides on the further use of the connection.
@@ -234,8 +241,6 @@ impl Exchange<'_> {
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if let Some(response) = response_stream.response().filter(|_| !had_head) {
                 counted.record_response(ResponseClass::of(response.status, None));
-            }
-            if response_stream.has_begun() {
                 request_stream.discard_retry_buffer();
             }
             if sent + received > 0 {
@@ -258,9 +263,8 @@ impl Exchange<'_> {
             if !is_sending && half_close.poll(client, request, port, server, context).is_ready() {
                 return Poll::Ready(Outcome::ClientClosed);
             }
-            let can_repeat = request.is_idempotent && request_stream.is_replayable();
-            let can_retry = || can_repeat && attempts.can_retry_delivered(counted.member());
-            if !response_stream.has_begun()
+            let can_retry = || attempts.would_retry(request_stream.replay(), counted.member());
+            if response_stream.response().is_none()
                 && lost_backend.poll(counted.member(), port, can_retry, context).is_ready()
             {
                 return Poll::Ready(Outcome::BackendClosed);
@@ -271,26 +275,41 @@ impl Exchange<'_> {
         .await
     }
 
-    /// Rewinds the request for another backend. Returns `false` if a retry is impossible, not safe or not allowed.
-    fn prepare_retry(&mut self, failed: &BackendConnection, attempts: &mut Attempts) -> bool {
-        if !self.request_stream.is_replayable() || self.response_stream.has_begun() {
-            return false;
+    /// Records a failure of the backend. Returns a decision if it has failed before its final response.
+    fn decide(
+        &self,
+        ended: Outcome,
+        connection: &mut BackendConnection,
+        attempts: &mut Attempts,
+        ejection_time: Duration,
+    ) -> Option<Decision> {
+        let (is_reused, counted) = (connection.is_reused, &mut connection.counted);
+        let failure = match ended {
+            Outcome::BackendClosed if self.request_stream.is_unsent() => Failure::Unsent { is_reused },
+            Outcome::BackendClosed => Failure::Closed { is_reused },
+            Outcome::BadResponse(_) => Failure::Invalid,
+            Outcome::TimedOut => Failure::TimedOut,
+            Outcome::Done { .. } | Outcome::ClientClosed | Outcome::BadBody(_) | Outcome::ClientStalled => {
+                return None;
+            }
+        };
+        if self.response_stream.response().is_none() {
+            let replay = self.request_stream.replay();
+            return Some(attempts.after(failure, replay, counted, &self.port.upstream, ejection_time));
         }
-        let may_repeat = self.request_stream.is_unsent()
-            || self.request.is_idempotent && attempts.retry_delivered(failed.counted.member());
-        if may_repeat {
-            self.request_stream.rewind();
+        if failure == Failure::TimedOut {
+            counted.count_failure();
+        } else {
+            counted.record_failure(ejection_time);
         }
-        may_repeat
+        None
     }
 
     /// Decides on the further use of both connections.
-    async fn finish(mut self, ended: Outcome, mut connection: BackendConnection) -> Disposition {
+    async fn finish(mut self, ended: Outcome, connection: BackendConnection) -> Disposition {
         self.observation.set_task(&connection.counted.backend().task);
         if let Some(response) = self.response_stream.response() {
             self.observation.set_status(response.status);
-        } else if matches!(ended, Outcome::BadResponse(_) | Outcome::TimedOut) {
-            connection.counted.record_response(ResponseClass::Error);
         }
         match ended {
             Outcome::Done { is_writable } => self.release_connections(is_writable, connection).await,
@@ -326,7 +345,7 @@ impl Exchange<'_> {
             };
         }
         if request.keeps_backend && response.keeps_alive && is_writable && rest.is_empty() {
-            connection_pool::put(port.namespace(), connection.counted.member(), connection.server);
+            connection_pool::put(client.affinity.scope(port), connection.counted.member(), connection.server);
         }
         match (response.keeps_client, request_stream.is_fully_read()) {
             (true, _) => Disposition::KeepAlive,

@@ -12,6 +12,7 @@ mod backend_connection;
 mod client_pool;
 mod fields;
 mod forward;
+mod interim;
 mod pending_request;
 mod prefixed_io;
 mod request_body;
@@ -22,7 +23,7 @@ mod stream_timer;
 mod version_probe;
 mod write_batch;
 
-pub(super) use client_pool::{clear, clear_namespace, trim};
+pub(super) use client_pool::{clear, clear_scope, trim};
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -36,6 +37,7 @@ use futures_util::{FutureExt, StreamExt};
 use h2::server::{Builder, Connection};
 use tokio::task::unconstrained;
 
+use super::affinity::Affinity;
 use super::client::ClientConnection;
 use crate::port::Port;
 use crate::timeouts::UNLIMITED;
@@ -66,7 +68,8 @@ pub(super) async fn serve(
     state: &Arc<WorkerState>,
     timer: &mut Timer,
 ) {
-    let shared = ConnectionContext { caller: client.parser.caller, port, state };
+    let shared =
+        ConnectionContext { caller: client.parser.caller, port, state, affinity: Affinity::default() };
     timer.set_idle(state.timeouts.of(port).idle);
     let Some(mut connection) = handshake(client, timer).await else { return };
     let (draining, port_closing) = (pin!(state.drain_started()), pin!(port.closing()));
@@ -86,7 +89,7 @@ pub(super) async fn serve(
             while let Poll::Ready(accepted) = connection.poll_accept(context) {
                 // Errors concern the client alone.
                 let Some(Ok((request, respond))) = accepted else { return Poll::Ready(()) };
-                requests.push(forward(request, Responder(respond), &shared, &mut forwarded));
+                requests.push(forward(request, Responder::new(respond), &shared, &mut forwarded));
                 if state.routes.health.ends_keep_alive() {
                     connection.graceful_shutdown();
                 }

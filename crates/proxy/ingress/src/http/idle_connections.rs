@@ -14,6 +14,7 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags, EpollTime
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use super::affinity::Affinity;
 use super::session;
 use crate::accept::ConnectionGuard;
 use crate::worker_state::WorkerState;
@@ -39,6 +40,7 @@ pub(super) struct IdleConnection {
     pub(super) caller: http1::ClientInfo,
     /// The client is known to speak HTTP/1.
     pub(super) is_http1: bool,
+    pub(super) affinity: Affinity,
     pub(super) timer: Timer,
     pub(super) guard: ConnectionGuard,
 }

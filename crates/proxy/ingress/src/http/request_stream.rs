@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use crate::splice::{FillResult, Pipe};
-use http1::{Body, Consumed};
+use http1::{Body, Consumed, Request};
+use load_balancer::{RETRY_BODY_BYTES_MAX, Replay};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
@@ -19,8 +20,8 @@ pub(crate) struct RequestStream {
     /// The number of bytes in `buffer` that were sent.
     sent: usize,
     body: Body,
-    /// Nothing of the request was discarded yet, so that it can be sent to another backend.
-    is_replayable: bool,
+    replay: Replay,
+    /// The size of `buffer` beyond which what was sent is discarded.
     whole_bytes_max: usize,
     /// The bytes by which a body of unknown length may still grow, with the lines of its chunks.
     allowed_bytes: u64,
@@ -54,16 +55,18 @@ impl RequestStream {
     /// Creates a stream from a head, and from the part of the body that was read with it.
     pub(crate) fn new(
         head: Vec<u8>,
-        body: Body,
+        request: &Request,
         rest: &mut Vec<u8>,
-        whole_bytes_max: usize,
         body_limit_bytes: Option<u64>,
     ) -> (RequestStream, Result<(), Fault>) {
+        let replay = Replay::of(request.is_idempotent, request.body.verbatim_bytes());
+        // An HTTP/1 backend cannot tell that it has not processed what it was sent.
+        let whole_bytes_max = if replay == Replay::Safe { head.len() + RETRY_BODY_BYTES_MAX } else { 0 };
         let mut request_stream = RequestStream {
             buffer: head,
             sent: 0,
-            body,
-            is_replayable: true,
+            body: request.body,
+            replay,
             whole_bytes_max,
             allowed_bytes: body_limit_bytes.unwrap_or(u64::MAX),
             pipe: None,
@@ -86,13 +89,17 @@ impl RequestStream {
     }
 
     /// Returns `true` if everything read so far can be sent to another backend.
-    pub(crate) fn is_replayable(&self) -> bool {
-        self.is_replayable
+    fn is_replayable(&self) -> bool {
+        self.replay != Replay::Impossible
+    }
+
+    pub(crate) fn replay(&self) -> Replay {
+        self.replay
     }
 
     /// Returns `true` if the backend was sent nothing.
     pub(crate) fn is_unsent(&self) -> bool {
-        self.is_replayable && self.sent == 0
+        self.is_replayable() && self.sent == 0
     }
 
     /// Starts again from the beginning, for another backend.
@@ -102,7 +109,7 @@ impl RequestStream {
 
     /// Discards the retry buffer, as the backend has answered.
     pub(crate) fn discard_retry_buffer(&mut self) {
-        self.is_replayable = false;
+        self.replay = Replay::Impossible;
     }
 
     /// Sends as much as possible; ready once the backend has the whole request. Adds the bytes sent to `moved`.
@@ -121,7 +128,7 @@ impl RequestStream {
                 self.sent += bytes;
                 *moved += bytes;
             }
-            if !self.is_replayable && self.sent > 0 {
+            if !self.is_replayable() && self.sent > 0 {
                 self.buffer = Vec::new();
                 self.sent = 0;
             }
@@ -135,17 +142,16 @@ impl RequestStream {
                 continue;
             }
             ready!(budget.poll(context));
-            let ClientConnection { stream, parser } = client;
+            let ClientConnection { stream, parser, .. } = client;
             if let Some(stream) = stream.plain()
                 && !self.has_no_pipe
-                && self.body.verbatim_bytes()
-                    >= crate::splice::SPLICE_BYTES_MIN.max(self.whole_bytes_max as u64)
+                && self.body.verbatim_bytes() >= crate::splice::SPLICE_BYTES_MIN
+                && self.replay != Replay::Safe
             {
                 let limit = self.body.verbatim_bytes();
                 match ready!(crate::splice::poll_fill(&mut self.pipe, stream, limit, context)) {
                     FillResult::Bytes(bytes) => {
-                        // More than the retry buffer holds.
-                        self.is_replayable = false;
+                        self.replay = Replay::Impossible;
                         *moved += bytes;
                         self.body.advance(bytes as u64);
                     }
@@ -171,7 +177,6 @@ impl RequestStream {
             Consumed::Unchanged(bytes) => self.buffer.extend(rest.drain(..bytes)),
             Consumed::Rewritten(bytes) => drop(rest.drain(..bytes)),
         }
-        self.bound();
         Ok(())
     }
 
@@ -187,9 +192,9 @@ impl RequestStream {
         if bytes.is_empty() {
             return Err(Fault::Client);
         }
-        if self.is_replayable && self.buffer.len() + bytes.len() > self.whole_bytes_max {
+        if self.is_replayable() && self.buffer.len() + bytes.len() > self.whole_bytes_max {
             // All of the buffer was sent by now.
-            self.is_replayable = false;
+            self.replay = Replay::Impossible;
             self.buffer.clear();
             self.sent = 0;
         }
@@ -197,7 +202,7 @@ impl RequestStream {
             Consumed::Rewritten(used) => used,
             Consumed::Unchanged(used) => {
                 let own = &bytes[..used];
-                let written = if self.is_replayable { 0 } else { write_now(server, context, own)? };
+                let written = if self.is_replayable() { 0 } else { write_now(server, context, own)? };
                 *moved += written;
                 self.buffer.extend_from_slice(&own[written..]);
                 used
@@ -212,12 +217,6 @@ impl RequestStream {
         let (Consumed::Unchanged(used) | Consumed::Rewritten(used)) = consumed;
         self.allowed_bytes = self.allowed_bytes.checked_sub(used as u64).ok_or(Fault::TooLarge)?;
         Ok(consumed)
-    }
-
-    fn bound(&mut self) {
-        if self.buffer.len() > self.whole_bytes_max {
-            self.is_replayable = false;
-        }
     }
 }
 

@@ -40,7 +40,8 @@ pub(crate) struct ResponseStream {
     written: usize,
     /// An incomplete head, or bytes after the end of the response.
     rest: Vec<u8>,
-    has_begun: bool,
+    /// The client was sent `100 Continue`. Some clients send their body for each.
+    has_continued: bool,
     response: Option<Response>,
     body: Body,
     /// Set if the body is compressed, and sent in chunks.
@@ -71,7 +72,7 @@ impl ResponseStream {
             out,
             written: 0,
             rest,
-            has_begun: false,
+            has_continued: false,
             response,
             body,
             gzip: None,
@@ -81,9 +82,9 @@ impl ResponseStream {
         }
     }
 
-    /// Returns `true` if the backend has sent anything.
-    pub(crate) fn has_begun(&self) -> bool {
-        self.has_begun
+    /// Discards an incomplete head, before another backend is asked.
+    pub(crate) fn rewind(&mut self) {
+        self.rest.clear();
     }
 
     /// Returns the head of the final response, once it was received.
@@ -179,7 +180,6 @@ impl ResponseStream {
         if bytes.is_empty() {
             return self.take_end(reply);
         }
-        self.has_begun = true;
         if self.response.is_some() {
             return self.take_body(bytes, client, context);
         }
@@ -222,8 +222,9 @@ impl ResponseStream {
                 self.filter_head(before, response.status, reply);
                 return self.take_body(bytes, client, context);
             }
-            if reply.context.version == Version::Http10 {
-                // A client of HTTP/1.0 does not know interim responses.
+            let is_repeated = response.status == 100 && std::mem::replace(&mut self.has_continued, true);
+            // A client of HTTP/1.0 does not know interim responses.
+            if is_repeated || reply.context.version == Version::Http10 {
                 self.out.truncate(before);
             }
         }

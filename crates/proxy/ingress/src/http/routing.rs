@@ -9,6 +9,7 @@ use load_balancer::{Attempts, PickError, PoolMember, Unit};
 use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
+use super::affinity::Affinity;
 use crate::port::Port;
 use crate::routes::{Routes, RoutesSnapshot, service_name};
 use crate::worker_state::WorkerState;
@@ -31,6 +32,8 @@ struct Selection {
     target: Arc<Target<Port>>,
     /// The backend that the client's cookie names.
     sticky: Option<Arc<PoolMember>>,
+    /// Without a cookie, the backend that has authenticated the connection.
+    bound: Option<Arc<PoolMember>>,
 }
 
 impl RefusedRequest {
@@ -46,6 +49,7 @@ pub(super) async fn route(
     head: &mut impl RequestHead,
     caller: ClientInfo,
     role: ProxyRole,
+    affinity: &Affinity,
     state: &WorkerState,
 ) -> Result<RoutedRequest, RefusedRequest> {
     let peer = client_of(caller);
@@ -59,8 +63,8 @@ pub(super) async fn route(
         peer
     };
     let connection = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
-    let (Selection { target, sticky }, mut attempts) =
-        select_with_retry(&head.request(client), connection, &state.routes)
+    let (Selection { target, sticky, .. }, mut attempts) =
+        select_with_retry(&head.request(client), connection, affinity, &state.routes)
             .map_err(|reply| RefusedRequest { reply, target: None })?;
     if target.route.policy.is_protected() {
         // Authentication takes time, in which strangers must neither occupy replicas nor add any.
@@ -90,13 +94,15 @@ fn client_of(caller: ClientInfo) -> Client {
 fn select_with_retry<F: Fields>(
     request: &Request<'_, F>,
     connection: Scheme,
+    affinity: &Affinity,
     routes: &Routes,
 ) -> Result<(Selection, Attempts), Reply> {
     let mut previous = None;
     loop {
         let snapshot = routes.snapshot();
-        let selection = select(request, connection, &snapshot)?;
-        let mut attempts = selection.sticky.as_deref().map_or(Attempts::new(Unit::Request), Attempts::sticky);
+        let selection = select(request, connection, affinity, &snapshot)?;
+        let member = selection.sticky.as_deref().or(selection.bound.as_deref());
+        let mut attempts = member.map_or(Attempts::new(Unit::Request), Attempts::sticky);
         let port = &selection.target.upstream;
         let is_final = || previous.is_some_and(|previous| Arc::ptr_eq(&previous, &routes.snapshot()));
         if attempts.reserve(&port.upstream) != Err(PickError::NoBackend) || is_final() {
@@ -109,6 +115,7 @@ fn select_with_retry<F: Fields>(
 fn select<F: Fields>(
     request: &Request<'_, F>,
     connection: Scheme,
+    affinity: &Affinity,
     routes: &RoutesSnapshot,
 ) -> Result<Selection, Reply> {
     if let Some(reply) = routes.certificates.answer_http_challenge(request) {
@@ -129,10 +136,12 @@ fn select<F: Fields>(
         }
         found => found?,
     };
-    Ok(select_sticky(targets, request.fields).unwrap_or_else(|| {
-        let target = targets.choose(|port| port.upstream.accepts_clients()).clone();
-        Selection { target, sticky: None }
-    }))
+    Ok(select_sticky(targets, request.fields).or_else(|| select_bound(targets, affinity)).unwrap_or_else(
+        || {
+            let target = targets.choose(|port| port.upstream.accepts_clients()).clone();
+            Selection { target, sticky: None, bound: None }
+        },
+    ))
 }
 
 fn select_sticky(targets: &Targets<Port>, fields: &impl Fields) -> Option<Selection> {
@@ -144,6 +153,15 @@ fn select_sticky(targets: &Targets<Port>, fields: &impl Fields) -> Option<Select
             .sticky_tasks(fields)
             .take(COOKIES_MAX)
             .find_map(|task| port.upstream.sticky_member(task))?;
-        Some(Selection { target: target.clone(), sticky: Some(member) })
+        Some(Selection { target: target.clone(), sticky: Some(member), bound: None })
+    })
+}
+
+fn select_bound(targets: &Targets<Port>, affinity: &Affinity) -> Option<Selection> {
+    affinity.find_task(|task| {
+        targets.iter().find_map(|target| {
+            let member = target.upstream.upstream.sticky_member(task)?;
+            Some(Selection { target: target.clone(), sticky: None, bound: Some(member) })
+        })
     })
 }

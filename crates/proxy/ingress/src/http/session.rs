@@ -66,12 +66,13 @@ pub(crate) fn serve(
 
 /// Spawns a task for an idle connection that has become readable.
 pub(super) fn resume(connection: IdleConnection, state: &Arc<WorkerState>) {
-    let IdleConnection { stream, caller, is_http1, mut timer, guard } = connection;
+    let IdleConnection { stream, caller, is_http1, affinity, mut timer, guard } = connection;
     timer.set_idle(state.timeouts.of(guard.port_guard.port()).head);
     // A connection that cannot be registered with the runtime is broken.
     if let Ok(stream) = TcpStream::from_std(stream) {
         let mut client = ClientConnection::new(ClientStream::Plain(stream), caller);
         client.parser.is_http1 = is_http1;
+        client.affinity = affinity;
         begin(Session { client, timer }, guard, state.clone());
     }
 }
@@ -104,14 +105,17 @@ impl Session {
     /// Moves the connection to the idle ones, which have no task.
     fn make_idle(self, guard: ConnectionGuard, state: &Arc<WorkerState>) {
         let Session { client, mut timer } = self;
-        let ClientConnection { stream, parser } = client;
+        let ClientConnection { stream, parser, affinity } = client;
         timer.clear_waker();
         // A connection that cannot be deregistered from the runtime is broken.
         if let ClientStream::Plain(stream) = stream
             && let Ok(stream) = stream.into_std()
         {
             let (caller, is_http1) = (parser.caller, parser.is_http1);
-            idle_connections::insert(IdleConnection { stream, caller, is_http1, timer, guard }, state);
+            idle_connections::insert(
+                IdleConnection { stream, caller, is_http1, affinity, timer, guard },
+                state,
+            );
         }
     }
 

@@ -1,7 +1,7 @@
 //! Converts the bytes of a response to its head and frames. Pure.
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use http1::{ForwardedFields, RESPONSE_HEAD_BYTES_MAX, ResponseContext, Version};
 use hyper::body::Frame;
 
@@ -18,11 +18,12 @@ pub(crate) struct Head {
     pub(crate) body: BodyDecoder,
 }
 
-/// Finds the final response, and skips interim ones.
+/// Finds the final response, and collects interim ones.
 pub(crate) struct HeadDecoder {
     context: ResponseContext,
     /// The start of a head that is split between reads.
     partial: Vec<u8>,
+    pub(crate) interim: Vec<Response<()>>,
 }
 
 impl HeadDecoder {
@@ -34,7 +35,7 @@ impl HeadDecoder {
             offers_upgrade: false,
             keeps_alive: true,
         };
-        HeadDecoder { context, partial: Vec::new() }
+        HeadDecoder { context, partial: Vec::new(), interim: Vec::new() }
     }
 
     /// Takes the bytes of one read. Returns `None` if more are needed.
@@ -56,10 +57,13 @@ impl HeadDecoder {
         {
             let fields = fields?;
             input = &input[response.head_bytes..];
+            let status = StatusCode::from_u16(response.status).map_err(|_| MALFORMED)?;
             if !response.is_interim() {
-                let status = StatusCode::from_u16(response.status).map_err(|_| MALFORMED)?;
                 return Ok(Some(Head { status, fields, body: BodyDecoder::new(&response, input) }));
             }
+            let mut interim = Response::new(());
+            (*interim.status_mut(), *interim.headers_mut()) = (status, fields);
+            self.interim.push(interim);
         }
         if input.len() > RESPONSE_HEAD_BYTES_MAX {
             return Err(TOO_LONG);

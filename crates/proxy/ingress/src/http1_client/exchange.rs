@@ -21,7 +21,7 @@ use crate::http1_client::{Download, Error};
 pub struct Exchange<B> {
     /// `None` once the response has it.
     socket: Option<TcpStream>,
-    /// `None` once the request is written, or the server accepts no more of it.
+    /// `None` once a task writes the rest.
     upload: Option<Upload<B>>,
     upload_end: Option<UploadEnd>,
     decoder: HeadDecoder,
@@ -37,6 +37,26 @@ impl<B: Body<Data = Bytes> + Unpin> Exchange<B> {
             decoder: HeadDecoder::new(&parts.method),
         }
     }
+
+    /// Takes the interim responses that have arrived. Called after each poll, since nothing else limits them.
+    pub fn take_interim(&mut self) -> Vec<Response<()>> {
+        std::mem::take(&mut self.decoder.interim)
+    }
+
+    /// Returns `true` if the server was sent nothing.
+    pub fn is_unsent(&self) -> bool {
+        self.upload.as_ref().is_some_and(|upload| upload.is_unsent)
+    }
+
+    /// Returns the body of the request, unless it is still being sent after the response.
+    pub fn body(&self) -> Option<&B> {
+        self.upload.as_ref()?.body.as_ref()
+    }
+
+    /// Gives that body back for another attempt.
+    pub fn into_body(self) -> Option<B> {
+        self.upload?.body
+    }
 }
 
 impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Future for Exchange<B> {
@@ -45,9 +65,10 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Future for Exchange<B> {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         let socket = this.socket.as_mut().ok_or(Error::Closed)?;
-        if let Some(Poll::Ready(result)) = this.upload.as_mut().map(|upload| upload.poll(socket, context)) {
+        let upload = this.upload.as_mut().filter(|_| this.upload_end.is_none());
+        if let Some(Poll::Ready(result)) = upload.map(|upload| upload.poll(socket, context)) {
             // A server may answer before it closes the connection in the middle of a request.
-            (this.upload, this.upload_end) = (None, Some(result?));
+            this.upload_end = Some(result?);
         }
         let head = ready!(poll_read(socket, context, |bytes| this.decoder.decode(bytes)))?;
         let Some(Head { status, fields, mut body }) = head else { return yield_now(context) };
@@ -55,7 +76,7 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Future for Exchange<B> {
             body.record_upload(end);
         }
         let socket = this.socket.take().ok_or(Error::Closed)?;
-        let connection = match this.upload.take() {
+        let connection = match this.upload.take_if(|_| this.upload_end.is_none()) {
             None => Connection::Whole(socket),
             // A task of its own, as the download is not polled while its reader is slow.
             Some(mut upload) => {

@@ -31,8 +31,10 @@ pub(crate) enum UploadEnd {
 pub(crate) struct Upload<B> {
     out: Vec<u8>,
     written_bytes: usize,
-    /// `None` after its end.
-    body: Option<B>,
+    pub(crate) body: Option<B>,
+    is_body_read: bool,
+    /// The connection has taken no byte.
+    pub(crate) is_unsent: bool,
     framing: Framing,
     /// `out` has only the head, and the body has not been polled.
     is_new: bool,
@@ -43,7 +45,15 @@ impl<B: Body<Data = Bytes> + Unpin> Upload<B> {
         let framing = if body.is_some() { Framing::of(&parts.headers) } else { Framing::Length(0) };
         let mut out = Vec::with_capacity(HEAD_CAPACITY_BYTES);
         write_head(parts, host, &framing, &mut out);
-        Upload { out, written_bytes: 0, body, framing, is_new: true }
+        Upload {
+            out,
+            written_bytes: 0,
+            is_body_read: body.is_none(),
+            body,
+            is_unsent: true,
+            framing,
+            is_new: true,
+        }
     }
 
     /// Writes as much as possible; ready at the end of the request or of the connection. Fails if the body does.
@@ -65,8 +75,10 @@ impl<B: Body<Data = Bytes> + Unpin> Upload<B> {
                     Ok(0) | Err(_) => return Poll::Ready(Ok(UploadEnd::Aborted)),
                     Ok(bytes) => self.written_bytes += bytes,
                 }
+                self.is_unsent = false;
             }
-            if self.body.is_none() {
+            if self.is_body_read {
+                self.out = Vec::new();
                 return Poll::Ready(Ok(UploadEnd::Complete));
             }
             self.out.clear();
@@ -91,7 +103,7 @@ impl<B: Body<Data = Bytes> + Unpin> Upload<B> {
             Some(Err(frame)) => frame.into_trailers().unwrap_or_default(),
             None => HeaderMap::new(),
         };
-        self.body = None;
+        self.is_body_read = true;
         Poll::Ready(self.framing.write_end(&trailers, &mut self.out))
     }
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+mod connection_auth;
 mod datagrams;
 mod failing_replicas;
 mod health;
@@ -13,6 +14,7 @@ mod http2_backends;
 mod limit;
 mod nginx;
 mod overload;
+mod protocol_pairs;
 mod proxy;
 mod route_options;
 mod routes;

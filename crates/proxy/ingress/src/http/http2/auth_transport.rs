@@ -7,6 +7,7 @@ use router::{AuthError, AuthTransport};
 
 use super::pending_request::PendingRequest;
 use super::stream_timer::StreamTimer;
+use crate::http::affinity::Affinity;
 use crate::worker_state::WorkerState;
 
 impl AuthTransport for WorkerState {
@@ -31,7 +32,9 @@ impl AuthTransport for WorkerState {
             (method, target.parse().map_err(AuthError::transport)?, fields);
         let host = authority.parse().map_err(AuthError::transport)?;
         let mut attempts = Attempts::new(Unit::Request);
-        let request = PendingRequest::new(&parts, &host, None, &mut attempts);
+        // A connection that the check authenticates ends with it.
+        let affinity = Affinity::default();
+        let request = PendingRequest::new(&parts, &host, None, &mut attempts, &affinity, None);
         let timer = StreamTimer::start(self.timeouts);
         let served = request.serve(&upstream, self, &timer, self.timeouts.client_stall).await;
         let (response, _backend) = served.map_err(|_| AuthError::NoReplica { name: name.clone() })?;

@@ -10,12 +10,11 @@ use hyper::body::{Body, Frame};
 use load_balancer::PoolMember;
 
 use super::backend_connection::Download;
-use crate::http::connection_pool;
-use crate::port::Namespace;
+use crate::http::connection_pool::{self, Scope};
 
 pub(super) enum BackendBody {
     /// With the pool that the connection returns to, unless it is there already.
-    Http1(crate::http1_client::Download, Option<(Namespace, Arc<PoolMember>)>),
+    Http1(crate::http1_client::Download, Option<(Scope, Arc<PoolMember>)>),
     Http2(Download),
 }
 
@@ -30,14 +29,14 @@ pub(super) enum BodyError {
 impl BackendBody {
     pub(super) fn http1(
         mut download: crate::http1_client::Download,
-        namespace: Namespace,
+        scope: Scope,
         member: &Arc<PoolMember>,
     ) -> BackendBody {
         // A short body has arrived with its head.
         let Some(stream) = download.take_connection() else {
-            return BackendBody::Http1(download, Some((namespace, member.clone())));
+            return BackendBody::Http1(download, Some((scope, member.clone())));
         };
-        connection_pool::put(namespace, member, stream);
+        connection_pool::put(scope, member, stream);
         BackendBody::Http1(download, None)
     }
 }
@@ -71,8 +70,8 @@ impl Body for BackendBody {
         match self.get_mut() {
             BackendBody::Http1(download, pool) => {
                 let polled = Pin::new(&mut *download).poll_frame(context);
-                if let Some(((namespace, member), stream)) = pool.as_ref().zip(download.take_connection()) {
-                    connection_pool::put(*namespace, member, stream);
+                if let Some(((scope, member), stream)) = pool.as_ref().zip(download.take_connection()) {
+                    connection_pool::put(*scope, member, stream);
                 }
                 polled.map_err(BodyError::Http1)
             }

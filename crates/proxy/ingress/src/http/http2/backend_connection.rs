@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 
 use super::fields::http2_request;
 use super::request_body::{RequestBody, poll_frame};
-use super::sender::SendError;
+use super::sender::{AttemptWatch, SendError};
 
 /// The limit of concurrent requests on one connection, if the backend allows as many.
 const STREAMS_MAX: usize = 1024;
@@ -113,6 +113,7 @@ impl StreamPermit {
         parts: &Parts,
         host: &Authority,
         body: &mut Option<Box<RequestBody>>,
+        watch: &mut AttemptWatch<'_, '_>,
     ) -> Result<Response<Download>, SendError> {
         let StreamPermit { mut sender, stream } = self;
         let sent = sender.send_request(http2_request(parts, host), body.is_none());
@@ -123,9 +124,16 @@ impl StreamPermit {
             if let Some(body) = body {
                 upload.take_if(|upload| upload.poll(body, context).is_ready());
             }
-            Pin::new(&mut response).poll(context)
+            loop {
+                match response.poll_informational(context) {
+                    Poll::Ready(Some(Ok(interim))) => watch.forward_interim(interim),
+                    Poll::Ready(Some(Err(_)) | None) => break,
+                    Poll::Pending => return watch.poll_lost(body.as_deref(), context).map(Err),
+                }
+            }
+            Pin::new(&mut response).poll(context).map_err(|error| send_error(&error, is_first))
         });
-        let response = response.await.map_err(|error| send_error(&error, is_first))?;
+        let response = response.await?;
         // A task of its own, as the download is not polled while the client does not read.
         let upload = upload.zip(body.take()).map(|(mut upload, mut body)| {
             body.discard_retry_buffer();

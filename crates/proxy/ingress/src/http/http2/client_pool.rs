@@ -2,7 +2,7 @@
 //! clients use.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::backend_connection::Http2Connection;
 use super::sender::Sender;
-use crate::http::connection_pool::{self, Retry};
+use crate::http::connection_pool::{self, Retry, Scope};
 use crate::port::Namespace;
 use crate::virtual_ip;
 
@@ -21,7 +21,7 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 const PRESUMPTION_TIME: Duration = Duration::from_secs(1);
 
 thread_local! {
-    static SENDERS: RefCell<HashMap<(Namespace, u64), Senders>> = RefCell::default();
+    static SENDERS: RefCell<BTreeMap<(Scope, u64), Senders>> = RefCell::default();
 }
 
 /// The connections to one backend.
@@ -46,12 +46,12 @@ pub(super) enum LastConnect {
 /// Takes an open connection out of the pool, or shares one. Without a retry, an HTTP/1 connection must have been
 /// used just before, so that the backend is not about to close it.
 pub(super) fn take(
-    namespace: Namespace,
+    scope: Scope,
     member: &PoolMember,
     retry: Retry,
     http_version: HttpVersion,
 ) -> Option<Sender> {
-    let key = (namespace, member.id);
+    let key = (scope, member.id);
     if http_version == HttpVersion::Http2 {
         return SENDERS.with_borrow_mut(|senders| {
             senders.get_mut(&key)?.shared.iter_mut().find_map(Http2Connection::reserve).map(Sender::Http2)
@@ -60,25 +60,25 @@ pub(super) fn take(
     // Connections of HTTP/1 clients must not replace the probe: the backend may speak both versions.
     let is_probed = member.http_version().is_some()
         || SENDERS.with_borrow(|senders| senders.get(&key).is_some_and(|it| it.probe_failed_at.is_some()));
-    is_probed.then(|| connection_pool::take(namespace, member, retry))?.map(Sender::Http1)
+    is_probed.then(|| connection_pool::take(scope, member, retry))?.map(Sender::Http1)
 }
 
 /// Adds an HTTP/2 connection to the pool.
-pub(super) fn share(namespace: Namespace, member: &Arc<PoolMember>, connection: Http2Connection) {
-    keep(namespace, member, |senders| {
+pub(super) fn share(scope: Scope, member: &Arc<PoolMember>, connection: Http2Connection) {
+    keep(scope, member, |senders| {
         senders.shared.retain_mut(Http2Connection::is_open);
         senders.shared.push(connection);
     });
 }
 
 /// Records that a backend has closed a version probe without an answer.
-pub(super) fn record_failed_probe(namespace: Namespace, member: &Arc<PoolMember>) {
-    keep(namespace, member, |senders| senders.probe_failed_at = Some(Instant::now()));
+pub(super) fn record_failed_probe(scope: Scope, member: &Arc<PoolMember>) {
+    keep(scope, member, |senders| senders.probe_failed_at = Some(Instant::now()));
 }
 
 /// Returns `true` if a version probe has failed so recently that it is not repeated yet.
-pub(super) fn has_probe_failed(namespace: Namespace, member: &PoolMember) -> bool {
-    SENDERS.with_borrow(|senders| senders.get(&(namespace, member.id)).is_some_and(Senders::has_probe_failed))
+pub(super) fn has_probe_failed(scope: Scope, member: &PoolMember) -> bool {
+    SENDERS.with_borrow(|senders| senders.get(&(scope, member.id)).is_some_and(Senders::has_probe_failed))
 }
 
 impl Senders {
@@ -98,24 +98,22 @@ impl Senders {
 
 /// Waits for the right to connect to a backend: a burst of requests opens a single connection if that can carry them
 /// all.
-pub(super) async fn lock_connect(
-    namespace: Namespace,
-    member: &Arc<PoolMember>,
-) -> OwnedMutexGuard<LastConnect> {
+pub(super) async fn lock_connect(scope: Scope, member: &Arc<PoolMember>) -> OwnedMutexGuard<LastConnect> {
     let connect_lock = SENDERS.with_borrow_mut(|senders| {
-        let senders = senders.entry((namespace, member.id)).or_insert_with(|| Senders::new(member));
+        let senders = senders.entry((scope, member.id)).or_insert_with(|| Senders::new(member));
         senders.connect_lock.clone()
     });
     connect_lock.lock_owned().await
 }
 
-fn keep(namespace: Namespace, member: &Arc<PoolMember>, keep: impl FnOnce(&mut Senders)) {
-    let is_cleared = matches!(namespace, Namespace::Container(id) if !virtual_ip::has_connections(id));
+fn keep(scope: Scope, member: &Arc<PoolMember>, keep: impl FnOnce(&mut Senders)) {
+    let is_cleared =
+        matches!(scope, Scope::Shared(Namespace::Container(id)) if !virtual_ip::has_connections(id));
     if is_cleared || member.is_draining() {
         return;
     }
     SENDERS.with_borrow_mut(|senders| {
-        let entry = senders.entry((namespace, member.id));
+        let entry = senders.entry((scope, member.id));
         keep(entry.or_insert_with(|| Senders::new(member)));
     });
 }
@@ -123,11 +121,11 @@ fn keep(namespace: Namespace, member: &Arc<PoolMember>, keep: impl FnOnce(&mut S
 /// Closes expired connections and those to draining backends. Active requests go on.
 pub(crate) fn trim() {
     SENDERS.with_borrow_mut(|senders| {
-        senders.retain(|(namespace, _), senders| {
+        senders.retain(|(scope, _), senders| {
             senders.shared.retain_mut(Http2Connection::is_open);
             while senders.shared.len() > 1 && senders.shared.pop_if(|last| last.is_idle(AGE_MAX)).is_some() {}
             let uses_http1 =
-                senders.probe_failed_at.is_some() && connection_pool::has_idle(*namespace, &senders.member);
+                senders.probe_failed_at.is_some() && connection_pool::has_idle(*scope, &senders.member);
             let is_used = Arc::strong_count(&senders.connect_lock) > 1 || senders.has_probe_failed();
             let is_empty = senders.shared.is_empty() && !uses_http1 && !is_used;
             !senders.member.is_draining() && !is_empty
@@ -135,10 +133,12 @@ pub(crate) fn trim() {
     });
 }
 
-/// Closes the idle connections of a namespace.
-pub(crate) fn clear_namespace(namespace: Namespace) {
+/// Closes the idle connections of a scope.
+pub(crate) fn clear_scope(scope: Scope) {
     // The pool is gone once the thread ends.
-    let _ = SENDERS.try_with(|senders| senders.borrow_mut().retain(|key, _| key.0 != namespace));
+    let _ = SENDERS.try_with(|senders| {
+        senders.borrow_mut().extract_if((scope, 0)..=(scope, u64::MAX), |_, _| true).for_each(drop)
+    });
 }
 
 /// Closes all idle connections.

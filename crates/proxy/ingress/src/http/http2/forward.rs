@@ -12,15 +12,17 @@ use http::uri::Authority;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use http1::{ClientInfo, ProxyRole, RequestError};
-use load_balancer::{Attempts, Unit};
+use load_balancer::Attempts;
 use router::{AdmittedRequest, Fields, Http2Head, Reply};
 
 use super::fields::{ForwardedCache, host};
-use super::pending_request::{Failure, PendingRequest};
+use super::interim::InterimResponses;
+use super::pending_request::{PendingRequest, Unanswered};
 use super::request_body::{BodyLimit, RequestBody, discard};
 use super::responder::Responder;
 use super::response_body::{Encoding, ResponseBody};
 use super::stream_timer::StreamTimer;
+use crate::http::affinity::Affinity;
 use crate::http::local_reply::ProxyError;
 use crate::http::observation::Observation;
 use crate::http::routing::{self, RefusedRequest};
@@ -32,6 +34,7 @@ pub(super) struct ConnectionContext<'c> {
     pub(super) caller: ClientInfo,
     pub(super) port: &'c Port,
     pub(super) state: &'c Arc<WorkerState>,
+    pub(super) affinity: Affinity,
 }
 
 /// A request of a client.
@@ -82,14 +85,16 @@ fn check(parts: &Parts) -> Result<Authority, RequestError> {
 impl Stream<'_> {
     /// Applies the route, if the port has routes, and forwards the request. Returns the local reply if it needs one.
     async fn route(&mut self, host: &mut Authority, role: ProxyRole) -> Option<Reply> {
-        let ConnectionContext { caller, state, .. } = self.connection;
+        let ConnectionContext { caller, port, state, affinity } = self.connection;
         if !caller.role.is_edge() {
-            return self.exchange(host, None, &mut Attempts::new(Unit::Request), None).await;
+            return self.exchange(host, None, &mut affinity.attempts(port), None).await;
         }
         let head = &mut Http2Head { parts: &mut self.parts, host };
         let mut routed = {
-            let routed =
-                self.responder.unless_reset(pin!(routing::route(head, *caller, role, state))).await?;
+            let routed = self
+                .responder
+                .unless_reset(pin!(routing::route(head, *caller, role, affinity, state)))
+                .await?;
             match routed {
                 Ok(routed) => routed,
                 Err(refused) => return Some(self.refuse(refused)),
@@ -106,7 +111,7 @@ impl Stream<'_> {
         attempts: &mut Attempts,
         entry: Option<Box<AccessLogEntry>>,
     ) -> Option<Reply> {
-        let ConnectionContext { caller, port, state } = self.connection;
+        let ConnectionContext { caller, port, state, affinity } = self.connection;
         let port = route.map_or(*port, |route| &route.target.upstream);
         let span = state.tracer.begin_http2(&mut self.parts, caller.role.scheme(), host);
         let mut observation = Observation::begin(port, &state.tracer, span, entry);
@@ -115,7 +120,8 @@ impl Stream<'_> {
         let limit = route.and_then(AdmittedRequest::body_limit_bytes).map(BodyLimit::new);
         let body =
             self.body.take().map(|body| Box::new(RequestBody::new(body, timer.clone(), limit.clone())));
-        let request = PendingRequest::new(&self.parts, host, body, attempts);
+        let interim = Some(InterimResponses::new(&self.responder));
+        let request = PendingRequest::new(&self.parts, host, body, attempts, affinity, interim);
         let served =
             self.responder.unless_reset(pin!(request.serve(port, state, &timer, client_stall))).await?;
         let problem = match served {
@@ -136,16 +142,16 @@ impl Stream<'_> {
                 return None;
             }
             Err(_) if limit.is_some_and(|limit| limit.is_exceeded()) => ProxyError::BodyTooLarge,
-            Err(Failure::Reset(reason)) => {
+            Err(Unanswered::Reset(reason)) => {
                 observation.set_status(ProxyError::BackendClosed.status());
                 self.responder.reset(reason);
                 return None;
             }
-            Err(Failure::Cancelled) => {
+            Err(Unanswered::Cancelled) => {
                 self.responder.reset(Reason::CANCEL);
                 return None;
             }
-            Err(Failure::Local(problem)) => {
+            Err(Unanswered::Local(problem)) => {
                 port.count_refused();
                 problem
             }

@@ -5,19 +5,25 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use http::header::CONTENT_LENGTH;
 use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderName, HeaderValue, Response};
-use load_balancer::{Attempts, BackendGuard, HttpVersion, PickError, PoolMember, Rejection, ResponseClass};
+use load_balancer::{
+    Attempts, BackendGuard, Decision, Failure, HttpVersion, PickError, PoolMember, Rejection, Replay,
+    ResponseClass,
+};
 
 use super::backend_body::BackendBody;
 use super::client_pool::{self, LastConnect};
 use super::fields::is_grpc;
+use super::interim::InterimResponses;
 use super::request_body::RequestBody;
-use super::sender::{SendError, Sender};
+use super::sender::{AttemptWatch, SendError, Sender};
 use super::stream_timer::StreamTimer;
 use super::version_probe::detect_http_version;
 use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
+use crate::http::affinity::{Affinity, authenticates_connection};
 use crate::http::connection_pool::Retry;
 use crate::http::local_reply::ProxyError;
 use crate::http::lost_backend::LostBackendWatch;
@@ -27,12 +33,9 @@ use crate::worker_state::WorkerState;
 /// The limit of attempts for a request. It is high because a burst of requests needs many connections if the backend
 /// serves only a few on each.
 const ATTEMPTS_MAX: u32 = 256;
-/// The number of refusals after which a backend that refuses is not asked again, and the backoff that each adds.
-const REFUSALS_MAX: u32 = 5;
-const REFUSAL_BACKOFF: Duration = Duration::from_millis(10);
 
 /// The reason for which the client gets no response of a backend.
-pub(super) enum Failure {
+pub(super) enum Unanswered {
     Local(ProxyError),
     /// The backend has reset the stream.
     Reset(h2::Reason),
@@ -46,6 +49,9 @@ pub(super) struct PendingRequest<'r> {
     host: &'r Authority,
     body: Option<Box<RequestBody>>,
     attempts: &'r mut Attempts,
+    affinity: &'r Affinity,
+    interim: Option<InterimResponses<'r>>,
+    replay: Replay,
 }
 
 /// A connection to the backend that serves a request.
@@ -62,8 +68,13 @@ impl<'r> PendingRequest<'r> {
         host: &'r Authority,
         body: Option<Box<RequestBody>>,
         attempts: &'r mut Attempts,
+        affinity: &'r Affinity,
+        interim: Option<InterimResponses<'r>>,
     ) -> PendingRequest<'r> {
-        PendingRequest { parts, host, body, attempts }
+        let declared_bytes =
+            body.as_ref().and_then(|_| parts.headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok());
+        let replay = Replay::of(http1::is_idempotent(parts.method.as_str()), declared_bytes.unwrap_or(0));
+        PendingRequest { parts, host, body, attempts, affinity, interim, replay }
     }
 
     /// Sends the request until a backend answers, or until it is not safe or not possible to repeat it.
@@ -73,70 +84,83 @@ impl<'r> PendingRequest<'r> {
         state: &WorkerState,
         timer: &StreamTimer,
         client_stall: Duration,
-    ) -> Result<(Response<BackendBody>, BackendGuard), Failure> {
-        const TIMED_OUT: Failure = Failure::Local(ProxyError::BackendTimeout);
-        let (has_body, ejection_time) = (self.body.is_some(), state.connect_policy.ejection_time);
-        let (mut problem, mut refusals) = (ProxyError::NoBackend, 0);
+    ) -> Result<(Response<BackendBody>, BackendGuard), Unanswered> {
+        const TIMED_OUT: Unanswered = Unanswered::Local(ProxyError::BackendTimeout);
+        let has_credentials = authenticates_connection(&self.parts.headers);
+        if has_credentials {
+            self.affinity.isolate();
+        }
+        let mut problem = ProxyError::NoBackend;
         for _ in 0..ATTEMPTS_MAX {
             let next = self.next_backend(port, timer).await;
-            let counted = next.map_err(|rejection| Failure::Local(problem.after(rejection)))?;
+            let counted = next.map_err(|rejection| Unanswered::Local(problem.after(rejection)))?;
             let connection = match self.pooled(port, counted.member()) {
                 Some(sender) => Some(BackendConnection { counted, sender, is_reused: true }),
                 None => {
                     let member = counted.member().clone();
                     // Boxed, as the future is large and rarely needed.
                     let connecting = Box::pin(self.connect(counted, port, state));
-                    let connecting = unless_lost(connecting, &member, port, || true);
-                    timer.limit(connecting).await.ok_or(TIMED_OUT)?.flatten()
+                    let connected = timer.limit(unless_lost(connecting, &member, port)).await;
+                    match connected.ok_or(TIMED_OUT)? {
+                        Some(Ok(connection)) => connection,
+                        Some(Err(ConnectError::Busy)) | None => None,
+                        Some(Err(error)) => return Err(Unanswered::Local(problem.after_connect(error))),
+                    }
                 }
             };
             let Some(BackendConnection { mut counted, sender, is_reused }) = connection else {
                 problem = problem.after_connect(ConnectError::Refused);
                 continue;
             };
+            if has_credentials {
+                self.affinity.bind(counted.member());
+            }
             self.limit_upload_pauses(&counted, client_stall);
-            let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port))).await;
-            let error = match sent {
+            let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port, timer))).await;
+            let (failure, unanswered) = match sent {
                 Some(Ok(response)) => {
-                    counted.record_success();
                     counted.record_response(classify(&response));
                     return Ok((response, counted));
                 }
-                Some(Err(error)) => error,
-                None => return Err(record_timeout(counted, timer, ejection_time)),
+                Some(Err(error)) => self.failure_of(error, is_reused)?,
+                None if timer.waits_for_upload() => return Err(Unanswered::Local(ProxyError::BodyTimeout)),
+                None => (Failure::TimedOut, TIMED_OUT),
             };
-            problem = if error == SendError::Refused && !self.attempts.is_retry() {
-                ProxyError::BackendRefused
-            } else {
-                ProxyError::BackendClosed
-            };
-            let can_repeat = self.body.as_deref_mut().map_or(!has_body, RequestBody::rewind);
-            match error {
-                SendError::Reset(reason) => return Err(record_reset(counted, reason)),
-                SendError::Invalid(reason) => return Err(record_invalid(counted, reason)),
-                SendError::Cancelled => return Err(Failure::Cancelled),
-                SendError::Closed if !(can_repeat && self.retry_delivered(counted.member())) => {
-                    counted.record_failure(ejection_time);
-                    break;
-                }
-                _ if !can_repeat => break,
-                SendError::Unprocessed => self.attempts.tried.forget(counted.member().id),
-                SendError::Closed if is_reused => {
-                    self.attempts.record_stale_connection(counted.member(), &port.upstream);
-                }
-                SendError::Refused if refusals < REFUSALS_MAX => {
-                    self.attempts.tried.forget(counted.member().id);
-                    tokio::time::sleep(REFUSAL_BACKOFF * refusals).await;
-                    refusals += 1;
-                }
-                SendError::Closed | SendError::Refused => counted.record_failure(ejection_time),
+            let is_kept = self.body.as_deref().is_none_or(RequestBody::is_replayable);
+            let replay = if is_kept { self.replay } else { Replay::Impossible };
+            let ejection_time = state.connect_policy.ejection_time;
+            match self.attempts.after(failure, replay, &mut counted, &port.upstream, ejection_time) {
+                Decision::Fail => return Err(unanswered),
+                Decision::Retry { backoff } if backoff.is_zero() => {}
+                Decision::Retry { backoff } => tokio::time::sleep(backoff).await,
             }
+            if let Unanswered::Local(error) = unanswered {
+                problem = error;
+            }
+            self.body.iter_mut().for_each(|body| body.rewind());
+            timer.restart();
         }
-        Err(Failure::Local(problem))
+        Err(Unanswered::Local(problem))
     }
 
-    fn retry_delivered(&mut self, member: &PoolMember) -> bool {
-        self.parts.method.is_idempotent() && self.attempts.retry_delivered(member)
+    /// Returns the failure of the backend, and what the client gets without a retry. Fails if the backend is not at fault.
+    fn failure_of(&self, error: SendError, is_reused: bool) -> Result<(Failure, Unanswered), Unanswered> {
+        const CLOSED: Unanswered = Unanswered::Local(ProxyError::BackendClosed);
+        Ok(match error {
+            SendError::Unsent => (Failure::Unsent { is_reused }, CLOSED),
+            SendError::Closed => (Failure::Closed { is_reused }, CLOSED),
+            SendError::Unprocessed => (Failure::Unprocessed, CLOSED),
+            SendError::Refused if self.attempts.is_retry() => (Failure::Refused, CLOSED),
+            SendError::Refused => (Failure::Refused, Unanswered::Local(ProxyError::BackendRefused)),
+            SendError::Invalid(reason) => {
+                (Failure::Invalid, Unanswered::Local(ProxyError::BadResponse(reason)))
+            }
+            SendError::Reset(reason @ h2::Reason::INTERNAL_ERROR) => {
+                (Failure::Invalid, Unanswered::Reset(reason))
+            }
+            SendError::Reset(reason) => return Err(Unanswered::Reset(reason)),
+            SendError::Cancelled => return Err(Unanswered::Cancelled),
+        })
     }
 
     /// Keeps a stalled upload from holding a permit. Streams of gRPC pause between their messages.
@@ -165,17 +189,18 @@ impl<'r> PendingRequest<'r> {
         sender: Sender,
         counted: &BackendGuard,
         port: &Port,
+        timer: &StreamTimer,
     ) -> Result<Response<BackendBody>, SendError> {
-        let can_repeat = self.parts.method.is_idempotent() && self.body.is_none();
-        let sending = std::pin::pin!(sender.send(
-            port.namespace(),
-            counted.member(),
-            self.parts,
-            self.host,
-            &mut self.body
-        ));
-        let can_retry = || can_repeat && self.attempts.can_retry_delivered(counted.member());
-        unless_lost(sending, counted.member(), port, can_retry).await.unwrap_or(Err(SendError::Closed))
+        let mut watch = AttemptWatch {
+            port,
+            member: counted.member(),
+            attempts: self.attempts,
+            replay: self.replay,
+            timer,
+            interim: self.interim.as_mut(),
+            lost_backend: LostBackendWatch::start(),
+        };
+        sender.send(self.affinity.scope(port), self.parts, self.host, &mut self.body, &mut watch).await
     }
 
     /// Returns the version for a backend that has not answered a version probe.
@@ -186,7 +211,7 @@ impl<'r> PendingRequest<'r> {
     /// Returns the version for a backend; `None` if it has to be probed.
     fn http_version(&self, port: &Port, member: &PoolMember) -> Option<HttpVersion> {
         member.http_version().or_else(|| {
-            client_pool::has_probe_failed(port.namespace(), member).then(|| self.presumed_version())
+            client_pool::has_probe_failed(self.affinity.scope(port), member).then(|| self.presumed_version())
         })
     }
 
@@ -197,39 +222,38 @@ impl<'r> PendingRequest<'r> {
         if self.attempts.is_retry() && version == HttpVersion::Http1 {
             return None;
         }
-        let can_repeat = self.parts.method.is_idempotent()
-            && self.body.is_none()
-            && self.attempts.can_retry_delivered(member);
+        let can_repeat = self.attempts.would_retry(self.replay, member);
         client_pool::take(
-            port.namespace(),
+            self.affinity.scope(port),
             member,
             if can_repeat { Retry::Allowed } else { Retry::Forbidden },
             version,
         )
     }
 
-    /// Returns a connection to the given backend, or to another if that accepts none.
+    /// Returns a connection to the given backend, or to another if that accepts none. Returns `None` if the caller has
+    /// to choose again.
     async fn connect(
         &mut self,
         counted: BackendGuard,
         port: &Port,
         state: &WorkerState,
-    ) -> Option<BackendConnection> {
+    ) -> Result<Option<BackendConnection>, ConnectError> {
         // With HTTP/1 each request needs a connection of its own.
         if self.http_version(port, counted.member()) == Some(HttpVersion::Http1) {
             return self.open(counted, port, state).await;
         }
         let (id, had_failed) = (counted.member().id, counted.has_failed_recently());
-        let mut last_connect = client_pool::lock_connect(port.namespace(), counted.member()).await;
+        let mut last_connect = client_pool::lock_connect(self.affinity.scope(port), counted.member()).await;
         if let Some(sender) = self.pooled(port, counted.member()) {
-            return Some(BackendConnection { counted, sender, is_reused: true });
+            return Ok(Some(BackendConnection { counted, sender, is_reused: true }));
         }
         // An earlier request that held the lock may have found out that the backend refuses.
         if *last_connect == LastConnect::Failed && !had_failed && counted.has_failed_recently() {
-            return None;
+            return Ok(None);
         }
         let opened = self.open(counted, port, state).await;
-        let is_reached = opened.as_ref().is_some_and(|opened| opened.counted.member().id == id);
+        let is_reached = matches!(&opened, Ok(Some(opened)) if opened.counted.member().id == id);
         *last_connect = if is_reached { LastConnect::Succeeded } else { LastConnect::Failed };
         opened
     }
@@ -240,55 +264,34 @@ impl<'r> PendingRequest<'r> {
         mut counted: BackendGuard,
         port: &Port,
         state: &WorkerState,
-    ) -> Option<BackendConnection> {
+    ) -> Result<Option<BackendConnection>, ConnectError> {
         let mut probed = None;
         loop {
             let connecting = connect_with_failover(port, counted, self.attempts, None, &state.connect_policy);
             let stream;
-            (counted, stream) = connecting.await.ok()?;
+            (counted, stream) = connecting.await?;
             shorten_keepalive(&stream);
             let member = counted.member();
             let is_probed = probed == Some(member.id);
             if let Some(version) =
                 self.http_version(port, member).or(is_probed.then(|| self.presumed_version()))
             {
-                let Some(sender) = Sender::handshake(port.namespace(), member, stream, version).await else {
+                let Some(sender) =
+                    Sender::handshake(self.affinity.scope(port), member, stream, version).await
+                else {
                     counted.record_failure(state.connect_policy.ejection_time);
-                    return None;
+                    return Ok(None);
                 };
-                return Some(BackendConnection { counted, sender, is_reused: false });
+                return Ok(Some(BackendConnection { counted, sender, is_reused: false }));
             }
             // The probe ends before the next connection begins: some servers serve one at a time.
             match detect_http_version(stream).await {
                 Some(version) => member.set_http_version(version),
-                None => client_pool::record_failed_probe(port.namespace(), member),
+                None => client_pool::record_failed_probe(self.affinity.scope(port), member),
             }
             probed = Some(member.id);
         }
     }
-}
-
-/// Counts a timeout against the backend, unless that waits for the client.
-fn record_timeout(mut counted: BackendGuard, timer: &StreamTimer, ejection_time: Duration) -> Failure {
-    if timer.waits_for_upload() {
-        return Failure::Local(ProxyError::BodyTimeout);
-    }
-    counted.record_failure(ejection_time);
-    counted.record_response(ResponseClass::Error);
-    Failure::Local(ProxyError::BackendTimeout)
-}
-
-/// Counts the reset of a stream like a 5xx response, if the backend reports an error of its own.
-fn record_reset(mut counted: BackendGuard, reason: h2::Reason) -> Failure {
-    if reason == h2::Reason::INTERNAL_ERROR {
-        counted.record_response(ResponseClass::Error);
-    }
-    Failure::Reset(reason)
-}
-
-fn record_invalid(mut counted: BackendGuard, reason: &'static str) -> Failure {
-    counted.record_response(ResponseClass::Error);
-    Failure::Local(ProxyError::BadResponse(reason))
 }
 
 fn classify(response: &Response<BackendBody>) -> ResponseClass {
@@ -304,11 +307,10 @@ fn unless_lost<T>(
     mut future: impl Future<Output = T> + Unpin,
     member: &PoolMember,
     port: &Port,
-    can_retry: impl Fn() -> bool,
 ) -> impl Future<Output = Option<T>> {
     let mut watch = LostBackendWatch::start();
     poll_fn(move |context| match future.poll_unpin(context) {
         Poll::Ready(output) => Poll::Ready(Some(output)),
-        Poll::Pending => watch.poll(member, port, &can_retry, context).map(|()| None),
+        Poll::Pending => watch.poll(member, port, || true, context).map(|()| None),
     })
 }

@@ -11,23 +11,24 @@ use crate::coarse_timer::Timer;
 use bytes::Bytes;
 use h2::RecvStream;
 use hyper::body::{Body, Frame};
+use load_balancer::RETRY_BODY_BYTES_MAX;
 
 use super::stream_timer::StreamTimer;
 
-/// The limit of the retry buffer, as in gRPC for Go. A backend that does not process a request is sent no more than its
-/// initial flow-control window, which is 64 KiB in nginx.
-const RETRY_BUFFER_BYTES_MAX: usize = 256 * 1024;
-/// The size as which smaller frames count.
-const FRAME_BYTES_MIN: usize = 256;
+/// The limit of frames in the retry buffer. Each may keep a read buffer of the connection alive.
+const FRAMES_MAX: usize = 1024;
 
 /// The body of a request. It can be read again as long as it is short.
 pub(super) struct RequestBody {
     /// `None` once the limit is exceeded.
     client: Option<RecvStream>,
     timer: StreamTimer,
-    /// All frames that were read from the client, as long as the body `is_replayable`.
-    frames: Vec<Frame<Bytes>>,
-    /// The index of the next frame in `frames`.
+    /// The first frame that was read from the client. Most bodies have no other, and need no allocation.
+    first_frame: Option<Frame<Bytes>>,
+    /// The others, as long as the body `is_replayable`.
+    further_frames: Vec<Frame<Bytes>>,
+    frames_max: usize,
+    /// The index of the next frame among all that are kept.
     next: usize,
     buffered_bytes: usize,
     is_replayable: bool,
@@ -67,7 +68,9 @@ impl RequestBody {
         RequestBody {
             client: Some(client),
             timer,
-            frames: Vec::new(),
+            first_frame: None,
+            further_frames: Vec::new(),
+            frames_max: FRAMES_MAX,
             next: 0,
             buffered_bytes: 0,
             is_replayable: true,
@@ -87,25 +90,42 @@ impl RequestBody {
         self.pause.get_or_insert_with(|| Timer::work(pause_max)).poll(context)
     }
 
-    /// Starts again from the beginning. Returns `false` if that was discarded.
-    pub(super) fn rewind(&mut self) -> bool {
-        self.next = 0;
+    pub(super) fn is_replayable(&self) -> bool {
         self.is_replayable
     }
 
-    /// Discards the frames that were read, and keeps no further ones.
+    /// Starts again from the beginning.
+    pub(super) fn rewind(&mut self) {
+        (self.next, self.frames_max) = (0, FRAMES_MAX);
+        self.timer.set_waits_for_upload(false);
+    }
+
+    /// Keeps only what goes into the first write of this attempt.
+    pub(super) fn keep_only_first_frame(&mut self) {
+        self.frames_max = 1;
+    }
+
+    /// Keeps no further frames, and discards the others unless some are still to be sent.
     pub(super) fn discard_retry_buffer(&mut self) {
         self.is_replayable = false;
-        self.frames.drain(..self.next);
-        self.next = 0;
+        if self.next == self.kept_frames() {
+            (self.first_frame, self.further_frames, self.next) = (None, Vec::new(), 0);
+        }
+    }
+
+    fn kept_frames(&self) -> usize {
+        usize::from(self.first_frame.is_some()) + self.further_frames.len()
     }
 
     fn keep(&mut self, frame: &Frame<Bytes>) {
-        self.buffered_bytes += frame.data_ref().map_or(0, Bytes::len).max(FRAME_BYTES_MIN);
-        if self.buffered_bytes > RETRY_BUFFER_BYTES_MAX {
+        self.buffered_bytes += frame.data_ref().map_or(0, Bytes::len);
+        if self.buffered_bytes > RETRY_BODY_BYTES_MAX || self.next >= self.frames_max {
             return self.discard_retry_buffer();
         }
-        self.frames.push(copy(frame));
+        match self.next {
+            0 => self.first_frame = Some(copy(frame)),
+            _ => self.further_frames.push(copy(frame)),
+        }
         self.next += 1;
     }
 }
@@ -152,7 +172,8 @@ impl Body for RequestBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        if let Some(frame) = self.frames.get(self.next).map(copy) {
+        let kept = self.first_frame.iter().chain(&self.further_frames).nth(self.next).map(copy);
+        if let Some(frame) = kept {
             self.next += 1;
             return Poll::Ready(Some(Ok(frame)));
         }
@@ -176,6 +197,6 @@ impl Body for RequestBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.next == self.frames.len() && self.client.as_ref().is_some_and(RecvStream::is_end_stream)
+        self.next == self.kept_frames() && self.client.as_ref().is_some_and(RecvStream::is_end_stream)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -18,24 +19,38 @@ use super::fields::remove_hop_by_hop;
 /// The number of frames after which a response yields to others.
 const FRAMES_PER_POLL: usize = 16;
 
-/// The stream of a request before its response.
-pub(super) struct Responder(pub(super) SendResponse<Bytes>);
+/// The stream of a request before its response. The future that it runs sends interim responses on it.
+pub(super) struct Responder(Mutex<SendResponse<Bytes>>);
 
 impl Responder {
+    pub(super) fn new(stream: SendResponse<Bytes>) -> Responder {
+        Responder(Mutex::new(stream))
+    }
+
+    fn stream(&self) -> MutexGuard<'_, SendResponse<Bytes>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn send_interim(&self, mut response: Response<()>) {
+        remove_hop_by_hop(response.headers_mut());
+        // An error of the stream shows up in the final response.
+        let _ = self.stream().send_informational(response);
+    }
+
     /// Runs a future. Returns `None` if the client resets the stream first.
     pub(super) fn unless_reset<F: Future>(
-        &mut self,
+        &self,
         mut future: Pin<&mut F>,
     ) -> impl Future<Output = Option<F::Output>> {
         // In this order, a request that is reset at once never reaches a backend.
-        poll_fn(move |context| match self.0.poll_reset(context) {
-            Poll::Ready(_) => Poll::Ready(None),
-            Poll::Pending => future.as_mut().poll(context).map(Some),
+        poll_fn(move |context| {
+            let is_reset = self.stream().poll_reset(context).is_ready();
+            if is_reset { Poll::Ready(None) } else { future.as_mut().poll(context).map(Some) }
         })
     }
 
     pub(super) fn reset(&mut self, reason: Reason) {
-        self.0.send_reset(reason);
+        self.stream().send_reset(reason);
     }
 
     /// Sends the head at once, and returns the future that sends the body. The stream is reset if the body fails, or
@@ -51,7 +66,7 @@ impl Responder {
     {
         remove_hop_by_hop(&mut parts.headers);
         let is_empty = body.is_end_stream();
-        let sent = self.0.send_response(Response::from_parts(parts, ()), is_empty);
+        let sent = self.stream().send_response(Response::from_parts(parts, ()), is_empty);
         let stream = sent.inspect_err(|_| self.reset(Reason::INTERNAL_ERROR)).ok().filter(|_| !is_empty);
         let mut writer = stream.map(|stream| BodyWriter { stream, data: None, stall_limit, stall: None });
         poll_fn(move |context| {

@@ -70,7 +70,7 @@ impl Body for ResponseBody {
         }
         ready!(self.timer.poll(context));
         if !self.timer.waits_for_upload() {
-            self.backend.record_failure(self.ejection_time);
+            self.backend.count_failure();
         }
         Poll::Ready(Some(Err(Reason::CANCEL)))
     }
