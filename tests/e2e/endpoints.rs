@@ -62,10 +62,13 @@ fn overloaded_replica_keeps_serving_and_one_that_hangs_is_withdrawn_before_it_st
 
     lab.drover("m1", &format!("exec {id} sh -c 'kill -STOP $(cat /pid)'")).success();
 
-    eventually(60, "the virtual IP has no backend", || {
-        lab.sh("m1", "drover exec client timeout 1 wget -qO- http://web/ 2>&1 | grep refused").into_result()
+    eventually(60, "the replica does not count", || {
+        lab.sh("m1", "drover service ls | grep 0/1").into_result()
     });
-    lab.drover("m1", "service ls").prints(&["0/1"]);
+    eventually(60, "the virtual IP has no backend", || {
+        lab.sh("m1", "drover exec client timeout 5 wget -qO- http://web/ 2>&1 | grep refused").into_result()
+    });
+    eventually(60, "the failure is a problem", || lab.sh("m1", "drover why | grep unhealthy").into_result());
     lab.drover("m1", &format!("kill {id}")).success();
     web.wait_for_error("unhealthy container");
     eventually(30, "its replacement answers", || get(&lab, "web"));

@@ -84,7 +84,7 @@ fn host_oom_kills() -> Option<u64> {
     counters.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
 }
 
-/// Returns the last result of a check that has failed for some time, or whose command cannot be executed.
+/// Returns the last result of a check that has failed for some time or for good, or whose command cannot be executed.
 fn lasting_failure(health: &Health) -> Option<&ProbeResult> {
     let mut probes = health.log.iter().rev();
     let last = probes.next().filter(|probe| probe.code != 0)?;
@@ -92,7 +92,8 @@ fn lasting_failure(health: &Health) -> Option<&ProbeResult> {
     let interval = probes.next().and_then(|previous| last.start.duration_since(previous.start).ok());
     let duration = interval.unwrap_or_default().saturating_mul(health.failing_streak.saturating_sub(1));
     let is_not_executable = matches!(last.code, 126 | 127);
-    (is_not_executable || duration >= CHECK_FAILURE_TIME).then_some(last)
+    let is_stopping = health.is_failing() && !health.is_overloaded();
+    (is_stopping || is_not_executable || duration >= CHECK_FAILURE_TIME).then_some(last)
 }
 
 #[cfg(test)]
@@ -121,7 +122,8 @@ mod tests {
             let log =
                 times.map(|start| ProbeResult { start, end: start, code, output: String::new() }).into();
 
-            let health = Health { failing_streak, log, ..Health::without_check() };
+            let mut health = Health::without_check();
+            (health.failing_streak, health.log) = (failing_streak, log);
 
             assert_eq!(lasting_failure(&health).is_some(), expected, "{code} {failing_streak}");
         }
