@@ -1,10 +1,12 @@
 //! Autoscaling by each source of load, from and to zero, across a change of the leader, and in stacks.
 
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
-use crate::support::{Lab, Service, eventually, fetch, fetch_path, image_archive};
+use crate::support::{Lab, Service, eventually, fetch, fetch_from_replicas, fetch_path, image_archive};
 
 const PORT: u16 = 8080;
 const HTTP: &str = "--publish 8080:8080 --label drover.port.8080.app_protocol=http";
@@ -142,4 +144,37 @@ fn connections_include_the_queue_of_the_proxy_but_not_its_idle_pool() {
         let text = lab.drover("m1", "service why shop").into_result()?;
         if text.contains("replicas: 0 open connections") { Ok(()) } else { Err(text) }
     });
+}
+
+#[test]
+fn idle_replicas_go_first_and_a_busy_one_keeps_its_request() {
+    let lab = Lab::start("autoscale-down", 1, 0);
+    let (address, drover) = (lab.address("m1"), |args: &str| lab.drover("m1", args));
+    let flags =
+        "--replicas 4 --autoscale 2..4 --autoscale-target requests=9 --max-concurrency 1 --stop-signal KILL";
+    Service::create(&lab, "m1", "shop", &format!("{HTTP} {flags} drover/whoami"));
+    eventually(60, "all replicas serve", || fetch_from_replicas(address, PORT, 4));
+    let wait_for_containers = |count| {
+        eventually(60, &format!("{count} containers run"), || {
+            let ids = drover("ps --quiet").into_result()?;
+            if ids.lines().count() == count { Ok(()) } else { Err(ids) }
+        })
+    };
+    let mut requests = [(); 2].map(|()| TcpStream::connect((address, PORT)).unwrap());
+    for request in &mut requests {
+        request.write_all(b"POST /?wait=60000 HTTP/1.1\r\nHost: lab\r\nContent-Length: 0\r\n\r\n").unwrap();
+    }
+
+    drover("service update --detach --autoscale-down-delay 2s shop").success();
+    wait_for_containers(2);
+    drover("service update --detach --autoscale 1..4 shop").success();
+    wait_for_why(&lab, "m1", "shop", &["1 replica:", "stops after its last request"]);
+
+    // The first read outlasts the default drain timeout.
+    for (request, seconds) in requests.iter_mut().zip([12, 1]) {
+        request.set_read_timeout(Some(Duration::from_secs(seconds))).unwrap();
+        assert_eq!(request.read(&mut [0]).map_err(|error| error.kind()), Err(ErrorKind::WouldBlock));
+    }
+    drover("service update --detach --autoscale none shop").success();
+    wait_for_containers(1);
 }
