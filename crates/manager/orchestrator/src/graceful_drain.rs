@@ -3,6 +3,11 @@
 //! 1. Stateless replicas move, each by starting its replacement first. Jobs run to their end.
 //! 2. Replicas that become unavailable stop, once no work in progress [may need them](users_of).
 //! 3. Global services stop.
+//!
+//! Every drain ends once its jobs have, whatever release, update, rollback or second drain runs beside it, and no stateless service
+//! with room elsewhere is without a serving replica. Only a replica whose working version fails on other nodes holds a drain up.
+
+mod updates;
 
 use std::sync::Arc;
 
@@ -77,7 +82,7 @@ pub fn users_of<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &
         let is_busy = |service: &Service| {
             let is_early_job =
                 |task: &Arc<Task>| is_started_job(task) && task.meta.created_at <= node.meta.updated_at;
-            has_progressing_update(view, service, replica)
+            updates::is_progressing(view, service, replica)
                 || view.tasks_of_service(service.id).any(is_early_job)
         };
         let dependents = view.services().filter(move |service| {
@@ -88,36 +93,12 @@ pub fn users_of<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &
     users.filter(|service| service.id != replica.service)
 }
 
-/// Returns `true` for an update that can end while this replica stays: it waits neither for a node, nor for that replica.
-fn has_progressing_update(view: &View, service: &Service, replica: &Task) -> bool {
-    let can_progress = |service: &Service| {
-        service.id != replica.service
-            && !view
-                .tasks_of_service(service.id)
-                .any(|task| is_unschedulable(task) || is_held(view, service, task))
-    };
-    let Some(pending) = &service.pending else {
-        return service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
-            && can_progress(service);
-    };
-    !pending.has_failed()
-        && pending
-            .blockers
-            .iter()
-            .filter_map(|blocker| view.service_by_name(&blocker.service))
-            .all(|blocker| can_progress(blocker))
-}
-
 /// Returns `true` for a replica that an update leaves to the drain, which stops it after its users.
 pub(crate) fn is_held(view: &View, service: &Service, task: &Task) -> bool {
     task.is_live()
         && task.spec_version != service.spec_version
         && is_draining(view, task)
         && !starts_first(view, task)
-}
-
-fn is_unschedulable(task: &Task) -> bool {
-    task.is_live() && task.status.state < TaskState::Assigned && !task.status.err.is_empty()
 }
 
 fn is_started_job(task: &Task) -> bool {
@@ -130,7 +111,7 @@ fn is_moving(view: &View, task: &Task) -> bool {
         && starts_first(view, task)
         && view.service(task.service).is_some_and(|service| service.spec.replicas().is_some())
         && restart::policy_of(view, task).condition != RestartCondition::None
-        && !view.tasks_of_slot(task.service, task.slot).any(|new| is_unschedulable(new))
+        && !view.tasks_of_slot(task.service, task.slot).any(|new| new.is_unschedulable())
 }
 
 /// Returns `true` while the tasks of a global service stay on a drained node. They may collect the logs of the others.

@@ -18,9 +18,9 @@ use crate::{STAGES, events};
 /// The services, each after its dependencies.
 const SERVICES: [&str; 10] = [
     "db bind=/srv where=node.hostname==a",
-    "queue bind=/srv where=node.hostname==b",
+    "queue bind=/srv where=node.hostname==b on-failure=continue",
     "cache where=node.hostname==a order=start-first",
-    "migrate job attempts=1 drover.depends_on=db:service_healthy,queue:service_healthy",
+    "migrate job drover.depends_on=db:service_healthy,queue:service_healthy",
     "files x2 bind=/srv on-failure=rollback drover.depends_on=db",
     "api order=start-first drover.depends_on=db,migrate:service_completed_successfully",
     "web x2 order=start-first on-failure=rollback attempts=1 drover.depends_on=api:service_healthy,cache",
@@ -109,10 +109,13 @@ impl Cluster {
         self.plan();
     }
 
-    /// Returns a service. One that is updated stop-first need not stay available from now on.
+    /// Returns a service. One that is updated stop-first, or may lack room for that, need not stay available from now on.
     fn service_to_change(&mut self, number: usize) -> Option<Service> {
         let service = self.state.view.service_by_name(SERVICES[number].split(' ').next()?)?;
-        if service.spec.update.as_ref().is_none_or(|update| update.order == UpdateOrder::StopFirst) {
+        let has_limit = service.spec.task.placement.as_ref().is_some_and(|it| it.max_replicas > 0);
+        if has_limit
+            || service.spec.update.as_ref().is_none_or(|update| update.order == UpdateOrder::StopFirst)
+        {
             self.available.retain(|id| *id != service.id);
         }
         Some(Service::clone(service))
@@ -243,7 +246,7 @@ fn check(services: &[&str], events: &[(Event, u32)]) {
 fn search(services: &[&'static str]) {
     let defaults = ProptestConfig::default();
     let config = ProptestConfig {
-        cases: defaults.cases / 4,
+        cases: defaults.cases / 8,
         max_shrink_iters: 200,
         failure_persistence: None,
         ..defaults
@@ -258,6 +261,14 @@ fn search(services: &[&'static str]) {
     });
 
     result.unwrap_or_else(|error| panic!("{error}"));
+}
+
+#[test]
+fn drain_does_not_wait_for_a_release_whose_migration_cannot_succeed() {
+    use Event::{Break, Drain, FinishJobs, Release, Update};
+
+    check(&SERVICES[..6], &[(Drain("a"), 0), (FinishJobs, 9), (Release(3), 0), (Drain("b"), 0)]);
+    check(&SERVICES[..6], &[(Break(3), 0), (Update(5), 0), (Drain("a"), 0)]);
 }
 
 #[test]

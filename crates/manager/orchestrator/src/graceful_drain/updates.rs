@@ -1,0 +1,49 @@
+//! The updates for which a drain may wait without a deadlock.
+
+use std::collections::BTreeSet;
+
+use model::{Service, Task, TaskState};
+use store::View;
+
+use crate::dependencies;
+
+/// The number of consecutive restarts after which a task is not expected to succeed. Clients then fail a release too.
+const RESTARTS_MAX: u32 = 5;
+
+/// Returns `true` if a service has an update that can end while this replica stays: nothing in its wait-for graph has failed,
+/// is stalled, or is the service of that replica.
+pub(super) fn is_progressing<'a>(view: &'a View, service: &'a Service, replica: &Task) -> bool {
+    let is_updating = service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress());
+    if !is_updating && service.pending.is_none() {
+        return false;
+    }
+    let (mut open, mut visited) = (vec![service], BTreeSet::from([service.id]));
+    while let Some(service) = open.pop() {
+        let blockers = match &service.pending {
+            Some(pending) => pending.blockers.clone(),
+            None if is_stalled(view, service) => return false,
+            None => dependencies::start_blockers(view, service, service.meta.updated_at),
+        };
+        if service.id == replica.service || blockers.iter().any(|blocker| blocker.reason.is_failure()) {
+            return false;
+        }
+        let is_unstarted_job = service.spec.mode.is_job()
+            && view.tasks_of_service(service.id).any(|task| task.desired_state == TaskState::Ready);
+        let interrupted = dependencies::interrupted_dependency(view, service).filter(|_| is_unstarted_job);
+        let awaited = blockers.iter().filter_map(|blocker| view.service_by_name(&blocker.service));
+        open.extend(awaited.chain(interrupted).map(|next| &**next).filter(|next| visited.insert(next.id)));
+    }
+    true
+}
+
+/// Returns `true` if a task of the service waits for a node or a drain, or keeps failing.
+fn is_stalled(view: &View, service: &Service) -> bool {
+    let live = || view.tasks_of_service(service.id).filter(|task| task.is_live());
+    // An update does not wait for replicas that have never had room.
+    let needs_all = service.spec.replicas().is_none() || live().all(|task| task.is_pending());
+    live().any(|task| {
+        task.is_unschedulable() && view.predecessor(task).map_or(needs_all, |old| !old.is_stopping())
+            || task.restarts.consecutive >= RESTARTS_MAX && !task.is_ready()
+            || super::is_held(view, service, task)
+    })
+}
