@@ -52,11 +52,17 @@ fn create_services(cluster: &mut Cluster, needs: &'static str) {
     cluster.on_manager(|control| async move {
         let view = notation::parse("net small ask=10.77.0.0/28");
         let network = view.network_by_name("small").expect("the notation has it").spec.clone();
-        control.create_network(network).await.expect("a network can be created");
+        let network = control.create_network(network).await.expect("a network can be created");
         for name in SERVICES {
-            let service = notation::service(&format!(
+            let mut service = notation::service(&format!(
                 "{name} {needs} delay=1s order={order}-first parallel=3 monitor=1s"
             ));
+            service
+                .spec
+                .task
+                .networks
+                .iter_mut()
+                .for_each(|attachment| attachment.target = network.to_string());
             control.create_service(service.spec).await.expect("a service can be created");
         }
     });

@@ -288,13 +288,13 @@ mod losing_nodes {
     }
 
     #[test]
-    fn task_that_does_not_stop_is_waited_for_a_minute() {
+    fn task_that_does_not_stop_is_awaited_until_it_has() {
         runs(
             "node a drain | web : 1→a running",
             &[
                 ("", "web.1→a to-shutdown | +web.1 ready"),
-                ("pass 59.9s", ""),
-                ("pass 0.1s", "web.1 to-running"),
+                ("pass 3600s", ""),
+                ("web.1→a shutdown", "web.1 to-running"),
             ],
         );
     }

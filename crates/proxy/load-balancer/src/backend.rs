@@ -67,6 +67,8 @@ pub struct PoolMember {
     bytes_out: AtomicU64,
     /// The end of the ejection, in milliseconds after `created_at`.
     ejected_until_ms: AtomicU64,
+    /// The time until which sticky clients leave after a timeout, likewise. A response ends it.
+    timed_out_until_ms: AtomicU64,
     /// The detected [`HttpVersion`], as one of the constants below.
     http_version: AtomicU8,
     /// The backend is in no table any more and gets nothing new.
@@ -119,6 +121,7 @@ impl PoolMember {
             bytes_in: AtomicU64::new(0),
             bytes_out: AtomicU64::new(0),
             ejected_until_ms: AtomicU64::new(0),
+            timed_out_until_ms: AtomicU64::new(0),
             http_version: AtomicU8::new(UNKNOWN),
             is_draining: AtomicBool::new(false),
             is_lost: AtomicBool::new(false),
@@ -139,7 +142,9 @@ impl PoolMember {
     /// Returns `true` unless the backend fails for other clients too. The errors of a single sticky client all come from
     /// one replica, and must not end the other sessions on it.
     pub(crate) fn keeps_sticky_clients(&self) -> bool {
-        !self.has_failed_recently() && !self.replica.outlier.has_failed_probe()
+        !self.has_failed_recently()
+            && !self.is_before(&self.timed_out_until_ms)
+            && !self.replica.outlier.has_failed_probe()
     }
 
     pub(crate) fn is_full(&self, limit: Option<NonZeroU32>) -> bool {
@@ -152,7 +157,11 @@ impl PoolMember {
     }
 
     fn has_failed_recently(&self) -> bool {
-        let until = self.ejected_until_ms.load(Ordering::Relaxed);
+        self.is_before(&self.ejected_until_ms)
+    }
+
+    fn is_before(&self, until_ms: &AtomicU64) -> bool {
+        let until = until_ms.load(Ordering::Relaxed);
         until != 0 && self.age_ms() < until
     }
 
@@ -263,10 +272,21 @@ impl BackendGuard {
         self.member.ejected_until_ms.store(until, Ordering::Relaxed);
     }
 
+    /// Records a timeout. The backend stays in use, but it may hang, so that its sticky clients are balanced again.
+    pub(crate) fn record_timeout(&mut self, period: Duration) {
+        self.count_failure();
+        self.member
+            .timed_out_until_ms
+            .store(self.member.age_ms() + period.as_millis() as u64, Ordering::Relaxed);
+        self.record_class(ResponseClass::Error);
+    }
+
     /// Records a success, which ends the ejection after a failure.
     pub fn record_success(&self) {
-        if self.member.ejected_until_ms.load(Ordering::Relaxed) != 0 {
-            self.member.ejected_until_ms.store(0, Ordering::Relaxed);
+        for until in [&self.member.ejected_until_ms, &self.member.timed_out_until_ms] {
+            if until.load(Ordering::Relaxed) != 0 {
+                until.store(0, Ordering::Relaxed);
+            }
         }
     }
 

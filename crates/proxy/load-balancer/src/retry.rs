@@ -114,10 +114,7 @@ impl Attempts {
             Health::Healthy => self.tried.forget(backend.member().id),
             Health::Unknown => self.record_stale_connection(backend.member(), upstream),
             Health::Broken => backend.record_failure(ejection_time),
-            Health::Slow => {
-                backend.count_failure();
-                backend.record_class(ResponseClass::Error);
-            }
+            Health::Slow => backend.record_timeout(ejection_time),
             Health::Erroneous => backend.record_class(ResponseClass::Error),
         }
         decision
@@ -208,5 +205,18 @@ mod tests {
         drop(backend);
 
         assert_eq!(saturate(&upstream).len(), 6);
+    }
+
+    #[test]
+    fn timeout_releases_sticky_clients_until_the_next_response() {
+        let backend = crate::Backend::new(([127, 0, 0, 1], 80).into(), "task");
+        let member = crate::BackendRegistry::default().register(backend, &std::sync::Arc::default());
+        let mut guard = member.begin(crate::Unit::Request).unwrap();
+
+        guard.record_timeout(Duration::from_secs(600));
+
+        assert!(!member.keeps_sticky_clients() && !guard.has_failed_recently());
+        guard.record_success();
+        assert!(member.keeps_sticky_clients());
     }
 }

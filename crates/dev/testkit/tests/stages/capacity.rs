@@ -55,15 +55,15 @@ impl Cluster {
         self
     }
 
-    /// Lets the nodes work for a minute, and returns the running replicas, with their versions after the first.
+    /// Lets the nodes work for 42 s, and returns the running replicas, with their versions after the first.
     fn settle(&mut self) -> String {
-        for _ in 0..10 {
+        for _ in 0..7 {
             self.report(TaskState::Shutdown, Task::is_stopping);
             self.report(TaskState::Running, |task| task.desired_state == TaskState::Running).after("pass 6s");
         }
         let view = &self.0.view;
         let running = view.tasks().filter(|task| task.status.state == TaskState::Running).map(|task| {
-            let name = &view.service(task.service).unwrap().spec.name;
+            let name = &view.service(task.service).expect("the service exists").spec.name;
             if task.spec_version.0 == 1 { name.clone() } else { format!("{name}:{}", task.spec_version.0) }
         });
         let mut running = Vec::from_iter(running);
@@ -72,7 +72,12 @@ impl Cluster {
     }
 
     fn update_state(&self) -> UpdateState {
-        self.0.view.service_by_name("api").unwrap().update_status.as_ref().unwrap().state
+        self.0
+            .view
+            .service_by_name("api")
+            .and_then(|api| api.update_status.as_ref())
+            .expect("api was updated")
+            .state
     }
 }
 
@@ -131,7 +136,8 @@ fn full_network_costs_no_replica_for_a_version_that_cannot_start() {
     let mut cluster = Cluster::full(SHORTAGES[3]);
 
     assert_eq!(cluster.after("service db v2 on=back order=start-first cpu=999").settle(), "api api db");
-    assert_eq!(cluster.after("service db v3 on=back on=missing").settle(), "api api");
+    // There is no ingress network for this port.
+    assert_eq!(cluster.after("service db v3 on=back publish=80:80").settle(), "api api");
 
     assert_eq!(cluster.after("service db v4 on=back").settle(), "api api db:4");
 }
