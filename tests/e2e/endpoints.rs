@@ -41,7 +41,7 @@ fn overloaded_replica_keeps_serving_and_one_that_hangs_is_withdrawn_before_it_st
     // The check has a timeout of its own. Because of the volume, no successor starts.
     let flags = "--no-resolve-image --init --network back --mount source=data,target=/data --restart-delay 0s \
                  --stop-grace-period 1h --health-interval 200ms --health-retries 3 \
-                 --health-cmd 'if [ -e /slow ]; then sleep 0.8; false; fi'";
+                 --health-cmd 'if [ -e /slow ]; then sleep 2; false; fi'";
     let web = Service::create(
         &lab,
         "m1",
@@ -72,6 +72,22 @@ fn overloaded_replica_keeps_serving_and_one_that_hangs_is_withdrawn_before_it_st
     lab.drover("m1", &format!("kill {id}")).success();
     web.wait_for_error("unhealthy container");
     eventually(30, "its replacement answers", || get(&lab, "web"));
+}
+
+#[test]
+fn replica_that_answers_its_check_with_a_late_error_is_unhealthy() {
+    let lab = start("late-error");
+    let flags = "--no-resolve-image --init --network back --mount source=data,target=/data --health-interval 200ms \
+                 --health-cmd 'if [ -e /broken ]; then sleep 2; wget -qO- http://127.0.0.1/missing; fi'";
+    let web = Service::create(&lab, "m1", "web", &format!("{flags} busybox httpd -f -h /etc"));
+    let load = "for i in $(seq 1000); do timeout 2 wget -qO /dev/null http://web/hostname; sleep 0.2; done";
+    lab.drover("m1", &format!("exec -d client sh -c '{load}'")).success();
+    eventually(30, "the replica answers", || get(&lab, "web"));
+
+    lab.sh("m1", "drover exec $(drover ps -q -f name=web) touch /broken").success();
+
+    eventually(120, "it is stopped", || lab.sh("m1", "drover service ps web | grep Failed").into_result());
+    web.wait_for_error("unhealthy container");
 }
 
 fn start(name: &str) -> Lab {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Task, TaskState};
+use model::{NodeState, Task, TaskState};
 
 use crate::View;
 
@@ -29,7 +29,12 @@ impl View {
                 && old.status.state >= TaskState::Assigned
                 && old.desired_state < TaskState::Remove
         });
-        placed.max_by_key(|old| (old.is_live(), old.meta.updated_at, old.meta.created_at))
+        let is_up = |old: &Task| {
+            old.node.and_then(|node| self.node(node)).is_some_and(|node| node.status.state != NodeState::Down)
+        };
+        placed.max_by_key(|old| {
+            (old.is_live(), old.is_stopping() && is_up(old), old.meta.updated_at, old.meta.created_at)
+        })
     }
 
     /// Returns the pending task whose [predecessor](Self::predecessor) this one is.

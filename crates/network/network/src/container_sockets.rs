@@ -94,12 +94,17 @@ impl ContainerSockets {
 
 /// Returns the connections to listening ports, except those of the container to itself.
 fn inbound(sockets: &[TcpSocket]) -> impl Iterator<Item = &TcpSocket> {
+    let listening = listening_ports(sockets);
+    sockets.iter().filter(move |socket| !is_internal(socket) && listening.contains(&socket.local_port))
+}
+
+fn listening_ports(sockets: &[TcpSocket]) -> BTreeSet<u16> {
     let listening = sockets.iter().filter(|socket| socket.state == SocketState::Listening);
-    let listening: BTreeSet<u16> = listening.map(|socket| socket.local_port).collect();
-    sockets.iter().filter(move |socket| {
-        let is_internal = socket.local_address.is_loopback() || socket.peer_address == socket.local_address;
-        !is_internal && listening.contains(&socket.local_port)
-    })
+    listening.map(|socket| socket.local_port).collect()
+}
+
+fn is_internal(socket: &TcpSocket) -> bool {
+    socket.local_address.is_loopback() || socket.peer_address == socket.local_address
 }
 
 fn is_busy(socket: &TcpSocket, rule: DrainedWhen) -> bool {

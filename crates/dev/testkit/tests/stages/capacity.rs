@@ -143,6 +143,16 @@ fn full_network_costs_no_replica_for_a_version_that_cannot_start() {
 }
 
 #[test]
+fn preempted_task_passes_its_place_on_although_an_earlier_one_has_ended_after_its_start() {
+    let mut cluster = Cluster::new("node a | api x2 max=1 order=start-first");
+    cluster.after("service api max=1 order=start-first, node b, node a drain").settle();
+
+    cluster.after("service api x2 max=1 order=start-first, service api x2 v2 max=1 order=start-first");
+
+    assert!(cluster.0.view.tasks().any(|task| task.spec_version.0 == 2 && task.node.is_some()));
+}
+
+#[test]
 fn services_exchange_their_nodes() {
     let on = |node: &str| format!("cpu=1 where=node.hostname=={node}");
     let mut cluster =

@@ -1,16 +1,27 @@
 //! Evidence that a container answers its clients, whichever path they take.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netlink::tcp::{self, ClosedSockets, TcpSocket};
+use netlink::tcp::{self, ClosedSockets, SocketState, TcpSocket};
 use netlink::{Protocol, Socket};
 
 use crate::Error;
 use crate::namespace::{NamespaceHandle, run_inside};
 
 const ACTION: &str = "observe the responses of a container";
+/// A client that closes its connection within this time after the last data has got its response, and has not given up.
+const CLOSE_DELAY_MAX_MS: u32 = 400;
+
+/// The responses of a container in a period.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Responses {
+    pub to_clients: bool,
+    /// Set if connections of the container to itself, as of a health check, have ended, all with a response.
+    pub to_itself: bool,
+}
 
 /// Observes the responses of a container. Keeps its network namespace alive.
 ///
@@ -29,18 +40,91 @@ impl ResponseMonitor {
         })
     }
 
-    /// Returns `true` if the container has sent data to a client within `period`, the time since the last call.
-    pub async fn has_responded(&self, period: Duration) -> Result<bool, Error> {
+    /// Returns the responses within `period`, the time since the last call.
+    pub async fn responses(&self, period: Duration) -> Result<Responses, Error> {
         let handles = self.0.clone();
-        let list = move || std::io::Result::Ok([tcp::sockets(&handles.0)?, handles.1.take()?].concat());
+        let list = move || {
+            let mut sockets = tcp::sockets(&handles.0)?;
+            let closed = handles.1.take()?.into_iter();
+            sockets.extend(closed.map(|socket| TcpSocket { state: SocketState::Closing, ..socket }));
+            std::io::Result::Ok(sockets)
+        };
         let sockets =
             tokio::task::spawn_blocking(list).await.map_err(|_| Error::Thread { action: ACTION })?;
-        let sockets = sockets.map_err(Error::kernel(ACTION))?;
-        let is_answered = |socket: &TcpSocket| {
-            socket.has_received_data
-                && socket.has_sent_data
-                && Duration::from_millis(socket.last_sent_ms.into()) < period
+        Ok(Responses::of(&sockets.map_err(Error::kernel(ACTION))?, period))
+    }
+}
+
+impl Responses {
+    fn of(sockets: &[TcpSocket], period: Duration) -> Self {
+        let listening = super::listening_ports(sockets);
+        let internal = sockets
+            .iter()
+            .filter(|socket| socket.state != SocketState::Listening && super::is_internal(socket));
+        let (servers, mut clients): (Vec<&TcpSocket>, Vec<_>) =
+            internal.partition(|socket| listening.contains(&socket.local_port));
+        clients.retain(|socket| socket.state == SocketState::Closing);
+        let to_itself = !clients.is_empty()
+            && clients
+                .iter()
+                .all(|socket| socket.has_received_data && socket.last_received_ms < CLOSE_DELAY_MAX_MS);
+        // If clients use the port on which the check waits, responses on others prove nothing: those of metrics, say.
+        let stalled: BTreeSet<u16> =
+            servers.iter().filter(|socket| !socket.has_sent_data).map(|socket| socket.local_port).collect();
+        let is_stalled = |socket: &TcpSocket| stalled.contains(&socket.local_port);
+        let is_shared = super::inbound(sockets).any(|socket| is_stalled(socket) && socket.has_received_data);
+        let to_clients =
+            super::inbound(sockets).filter(|socket| !is_shared || is_stalled(socket)).any(|socket| {
+                socket.has_received_data
+                    && socket.has_sent_data
+                    && Duration::from_millis(socket.last_sent_ms.into()) < period
+            });
+        Self { to_clients, to_itself }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn responses_count_on_the_port_of_the_check_and_show_whether_it_has_got_one() {
+        let answered = TcpSocket {
+            inode: 0,
+            state: SocketState::Closing,
+            local_address: [10, 0, 0, 2].into(),
+            local_port: 80,
+            peer_address: [10, 0, 0, 3].into(),
+            is_ipv6_only: false,
+            receive_queue_bytes: 0,
+            send_queue_bytes: 0,
+            has_received_data: true,
+            has_sent_data: true,
+            last_sent_ms: 10,
+            last_received_ms: 10,
         };
-        Ok(super::inbound(&sockets).any(is_answered))
+        let waiting = TcpSocket { has_sent_data: false, ..answered };
+        let metrics = TcpSocket { local_port: 9090, ..answered };
+        let check = TcpSocket { local_address: [127, 0, 0, 1].into(), ..waiting };
+        let probe = TcpSocket { local_port: 40000, ..check };
+        let listeners = [80, 9090].map(|local_port| TcpSocket {
+            state: SocketState::Listening,
+            local_port,
+            has_received_data: false,
+            ..waiting
+        });
+
+        for (case, sockets, to_clients, to_itself) in [
+            ("overload", vec![check, waiting, answered], true, false),
+            ("deadlock", vec![check, waiting, metrics], false, false),
+            ("check on a port of its own", vec![check, metrics], true, false),
+            ("old response", vec![TcpSocket { last_sent_ms: 9000, ..answered }], false, false),
+            ("slow errors", vec![probe, answered], true, true),
+            ("timeout after a handshake", vec![TcpSocket { last_received_ms: 900, ..probe }], false, false),
+        ] {
+            let responses = Responses::of(&[&listeners[..], &sockets].concat(), Duration::from_secs(5));
+
+            assert_eq!(responses, Responses { to_clients, to_itself }, "{case}");
+        }
     }
 }

@@ -3,19 +3,22 @@
 use std::time::Duration;
 
 use container_config::health::ProbeResult;
-use network::{Network, ResponseMonitor};
+use network::{Network, ResponseMonitor, Responses};
 use tokio::time::Instant;
 
-use super::Outcome;
+use super::{EXIT_CODE_UNKNOWN, Outcome};
 
-/// The duration from which a failed probe counts as timed out, since commands have timeouts of their own (`curl -m`).
+/// The time beyond its usual duration from which a failed probe may have met a timeout of its own (`curl -m`).
 const SLOW_PROBE: Duration = Duration::from_millis(500);
+/// The time in which the kernel reports the closed sockets of a probe.
+const CLOSE_REPORT_DELAY: Duration = Duration::from_millis(100);
 
 /// Observes the responses of a container from a slow probe until a successful one. Fast probes cost nothing.
 #[derive(Default)]
 pub(super) struct OverloadDetector {
     /// With the time up to which it was read.
     monitor: Option<(ResponseMonitor, Instant)>,
+    fastest_success: Option<Duration>,
 }
 
 impl OverloadDetector {
@@ -42,15 +45,67 @@ impl OverloadDetector {
             probe = probe => probe,
             never = open => match never {},
         };
+        let duration = start.elapsed();
         if probe.code == 0 {
             self.monitor = None;
+            self.fastest_success =
+                Some(self.fastest_success.map_or(duration, |fastest| fastest.min(duration)));
         }
         let Some((monitor, read_at)) = &mut self.monitor else {
             return Outcome { probe, is_overload: false };
         };
-        let is_slow = start.elapsed() >= slow;
+        tokio::time::sleep(CLOSE_REPORT_DELAY).await;
         let period = std::mem::replace(read_at, Instant::now()).elapsed();
-        let has_responded = monitor.has_responded(period).await.inspect_err(warn).unwrap_or(false);
-        Outcome { probe, is_overload: is_slow && has_responded }
+        let responses = monitor.responses(period).await.inspect_err(warn).unwrap_or_default();
+        let end = match probe.code {
+            EXIT_CODE_UNKNOWN if duration >= timeout => ProbeEnd::Killed,
+            _ => ProbeEnd::Exited { duration, usual: self.fastest_success.unwrap_or_default() },
+        };
+        Outcome { probe, is_overload: is_overload(end, responses) }
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum ProbeEnd {
+    Killed,
+    Exited { duration: Duration, usual: Duration },
+}
+
+/// Returns `true` if a failed probe has timed out while clients got responses. One that has got a response itself, however
+/// late, has found an error.
+fn is_overload(end: ProbeEnd, responses: Responses) -> bool {
+    responses.to_clients
+        && match end {
+            ProbeEnd::Killed => true,
+            ProbeEnd::Exited { duration, usual } => {
+                !responses.to_itself && duration >= usual * 3 / 2 + SLOW_PROBE
+            }
+        }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_timeout_beside_responses_is_overload() {
+        let exited = |duration, usual| ProbeEnd::Exited {
+            duration: Duration::from_millis(duration),
+            usual: Duration::from_millis(usual),
+        };
+        for (end, to_clients, to_itself, expected) in [
+            (ProbeEnd::Killed, true, false, true),
+            (ProbeEnd::Killed, false, false, false),
+            (exited(1050, 50), true, false, true),
+            (exited(1050, 50), true, true, false),
+            (exited(2400, 2000), true, false, false),
+            (exited(60, 50), true, false, false),
+        ] {
+            assert_eq!(
+                is_overload(end, Responses { to_clients, to_itself }),
+                expected,
+                "{end:?} {to_itself}"
+            );
+        }
     }
 }
