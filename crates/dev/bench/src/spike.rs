@@ -1,10 +1,12 @@
-//! Traffic spikes on three nodes: autoscaling after a step of the load, scaling from zero, and a failing replica compared
-//! with HAProxy.
+//! Traffic spikes on three nodes: autoscaling after a step of the load, scaling from zero, a failing replica compared
+//! with HAProxy, and manual scaling of an application beyond the capacity of the cluster.
 
 mod failing_replica;
 mod from_zero;
 mod lab;
 mod load_step;
+mod manual_scaling;
+mod timeline;
 
 use std::path::PathBuf;
 
@@ -38,6 +40,8 @@ enum Part {
     Zero,
     /// One of four replicas answers 503
     Failing,
+    /// nginx, gunicorn and PostgreSQL, scaled by hand to twice what fits
+    Manual,
 }
 
 type Measure = fn(&Lab) -> Result<()>;
@@ -47,6 +51,7 @@ const PARTS: &[(Part, Measure)] = &[
     (Part::Vip, load_step::measure_virtual_ip),
     (Part::Zero, from_zero::measure),
     (Part::Failing, failing_replica::measure),
+    (Part::Manual, manual_scaling::measure),
 ];
 
 /// Runs the benchmark.

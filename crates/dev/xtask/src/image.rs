@@ -41,10 +41,12 @@ pub fn run(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Builds all images that are missing or whose recipes have changed.
+/// Builds all images of tests that are missing or whose recipes have changed.
 pub fn build_all() -> Result<()> {
     for name in recipe::all_names()? {
-        build(&name, false).with_context(|| format!("build image {name}"))?;
+        if !Recipe::read(&name)?.is_benchmark_only {
+            build(&name, false).with_context(|| format!("build image {name}"))?;
+        }
     }
     Ok(())
 }

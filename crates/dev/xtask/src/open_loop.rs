@@ -58,7 +58,7 @@ impl Load {
     /// Sends each request once, and waits for all responses.
     pub fn run(&self) -> Recording {
         let (schedule, next) = (self.schedule(), AtomicUsize::new(0));
-        let lead = THREAD_START_TIME * self.connections as u32;
+        let lead = self.lead_time();
         let (start, started) = (Instant::now() + lead, SystemTime::now() + lead);
         let client = &|address| {
             let (mut connection, mut samples) = (None, Vec::new());
@@ -77,6 +77,11 @@ impl Load {
         });
         samples.sort_by_key(|sample| sample.due);
         Recording { started, samples }
+    }
+
+    /// Returns the time from the call of [`Load::run`] until the first request is due.
+    pub fn lead_time(&self) -> Duration {
+        THREAD_START_TIME * self.connections as u32
     }
 
     fn schedule(&self) -> Vec<Duration> {

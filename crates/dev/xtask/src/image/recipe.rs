@@ -14,6 +14,8 @@ pub struct Recipe {
     pub dir: PathBuf,
     /// `true` if the image has Debian's base layer.
     pub has_base: bool,
+    /// `true` if no test needs the image.
+    pub is_benchmark_only: bool,
     /// Debian packages to install.
     pub packages: Vec<String>,
     /// The image configuration (`Entrypoint`, `Env` and so on).
@@ -56,9 +58,10 @@ impl Recipe {
         let has_base = value["base"].as_bool().with_context(|| missing("base"))?;
         let packages = value["packages"].as_array().with_context(|| missing("packages"))?;
         let packages = packages.iter().filter_map(|package| package.as_str().map(str::to_owned)).collect();
+        let is_benchmark_only = value["benchmark_only"] == true;
         let config = value["config"].clone();
         let digest = digest(&dir)?;
-        Ok(Self { name: name.to_owned(), dir, has_base, packages, config, digest })
+        Ok(Self { name: name.to_owned(), dir, has_base, is_benchmark_only, packages, config, digest })
     }
 }
 
