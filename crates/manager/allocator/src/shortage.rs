@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{
-    EndpointMode, Meta, Network, NodeState, StatusText, StopCause, Task, TaskAddress, TaskId, TaskState,
-    TaskStatus, TaskTemplateId, Version,
+    Constraint, EndpointMode, Meta, Network, NodeState, StatusText, StopCause, Task, TaskAddress, TaskId,
+    TaskState, TaskStatus, TaskTemplateId, Version,
 };
 use store::{Draft, Env, View};
 
@@ -70,9 +70,7 @@ pub(crate) fn preempt(view: &View, new: &Task, networks: &[Arc<Network>]) -> Opt
     let service = view.service(new.service)?;
     service.update_status.as_ref().filter(|status| status.state.is_in_progress())?;
     let old = view.predecessor(new).filter(|old| old.is_live() && old.spec_version != new.spec_version)?;
-    let (before, after) = (&view.template(old.template_id())?.task, &view.template(new.template_id())?.task);
-    if (&before.placement, before.reservations()) != (&after.placement, after.reservations()) {
-        // The new task might find no node.
+    if !fits_in_place_of(view, new, old)? {
         return None;
     }
     let has_address = |network: &Arc<Network>| old.addresses.iter().any(|held| held.network == network.id);
@@ -88,6 +86,21 @@ pub(crate) fn preempt(view: &View, new: &Task, networks: &[Arc<Network>]) -> Opt
         old.request_stop(TaskState::Shutdown, StopCause::User);
         old
     })
+}
+
+/// Returns whether the node of the old task certainly accepts the new one instead.
+fn fits_in_place_of(view: &View, new: &Task, old: &Task) -> Option<bool> {
+    let (before, after) = (&view.template(old.template_id())?.task, &view.template(new.template_id())?.task);
+    let [held, needed] = [before, after].map(|spec| spec.reservations().cloned().unwrap_or_default());
+    let [old_rules, rules] = [before, after].map(|spec| spec.placement.clone().unwrap_or_default());
+    let node = view.node(old.node?)?;
+    Some(
+        needed.nano_cpus <= held.nano_cpus
+            && needed.memory_bytes <= held.memory_bytes
+            && needed.generic.iter().all(|item| held.generic.contains(item))
+            && (rules.max_replicas, &rules.platforms) == (old_rules.max_replicas, &old_rules.platforms)
+            && rules.constraints.iter().all(|text| text.parse().is_ok_and(|it: Constraint| it.matches(node))),
+    )
 }
 
 /// Returns `true` if a task is stopping on a node that can report its end.

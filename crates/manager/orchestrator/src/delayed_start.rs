@@ -83,11 +83,18 @@ pub(crate) fn awaited_predecessor(
     slot: &Slot,
     task: &Task,
 ) -> Option<TaskId> {
-    let old =
-        slot.before(task.id).iter().find(|old| old.desired_state.is_stop() && !is_stopped(view, old))?;
+    let mut earlier = slot.before(task.id).iter().filter(|old| old.desired_state.is_stop());
+    let old = earlier.find(|old| !is_stopped(view, old)).or_else(|| removed_singleton(view, service))?;
     let may_overlap = rollout::config_of(service).order == UpdateOrder::StartFirst
         && view.template(old.template_id()).is_some_and(|spec| spec.is_stateless());
     (!may_overlap).then_some(old.id)
+}
+
+/// Returns a task of a [singleton](rollout::is_singleton) that is still stopping after its slot was removed, as by
+/// scaling to zero and back.
+pub(crate) fn removed_singleton<'a>(view: &'a View, service: &Service) -> Option<&'a Arc<Task>> {
+    let mut tasks = rollout::is_singleton(service).then(|| view.tasks_of_service(service.id))?;
+    tasks.find(|old| old.desired_state == TaskState::Remove && !is_stopped(view, old))
 }
 
 /// Returns `true` if the task is not running and never will, as far as can be known.

@@ -21,6 +21,7 @@ pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, 
     let status = service.update_status.as_ref().map(|status| status.state);
     let is_updating = status.is_some_and(UpdateState::is_in_progress);
     if is_updating
+        || rollout::is_singleton(service)
         || service.running_rebalance().is_some()
         || !matches!(service.spec.mode, Mode::Replicated { .. })
     {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{EndpointPhase, FormatVersion, Task, TaskState};
+use model::{EndpointPhase, FailureAction, FormatVersion, Task, TaskState, UpdateConfig, UpdateState};
 
 use crate::eviction::SCHEDULING_TIMEOUT;
 use crate::service_plan::ServicePlan;
@@ -45,6 +45,18 @@ pub(crate) fn has_failed_check(service_plan: &ServicePlan<'_, '_>) -> bool {
         .iter()
         .flat_map(|(_, slot)| slot.desired_tasks())
         .any(|task| task.status.check_failure.is_some())
+}
+
+/// Returns `true` while all running tasks of an update are overloaded. The new version may be the cause, so it is not proven.
+pub(crate) fn holds_update(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+    let ServicePlan { service, slots, .. } = service_plan;
+    let tasks = slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
+    let mut new =
+        tasks.filter(|task| task.spec_version == service.spec_version && task.is_ready()).peekable();
+    config.failure_action != FailureAction::Continue
+        && service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating)
+        && new.peek().is_some()
+        && new.all(|task| task.is_overloaded())
 }
 
 /// Returns the replica of a slot whose check has failed, and its successor. Evictions and moves take precedence.
@@ -110,6 +122,7 @@ fn can_add_task(service_plan: &ServicePlan<'_, '_>) -> bool {
         && view.template(service.template_id()).is_some_and(|spec| spec.is_stateless())
         // Clients of a host port would not follow it to another node.
         && service.spec.endpoint.host_ports().next().is_none()
+        && !rollout::is_singleton(service)
         && !service.is_rolling_out()
         && service.running_rebalance().is_none()
         && evictions.is_empty()

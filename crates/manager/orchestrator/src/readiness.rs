@@ -34,7 +34,10 @@ pub(crate) fn expected_ports(view: &View, service: &Service) -> Option<Arc<Expec
     let targets = service.spec.target_ports();
     let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
     let required = if is_held(service, &served) { targets.clone() } else { served };
-    let common = common_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
+    let common = match has_standby(view, service.id) {
+        true => PortSet::default(),
+        false => common_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)),
+    };
     Some(ExpectedPorts { targets, required, common })
         .filter(|ports| *ports != ExpectedPorts::default())
         .map(Arc::new)
@@ -148,11 +151,21 @@ fn served_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     listeners.flat_map(|listeners| listeners.open.iter()).collect()
 }
 
-/// Returns the ports on which all ready tasks listen that listen at all. An ephemeral port counts only if several have it.
+/// Returns `true` if a replica neither listens nor waits to, or the one that is being replaced did not.
+fn has_standby(view: &View, id: ServiceId) -> bool {
+    let running = view
+        .tasks_of_service(id)
+        .filter(|task| task.status.state == TaskState::Running && task.desired_state < TaskState::Remove);
+    running.take(SAMPLE_SIZE).any(|task| {
+        task.awaited_ports().is_empty()
+            && task.status.listeners.as_ref().is_none_or(|listeners| listeners.open.is_empty())
+    })
+}
+
+/// Returns the ports on which all ready tasks listen. An ephemeral port counts only if several have it.
 fn common_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
-    let open: Vec<&PortSet> =
-        listeners.map(|listeners| &listeners.open).filter(|open| !open.is_empty()).collect();
+    let open: Vec<&PortSet> = listeners.map(|listeners| &listeners.open).collect();
     match open.as_slice() {
         _ if mutant::is_active("undeclared-ports-ignored") => PortSet::default(),
         [] => PortSet::default(),

@@ -18,9 +18,9 @@ use model::{
 };
 use store::Env;
 
-use crate::graceful_drain;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
+use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
@@ -32,6 +32,9 @@ pub use version::{has_unfinished_update, start_version};
 /// status.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     let config = config_of(&service_plan.service);
+    if overload::holds_update(service_plan, &config) {
+        return;
+    }
     finish(service_plan, &config);
     restore_old_version(service_plan);
     if !is_in_progress(service_plan) {
@@ -121,6 +124,14 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
     } else {
         config
     }
+}
+
+/// Returns `true` for a service that must not run twice, as one with a scheduler of its own: it has one replica, and the
+/// order stop-first.
+pub(crate) fn is_singleton(service: &Service) -> bool {
+    service.spec.replicas() == Some(1)
+        && service.spec.autoscale_bounds().is_none()
+        && config_of(service).order == UpdateOrder::StopFirst
 }
 
 /// Returns `true` while a start-first update is paused. That order promises availability, so a slot that has no task of
@@ -214,7 +225,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         };
         let Some(current) = most_advanced(slot.desired_tasks().filter(is_current)) else { continue };
         if service_plan.service.moves().iter().any(|task_move| task_move.slot == current.slot)
-            || crate::overload::replacement(service_plan, slot).is_some()
+            || overload::replacement(service_plan, slot).is_some()
         {
             continue;
         }

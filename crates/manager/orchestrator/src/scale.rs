@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{Availability, NodeId, NodeState, Service, ServiceId, ServiceSpec, StopCause, Task, TaskState};
 use store::View;
 
-use crate::restart;
 use crate::service_plan::{POLL_INTERVAL, ServicePlan};
 use crate::slots::{Slot, SlotKey, Slots};
+use crate::{delayed_start, restart};
 
 /// Fills the lowest free slots, or removes surplus ones. The history of unused slots is deleted.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
@@ -113,12 +113,14 @@ fn contested_nodes(view: &View, service: &Service) -> BTreeSet<NodeId> {
 /// Creates a task in each of these slots. Slots without history are created in bulk, since no later step of this plan
 /// depends on them.
 fn fill(service_plan: &mut ServicePlan<'_, '_>, numbers: &[u32], ended: &[u32]) {
+    let must_wait = delayed_start::removed_singleton(service_plan.view(), &service_plan.service).is_some();
+    let desired = if must_wait { TaskState::Ready } else { TaskState::Running };
     if ended.is_empty() {
-        service_plan.create_many(numbers, TaskState::Running);
+        service_plan.create_many(numbers, desired);
         return;
     }
     for number in numbers {
-        service_plan.create(SlotKey::Slot(*number), TaskState::Running);
+        service_plan.create(SlotKey::Slot(*number), desired);
     }
 }
 

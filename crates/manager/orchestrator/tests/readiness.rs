@@ -361,7 +361,8 @@ fn new_task_is_told_the_ports_that_all_replicas_have() {
     for (first, second, expected) in [
         ("+80 +90 +40000", "+80 +40001", vec![80]),
         ("+40000", "+40000", vec![40_000]),
-        ("+80 +40000 +50051", "running", vec![80, 50_051]),
+        ("+80 +40000 +50051", "failed", vec![80, 50_051]),
+        ("+80", "running", vec![]),
         ("+81", "+82", vec![]),
     ] {
         let mut cluster = TestCluster::parse(TWO);
@@ -421,7 +422,7 @@ fn replacement_of_an_overloaded_replica_ends_with_either_task() {
         ("service web v2 order=start-first", "1v1 1v2.", "1v1 1v2."),
     ] {
         runs(
-            "cluster | node a | node b | web : 1→a running",
+            "cluster | node a | node b | web order=start-first : 1→a running",
             &[("pass 60s, web.1 check=overloaded", "1v1 1v1."), (events, at_once), ("pass 60s", later)],
         );
     }
@@ -435,6 +436,22 @@ fn overloaded_replica_stays_where_no_successor_can_run() {
         "cluster | node a | web restart=none",
         "cluster | node a pause | web",
     ] {
-        runs(&format!("{cluster} : 1→a running"), &[("web.1 check=overloaded, pass 999s", "1v1")]);
+        runs(
+            &format!("{cluster} order=start-first : 1→a running"),
+            &[("web.1 check=overloaded, pass 999s", "1v1")],
+        );
     }
+    runs(ONE, &[("web.1 check=overloaded, pass 999s", "1v1")]);
+}
+
+#[test]
+fn version_whose_tasks_are_all_overloaded_replaces_no_further_replica() {
+    runs(
+        TWO,
+        &[
+            ("service web x2 v2 order=start-first", "1v1 1v2. 2v1"),
+            ("web.1 @a running, web.1 check=overloaded, pass 999s", "1v1 1v2 2v1"),
+            ("web.1 check=passing", "1v2 2v1 2v2."),
+        ],
+    );
 }

@@ -62,12 +62,20 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
         }
     }
     pass.schedule_successors(queue.remove(&Priority::PredecessorEnded).unwrap_or_default());
+    let mut last = Vec::new();
     for (priority, batches) in queue {
-        if priority == Priority::AdditionalReplica {
-            pass.node_set.add_rollback_claims();
+        for (spec, tasks) in batches {
+            // An update may need the room that is kept for its own rollback.
+            let is_updating =
+                || view.service(spec.id.service).is_some_and(|service| service.is_rolling_out());
+            match priority < Priority::Replacement || priority == Priority::Replacement && is_updating() {
+                true => pass.schedule_spec(spec, &tasks),
+                false => last.push((spec, tasks)),
+            }
         }
-        batches.iter().for_each(|(spec, tasks)| pass.schedule_spec(spec, tasks));
     }
+    pass.node_set.add_rollback_claims();
+    last.iter().for_each(|(spec, tasks)| pass.schedule_spec(spec, tasks));
     pass.explain_unassigned();
     let (decisions, bindings) = (pass.decisions, pass.bindings.into_changes());
     bindings.write(draft);

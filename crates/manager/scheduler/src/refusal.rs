@@ -30,9 +30,7 @@ pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) ->
     };
     tasks.retain(|task| task.is_pending());
     tasks.iter().for_each(|task| drop(node_set.take_claim(task)));
-    if tasks.iter().any(|task| view.predecessor(task).is_none()) {
-        node_set.add_rollback_claims();
-    }
+    node_set.add_rollback_claims();
     let mut refusals = TaskGroup::new(view, spec, volumes, now).refusals(view, &mut node_set);
     refusals.sort_by_key(|refusal| refusal.node);
     refusals

@@ -356,14 +356,8 @@ impl Runner {
         }
         self.wait_for_withdrawal().await;
         let items = self.networks.borrow().items.clone();
-        let drained = async {
-            self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
-            drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
-        };
-        tokio::select! {
-            () = drained => {}
-            () = wait_until_unhealthy(&*self.runtime, assignment.task.id) => {}
-        }
+        self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
+        drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }
 
     /// Waits, for a limited time, until managers have withdrawn the endpoints of the task, and all nodes have applied that.
@@ -458,13 +452,6 @@ async fn wait_for_listener(
     match has_observable_ports(assignment) {
         true => runtime.wait_for_listener(assignment, &last.unwrap_or_default()).await,
         false => std::future::pending().await,
-    }
-}
-
-async fn wait_until_unhealthy(runtime: &dyn Runtime, task: TaskId) {
-    let mut failure = None;
-    while failure != Some(CheckFailure::Unhealthy) {
-        failure = runtime.wait_for_check(task, failure).await;
     }
 }
 

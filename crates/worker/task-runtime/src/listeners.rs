@@ -19,6 +19,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(10);
 const POLL_SPACING: Duration = Duration::from_millis(1);
 /// The uptime until which a task waits for a port that only other replicas suggest.
 const UNDECLARED_PORT_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time that it waits for such a port after it has opened another one. Perhaps only an elected replica has it.
+const FURTHER_PORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The uptime until which ports are discovered that nothing waits for. Later replicas will.
 const DISCOVERY_PERIOD: Duration = Duration::from_secs(10 * 60);
 const DISCOVERY_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -83,7 +85,8 @@ async fn poll(engine: &Engine, task: &Task, last: &Listeners) -> Result<Option<L
     loop {
         let turn = TURN.lock().await;
         let uptime = initial_uptime + since.elapsed();
-        let next = change(last, &declared, &sockets.listening_ports()?, uptime);
+        let next = change(last, &declared, &sockets.listening_ports()?, uptime)
+            .or_else(|| without_further_ports(last, &declared, since.elapsed()));
         if next.is_some() || !has_closed_port && uptime >= DISCOVERY_PERIOD {
             return Ok(next);
         }
@@ -109,6 +112,13 @@ fn change(
         || next.open.intersection(declared) != last.open.intersection(declared)
         || next.open != last.open && last.open.iter().count() < DISCOVERED_PORTS_MAX;
     is_reported.then_some(next)
+}
+
+/// Returns the listeners without closed undeclared ports, if the task listens and has not changed for long enough.
+fn without_further_ports(last: &Listeners, declared: &PortSet, unchanged_for: Duration) -> Option<Listeners> {
+    let closed = last.closed.intersection(declared);
+    (unchanged_for >= FURTHER_PORT_TIMEOUT && !last.open.is_empty() && closed != last.closed)
+        .then(|| Listeners { open: last.open.clone(), closed })
 }
 
 fn uptime(engine: &Engine, id: &ContainerId) -> Duration {
@@ -163,5 +173,27 @@ mod tests {
         }
 
         assert!(last.open.iter().eq([80].into_iter().chain(40_000..40_008)));
+    }
+
+    #[test]
+    fn port_of_an_elected_replica_delays_a_listening_task_only_briefly() {
+        let set = |ports: &[u16]| PortSet::from_iter(ports.iter().copied());
+        let cases: [(&[u16], &[u16], u64, bool); 4] = [
+            (&[80], &[], 9, false),
+            (&[80], &[], 10, true),
+            (&[], &[], 99, false),
+            (&[80], &[7000], 99, false),
+        ];
+        for (open, declared, seconds, ends) in cases {
+            let last = Listeners { open: set(open), closed: set(&[7000]) };
+
+            let next = without_further_ports(&last, &set(declared), Duration::from_secs(seconds));
+
+            assert_eq!(
+                next.is_some_and(|next| next.closed.is_empty()),
+                ends,
+                "{open:?} {declared:?} {seconds}"
+            );
+        }
     }
 }

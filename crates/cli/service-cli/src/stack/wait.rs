@@ -40,14 +40,18 @@ impl Awaited<'_> {
         self.0.keys().find(|name| !present.contains(name))
     }
 
-    /// Returns `true` if the update or rollback of a [selected](Self::select) service has completed during this command.
-    fn is_updated(&self, service: &Service) -> bool {
+    /// Returns `true` if the command does not wait for replicas of a [selected](Self::select) service that have no room:
+    /// it has added none, or its update or rollback has completed.
+    fn accepts_waiting_replicas(&self, service: &Service) -> bool {
+        let is_settled = service.update_status.is_none() || is_completed(service);
+        let replicas = |service: &Service| service.spec.mode.replicated?.replicas;
         match self.0.get(&service.spec.name) {
-            Some(Expectation::Deployed { before }) => {
-                is_completed(service)
-                    && before.is_some_and(|before| !is_completed(before) || !has_same_update(before, service))
-            }
-            Some(Expectation::RolledBack) => service.update_status.is_none() || is_completed(service),
+            Some(Expectation::Deployed { before }) => before.is_some_and(|before| {
+                let is_updated =
+                    is_completed(service) && (!is_completed(before) || !has_same_update(before, service));
+                is_updated || is_settled && replicas(service) <= replicas(before)
+            }),
+            Some(Expectation::RolledBack) => is_settled,
             None => false,
         }
     }
@@ -184,7 +188,7 @@ async fn until_converged(
             )?;
         }
         let services = without_idle(context, services, &tasks).await?;
-        let updated = services.iter().filter(|service| awaited.is_updated(service));
+        let updated = services.iter().filter(|service| awaited.accepts_waiting_replicas(service));
         let warnings: Vec<_> =
             updated.filter_map(|service| waiting_replicas_warning(service, &tasks, &active)).collect();
         let progress = summary(&services, &tasks, &active, warnings.len());

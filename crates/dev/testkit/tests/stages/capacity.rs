@@ -1,6 +1,6 @@
 //! Services that are scaled beyond the capacity of their cluster, with all stages.
 
-use model::{Task, TaskState, TaskStatus, UpdateState};
+use model::{Service, Task, TaskState, TaskStatus, UpdateState, UpdateStatus};
 use store::Wakeups;
 use testkit::{TestCluster, apply_event};
 
@@ -150,6 +150,36 @@ fn preempted_task_passes_its_place_on_although_an_earlier_one_has_ended_after_it
     cluster.after("service api x2 max=1 order=start-first, service api x2 v2 max=1 order=start-first");
 
     assert!(cluster.0.view.tasks().any(|task| task.spec_version.0 == 2 && task.node.is_some()));
+}
+
+#[test]
+fn rollback_to_larger_reservations_ends_with_the_replicas_that_fit() {
+    let mut cluster = Cluster::new("node a cpu=5 | api x4 cpu=2");
+    assert_eq!(cluster.after("service api x4 v2 cpu=1").settle(), "api:2 api:2 api:2 api:2");
+
+    cluster.change(|cluster| {
+        apply_event(cluster, "service api x4 cpu=2");
+        let mut api = Service::clone(cluster.view.service_by_name("api").unwrap());
+        let (state, started_at) = (UpdateState::RollbackStarted, Some(cluster.now));
+        api.update_status =
+            Some(UpdateStatus { state, started_at, completed_at: None, message: String::new() });
+        cluster.edit(|draft| draft.put(api));
+    });
+
+    assert_eq!(cluster.settle(), "api api");
+    assert_eq!(cluster.update_state(), UpdateState::RollbackCompleted);
+    assert_eq!(cluster.after("service api x4 v3 cpu=2").settle(), "api:3 api:3");
+    assert_eq!(cluster.update_state(), UpdateState::Completed);
+}
+
+#[test]
+fn only_replica_does_not_run_twice_after_scaling_to_zero_and_back() {
+    let mut cluster = Cluster::new("node a | api : 2→a running");
+
+    cluster.after("service api x0, service api, pass 3600s");
+
+    assert!(cluster.0.view.tasks().all(|task| task.desired_state != TaskState::Running));
+    assert_eq!(cluster.settle(), "api");
 }
 
 #[test]

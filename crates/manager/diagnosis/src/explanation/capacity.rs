@@ -71,7 +71,9 @@ fn plan(view: &View, service: &Service, replicas: u64, now: Timestamp) -> View {
 /// Returns the number of slots that have a node, and the refused tasks of the others.
 fn placement<'a>(view: &'a View, service: &Service) -> (u64, Vec<&'a Task>) {
     let tasks = || {
-        view.tasks_of_service(service.id).map(|task| &**task).filter(|task| !task.status.state.is_terminal())
+        view.tasks_of_service(service.id)
+            .map(|task| &**task)
+            .filter(|task| !task.has_released_place() && !task.has_provisional_stop())
     };
     // During an update, a task may wait for the place of its predecessor.
     let placed: BTreeSet<u32> =
@@ -110,7 +112,7 @@ pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<
     let deferrals = Deferrals::of(&view, service);
     if let Some(task) = first_in(TaskState::New).filter(|task| !deferrals.contains(task)) {
         lines.push(format!(
-            "{}; free what is missing, or use another port or a network with a larger --subnet",
+            "{}; scale another service down, or use another port or a network with a larger --subnet",
             task.status.err
         ));
     }

@@ -89,7 +89,7 @@ impl<'a> TaskInspector<'a> {
             TaskState::New if err.is_empty() => ("it has no addresses yet".to_owned(), String::new()),
             TaskState::New if !self.deferrals.contains(task) => (
                 err.to_string(),
-                "free what is missing, or name another network or port; the task then continues by itself"
+                "scale down or remove what uses it, or name another network or port; the task then continues by itself"
                     .into(),
             ),
             TaskState::New | TaskState::Pending => {

@@ -47,7 +47,10 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
         let (evidence, remedy) = match first.status.state == TaskState::New {
             true => (
                 Vec::new(),
-                Remedy::new("free what is missing, or name another network or port", REPLACES_TASKS),
+                Remedy::new(
+                    "scale down or remove what uses it, or name another network or port",
+                    REPLACES_TASKS,
+                ),
             ),
             false => explain(replicas, Some(first), budget, now),
         };

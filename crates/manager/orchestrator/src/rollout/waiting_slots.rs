@@ -3,27 +3,37 @@
 
 use std::collections::BTreeSet;
 
-use model::{Service, TaskState, UpdateOrder};
+use model::{Service, TaskState, UpdateOrder, UpdateState};
 use store::View;
 
 use crate::node_loss;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 
-/// Returns `true` if no task of the slot has found a place, and the slot has none of its own. A replica with a bound volume
-/// has one even on a lost node: an update must not stop a second member of a quorum.
-fn is_waiting(view: &View, service: &Service, slot: &Slot) -> bool {
-    let Some(task) = slot.desired_tasks().next() else { return false };
-    slot.desired_tasks().all(|task| task.is_unschedulable())
-        && view
-            .predecessor(task)
-            .is_none_or(|old| node_loss::loss_of(view, old).is_some() && !service.spec.binds_volumes())
+/// Returns `true` if no task of the slot has found a place, and the update is not what has taken it away. A rollback goes
+/// on even then. `version_fits` says that the current version runs somewhere.
+fn is_waiting(view: &View, service: &Service, slot: &Slot, version_fits: bool) -> bool {
+    let Some(task) = slot.desired_tasks().next().filter(|_| is_unschedulable(slot)) else { return false };
+    let Some(old) = view.predecessor(task) else { return true };
+    let is_excused = service.update_status.as_ref().is_some_and(|status| {
+        status.state == UpdateState::RollbackStarted || Some(old.meta.updated_at) < status.started_at
+    });
+    // With bound volumes, the update could otherwise stop a second member of a quorum.
+    !service.spec.binds_volumes()
+        && (node_loss::loss_of(view, old).is_some() || version_fits && old.has_released_place() && is_excused)
+}
+
+fn is_unschedulable(slot: &Slot) -> bool {
+    slot.desired_tasks().next().is_some() && slot.desired_tasks().all(|task| task.is_unschedulable())
 }
 
 /// Returns the slots that an update skips. If all wait, it skips none: it would prove nothing.
 pub(super) fn skipped(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<SlotKey> {
+    let (view, service) = (service_plan.view(), &service_plan.service);
     let used = || service_plan.slots.iter().filter(|(_, slot)| slot.desired_tasks().next().is_some());
-    let waiting = used().filter(|(_, slot)| is_waiting(service_plan.view(), &service_plan.service, slot));
+    let mut tasks = used().flat_map(|(_, slot)| slot.desired_tasks());
+    let version_fits = tasks.any(|task| task.spec_version == service.spec_version && task.is_ready());
+    let waiting = used().filter(|(_, slot)| is_waiting(view, service, slot, version_fits));
     let waiting: BTreeSet<SlotKey> = waiting.map(|(key, _)| key).collect();
     if waiting.len() < used().count() { waiting } else { BTreeSet::new() }
 }
@@ -34,7 +44,7 @@ pub(super) fn update(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order
     if slot.tasks().iter().all(|task| task.node.is_none()) {
         service_plan.remove(key);
         service_plan.create(key, TaskState::Running);
-    } else if is_waiting(service_plan.view(), &service_plan.service, slot) {
+    } else if is_unschedulable(slot) {
         super::update_slot(service_plan, key, UpdateOrder::StopFirst);
     } else {
         super::update_slot(service_plan, key, order);
