@@ -1,4 +1,4 @@
-//! Every end of a replica, over every entrance and protocol: no connection hangs, and none looks complete.
+//! Every end of a replica, over every entry point and protocol: no connection hangs, and none looks complete.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -19,6 +19,8 @@ const ROWS: [(&str, &str); 6] = [
     ("unhealthy", "w1"),
     ("crash", "w1"),
 ];
+/// Those of a row: one by HTTP over each entry point, and one by TCP over three of them.
+const DOWNLOAD_COUNT: usize = 9;
 const END_SECONDS_MAX: u64 = 60;
 
 /// A replica with open connections.
@@ -38,6 +40,13 @@ fn every_connection_ends_with_its_data_or_a_reset() {
     (0..ROWS.len()).for_each(|index| create_service(&lab, index));
     let [dead_daemon, lost_node, update, scale_down, unhealthy, crash] =
         std::array::from_fn(|index| Row::open(&lab, index));
+    // A download whose data has all left the replica may end without a reset.
+    for row in [&update, &scale_down, &unhealthy, &crash] {
+        eventually(120, "the downloads have filled all buffers", || {
+            let log = lab.drover(row.node, &format!("logs {}", row.container)).into_result()?;
+            if log.matches("blocked").count() >= DOWNLOAD_COUNT { Ok(()) } else { Err(log) }
+        });
+    }
 
     lab.run_lab("kill", &["--daemon", dead_daemon.node]).success();
     lab.run_lab("kill", &[lost_node.node]).success();
@@ -134,7 +143,7 @@ fn resolve(lab: &Lab, name: &str) -> String {
 }
 
 /// Opens streams from the network namespace of a process. The client exits when its input is closed.
-fn connect(pid: &str, service: &str, entrances: &[(String, &[&str])]) -> Child {
+fn connect(pid: &str, service: &str, entry_points: &[(String, &[&str])]) -> Child {
     let mut command = Command::new("nsenter");
     command.args([
         &format!("--net=/proc/{pid}/ns/net"),
@@ -144,8 +153,8 @@ fn connect(pid: &str, service: &str, entrances: &[(String, &[&str])]) -> Child {
         "connect",
         &format!("{service}.test"),
     ]);
-    for (entrance, protocols) in entrances {
-        command.args(protocols.iter().map(|protocol| format!("{entrance},{protocol}")));
+    for (entry_point, protocols) in entry_points {
+        command.args(protocols.iter().map(|protocol| format!("{entry_point},{protocol}")));
     }
     let mut client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();

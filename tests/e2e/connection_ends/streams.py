@@ -54,9 +54,20 @@ def answer(connection):
                 connection.sendall(grpc_headers(stream, {":status": "200"}) + frame(DATA, 0, stream, b"\0\0\0\0\4tick"))
         return
     connection.sendall(RESPONSES[path])
-    while path.endswith(b"download"):
-        connection.sendall(bytes(1 << 16))
+    if path.endswith(b"download"):
+        send_forever(connection)
     reader.read()
+
+
+def send_forever(connection):
+    """Prints `blocked` once the buffers on the way to the client are full."""
+    connection.settimeout(2)
+    while True:
+        try:
+            connection.send(bytes(1 << 16))
+        except TimeoutError:
+            print("blocked", flush=True)
+            connection.settimeout(None)
 
 
 def serve(port):
