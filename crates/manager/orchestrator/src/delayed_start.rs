@@ -75,7 +75,7 @@ pub(crate) fn restart_delay(view: &View, old: &Task, task: &Task) -> Duration {
     }
 }
 
-/// Returns an earlier task of the slot that has to end first, however long that takes. A stateless replica with the order
+/// Returns an earlier task of the replica that has to end first, however long that takes. A stateless replica with the order
 /// start-first may run beside it.
 pub(crate) fn awaited_predecessor(
     view: &View,
@@ -84,16 +84,19 @@ pub(crate) fn awaited_predecessor(
     task: &Task,
 ) -> Option<TaskId> {
     let mut earlier = slot.before(task.id).iter().filter(|old| old.desired_state.is_stop());
-    let old = earlier.find(|old| !is_stopped(view, old)).or_else(|| removed_singleton(view, service))?;
+    let is_first = slot.before(task.id).iter().all(|old| old.running_since.is_none());
+    let removed = || removed_singleton(view, service).filter(|_| is_first);
+    let old = earlier.find(|old| !is_stopped(view, old)).or_else(removed)?;
     let may_overlap = rollout::config_of(service).order == UpdateOrder::StartFirst
         && view.template(old.template_id()).is_some_and(|spec| spec.is_stateless());
     (!may_overlap).then_some(old.id)
 }
 
 /// Returns a task of a [singleton](rollout::is_singleton) that is still stopping after its slot was removed, as by
-/// scaling to zero and back.
+/// scaling to zero and back. With a bound volume, the node itself waits for the writer.
 pub(crate) fn removed_singleton<'a>(view: &'a View, service: &Service) -> Option<&'a Arc<Task>> {
-    let mut tasks = rollout::is_singleton(service).then(|| view.tasks_of_service(service.id))?;
+    let mut tasks = (rollout::is_singleton(service) && !service.spec.binds_volumes())
+        .then(|| view.tasks_of_service(service.id))?;
     tasks.find(|old| old.desired_state == TaskState::Remove && !is_stopped(view, old))
 }
 

@@ -15,7 +15,7 @@ use crate::{delayed_start, eviction, overload, readiness, restart, rollout, scal
 /// here.
 ///
 /// The changes of a slot follow from its own tasks, unless slots depend on each other: during an update, while tasks
-/// are evicted, overloaded or rebalanced, and while the number of slots is wrong.
+/// are evicted, overloaded or rebalanced, while the number of slots is wrong, and in a singleton, which may wait for a removed slot.
 pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, env: &mut Env<'_>) -> bool {
     let Scope::Changed(changed) = scope else { return false };
     let status = service.update_status.as_ref().map(|status| status.state);

@@ -2,7 +2,7 @@
 //!
 //! * [`plan`]: creates tasks and changes their desired states. It also writes the update status of services, and the
 //!   spec when a pending update starts or a failed update is rolled back.
-//! * [`delayed_starts`]: returns the tasks whose start is delayed, and until when.
+//! * [`delayed_starts`]: returns the tasks whose start is delayed, and what each waits for.
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
 //! * [`users_of`]: returns the services for which a replica stays on a drained node.

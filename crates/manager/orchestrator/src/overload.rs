@@ -48,7 +48,7 @@ pub(crate) fn has_failed_check(service_plan: &ServicePlan<'_, '_>) -> bool {
 }
 
 /// Returns `true` while all running tasks of an update are overloaded. The new version may be the cause, so it is not proven.
-pub(crate) fn holds_update(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+pub(crate) fn blocks_update(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
     let ServicePlan { service, slots, .. } = service_plan;
     let tasks = slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
     let mut new =

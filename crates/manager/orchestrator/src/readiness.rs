@@ -29,12 +29,16 @@ const EPHEMERAL_PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
 /// The customary port of gRPC, which is in that range.
 const GRPC_PORT: u16 = 50_051;
 
-/// Returns the ports for a new task of the service.
-pub(crate) fn expected_ports(view: &View, service: &Service) -> Option<Arc<ExpectedPorts>> {
+/// Returns the ports for a new task of the service. A replacement may become a standby, for which no update must wait.
+pub(crate) fn expected_ports(
+    view: &View,
+    service: &Service,
+    is_replacement: bool,
+) -> Option<Arc<ExpectedPorts>> {
     let targets = service.spec.target_ports();
     let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
     let required = if is_held(service, &served) { targets.clone() } else { served };
-    let common = match has_standby(view, service.id) {
+    let common = match is_replacement && has_standby(view, service.id) {
         true => PortSet::default(),
         false => common_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)),
     };
@@ -162,10 +166,11 @@ fn has_standby(view: &View, id: ServiceId) -> bool {
     })
 }
 
-/// Returns the ports on which all ready tasks listen. An ephemeral port counts only if several have it.
+/// Returns the ports on which all ready tasks listen that listen at all. An ephemeral port counts only if several have it.
 fn common_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
-    let open: Vec<&PortSet> = listeners.map(|listeners| &listeners.open).collect();
+    let open: Vec<&PortSet> =
+        listeners.map(|listeners| &listeners.open).filter(|open| !open.is_empty()).collect();
     match open.as_slice() {
         _ if mutant::is_active("undeclared-ports-ignored") => PortSet::default(),
         [] => PortSet::default(),

@@ -32,7 +32,7 @@ pub use version::{has_unfinished_update, start_version};
 /// status.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     let config = config_of(&service_plan.service);
-    if overload::holds_update(service_plan, &config) {
+    if overload::blocks_update(service_plan, &config) {
         return;
     }
     finish(service_plan, &config);
@@ -126,8 +126,8 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
     }
 }
 
-/// Returns `true` for a service that must not run twice, as one with a scheduler of its own: it has one replica, and the
-/// order stop-first.
+/// Returns `true` for a service with one replica, the order stop-first and no autoscaling. It may have a scheduler of its
+/// own, so neither overload nor scaling from zero runs it twice.
 pub(crate) fn is_singleton(service: &Service) -> bool {
     service.spec.replicas() == Some(1)
         && service.spec.autoscale_bounds().is_none()

@@ -30,8 +30,8 @@ pub(crate) struct ServicePlan<'w, 'e> {
     /// The tasks that must not stay on their nodes.
     pub(crate) evictions: Evictions,
     pub(crate) env: &'w mut Env<'e>,
-    /// Shared by the tasks that this plan creates.
-    expected_ports: OnceCell<Option<Arc<ExpectedPorts>>>,
+    /// Shared by the tasks that this plan creates: those of new slots, and replacements.
+    expected_ports: [OnceCell<Option<Arc<ExpectedPorts>>>; 2],
 }
 
 impl<'w, 'e> ServicePlan<'w, 'e> {
@@ -55,7 +55,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             run: None,
             evictions: Evictions::new(),
             env,
-            expected_ports: OnceCell::new(),
+            expected_ports: Default::default(),
         }
     }
 
@@ -67,7 +67,15 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         env: &'w mut Env<'e>,
     ) -> Self {
         let (slots, run) = (Slots::of_run(draft.view(), &service, run), Some(run));
-        Self { draft, service, slots, run, evictions: Evictions::new(), env, expected_ports: OnceCell::new() }
+        Self {
+            draft,
+            service,
+            slots,
+            run,
+            evictions: Evictions::new(),
+            env,
+            expected_ports: Default::default(),
+        }
     }
 
     pub(crate) fn view(&self) -> &View {
@@ -131,6 +139,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let desired = if self.service.is_awaiting_dependencies { TaskState::Ready } else { desired };
         let spec_version = self.version_for(key);
         let earlier = self.slots.get(key).map_or(&[][..], Slot::tasks);
+        let is_replacement = !earlier.is_empty();
         let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);
         let task = Task {
             spec_version,
@@ -141,9 +150,8 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
                 .unwrap_or_default(),
             run: self.run,
             desired_state: desired,
-            expected_ports: self
-                .expected_ports
-                .get_or_init(|| readiness::expected_ports(self.view(), &self.service))
+            expected_ports: self.expected_ports[usize::from(is_replacement)]
+                .get_or_init(|| readiness::expected_ports(self.view(), &self.service, is_replacement))
                 .clone(),
             ..new_task(&self.service, key, self.env)
         };

@@ -362,7 +362,7 @@ fn new_task_is_told_the_ports_that_all_replicas_have() {
         ("+80 +90 +40000", "+80 +40001", vec![80]),
         ("+40000", "+40000", vec![40_000]),
         ("+80 +40000 +50051", "failed", vec![80, 50_051]),
-        ("+80", "running", vec![]),
+        ("+80", "running", vec![80]),
         ("+81", "+82", vec![]),
     ] {
         let mut cluster = TestCluster::parse(TWO);
@@ -454,4 +454,15 @@ fn version_whose_tasks_are_all_overloaded_replaces_no_further_replica() {
             ("web.1 check=passing", "1v2 2v1 2v2."),
         ],
     );
+}
+
+#[test]
+fn replacement_waits_for_no_undeclared_port_beside_a_standby() {
+    let mut cluster = TestCluster::parse(TWO);
+    ["web.2 +7000", "service web x2 v2"].iter().for_each(|event| apply_event(&mut cluster, event));
+
+    cluster.apply(&cluster.plan(orchestrator::plan));
+
+    let new = cluster.view.tasks().find(|task| task.spec_version.0 == 2).unwrap();
+    assert!(new.expected_ports.as_ref().is_none_or(|ports| ports.common.is_empty()));
 }

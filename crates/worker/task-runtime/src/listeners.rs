@@ -20,7 +20,7 @@ const POLL_SPACING: Duration = Duration::from_millis(1);
 /// The uptime until which a task waits for a port that only other replicas suggest.
 const UNDECLARED_PORT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time that it waits for such a port after it has opened another one. Perhaps only an elected replica has it.
-const FURTHER_PORT_TIMEOUT: Duration = Duration::from_secs(10);
+const UNDECLARED_PORT_GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// The uptime until which ports are discovered that nothing waits for. Later replicas will.
 const DISCOVERY_PERIOD: Duration = Duration::from_secs(10 * 60);
 const DISCOVERY_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -117,7 +117,7 @@ fn change(
 /// Returns the listeners without closed undeclared ports, if the task listens and has not changed for long enough.
 fn without_further_ports(last: &Listeners, declared: &PortSet, unchanged_for: Duration) -> Option<Listeners> {
     let closed = last.closed.intersection(declared);
-    (unchanged_for >= FURTHER_PORT_TIMEOUT && !last.open.is_empty() && closed != last.closed)
+    (unchanged_for >= UNDECLARED_PORT_GRACE_PERIOD && !last.open.is_empty() && closed != last.closed)
         .then(|| Listeners { open: last.open.clone(), closed })
 }
 

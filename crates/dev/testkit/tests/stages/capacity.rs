@@ -183,6 +183,15 @@ fn only_replica_does_not_run_twice_after_scaling_to_zero_and_back() {
 }
 
 #[test]
+fn last_replica_restarts_while_removed_ones_stop() {
+    let mut cluster = Cluster::new("node a | api x2");
+
+    cluster.after("service api, api.1 failed, pass 5s");
+
+    assert!(cluster.0.view.tasks().any(|task| task.desired_state == TaskState::Running));
+}
+
+#[test]
 fn services_exchange_their_nodes() {
     let on = |node: &str| format!("cpu=1 where=node.hostname=={node}");
     let mut cluster =

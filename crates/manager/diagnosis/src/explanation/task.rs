@@ -26,7 +26,7 @@ pub(crate) struct TaskInspector<'a> {
     now: Timestamp,
     /// The dependencies that the service waits for.
     waiting_reason: Option<String>,
-    /// The start times of delayed tasks.
+    /// What each delayed task waits for.
     delayed_starts: BTreeMap<TaskId, DelayedStart>,
     deferrals: Deferrals<'a>,
     /// A cache of the nodes' reasons by spec and slot, since hundreds of tasks may wait for the same one. The slot is

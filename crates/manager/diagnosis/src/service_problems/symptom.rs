@@ -49,8 +49,13 @@ fn overloaded(replicas: &Replicas<'_>) -> Option<Detected> {
     let tasks: Vec<&Task> = replicas.live().filter(|task| task.is_overloaded()).collect();
     (!tasks.is_empty()).then(|| {
         let cause = "replicas answer requests, but so slowly that their health check times out";
+        let action = match replicas.service.is_rolling_out() {
+            true => "an update waits while all its new tasks are overloaded: roll back if the new version is the cause; \
+                     otherwise add replicas, or set --update-failure-action continue",
+            false => "give the service more replicas or resources, or limit its load with --max-concurrency",
+        };
         let remedy = Remedy::new(
-            "give the service more replicas or resources, or limit its load with --max-concurrency",
+            action,
             "the services that it calls may get more load",
         );
         replicas

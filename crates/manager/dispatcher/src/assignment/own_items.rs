@@ -169,7 +169,7 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         node_failures: _,
         is_job: _,
         stop_request,
-        // The node reads only the targets, which never change.
+        // The node reads only the targets and the common ports, which never change.
         expected_ports: _,
     } = after;
     before.id == *id

@@ -36,7 +36,7 @@ pub(super) fn is_progressing<'a>(view: &'a View, service: &'a Service, replica: 
     true
 }
 
-/// Returns `true` if a task of the service waits for a node or a drain, or keeps failing.
+/// Returns `true` if a task of the service waits for a node or a drain, keeps failing, or is overloaded.
 fn is_stalled(view: &View, service: &Service) -> bool {
     let live = || view.tasks_of_service(service.id).filter(|task| task.is_live());
     // An update does not wait for replicas that have never had room.
@@ -44,6 +44,7 @@ fn is_stalled(view: &View, service: &Service) -> bool {
     live().any(|task| {
         task.is_unschedulable() && view.predecessor(task).map_or(needs_all, |old| !old.is_stopping())
             || task.restarts.consecutive >= RESTARTS_MAX && !task.is_ready()
+            || task.is_overloaded() && task.spec_version == service.spec_version
             || super::is_held(view, service, task)
     })
 }

@@ -49,7 +49,7 @@ impl UpdateProgress {
             if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task, now)) {
                 progress.count_waiting(deadline, now);
             } else if new.first().is_some_and(|task| !skipped.contains(&slots.key_of(task))) {
-                progress.count(&new, has_standby(slot, service), delay, now);
+                progress.count(&new, has_overlap(slot, service), delay, now);
             }
         }
         progress
@@ -74,7 +74,7 @@ impl UpdateProgress {
         }
     }
 
-    fn count(&mut self, new: &[&Arc<Task>], has_standby: bool, delay: Duration, now: Timestamp) {
+    fn count(&mut self, new: &[&Arc<Task>], has_overlap: bool, delay: Duration, now: Timestamp) {
         self.updated += 1;
         // A task that managers have given up, as on a node that is down, proves nothing. Its replacement is monitored.
         let outcomes = new.iter().filter(|task| {
@@ -87,7 +87,7 @@ impl UpdateProgress {
             return;
         };
         self.last_outcome = self.last_outcome.max(Some(outcome));
-        if has_standby {
+        if has_overlap {
             self.replacing += 1;
             return;
         }
@@ -123,7 +123,7 @@ pub(super) fn listen_deadline(slot: &Slot, task: &Task, now: Timestamp) -> Optio
 }
 
 /// Returns `true` if a task of another version keeps running beside a running one of the current version.
-fn has_standby(slot: &Slot, service: &Service) -> bool {
+fn has_overlap(slot: &Slot, service: &Service) -> bool {
     let is_current = |task: &Arc<Task>| task.spec_version == service.spec_version;
     let runs = |task: &&Arc<Task>| task.status.state == TaskState::Running;
     slot.desired_tasks().filter(runs).any(is_current) && !slot.desired_tasks().all(is_current)

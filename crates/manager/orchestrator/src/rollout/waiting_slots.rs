@@ -15,12 +15,12 @@ use crate::slots::{Slot, SlotKey};
 fn is_waiting(view: &View, service: &Service, slot: &Slot, version_fits: bool) -> bool {
     let Some(task) = slot.desired_tasks().next().filter(|_| is_unschedulable(slot)) else { return false };
     let Some(old) = view.predecessor(task) else { return true };
-    let is_excused = service.update_status.as_ref().is_some_and(|status| {
+    let may_skip = service.update_status.as_ref().is_some_and(|status| {
         status.state == UpdateState::RollbackStarted || Some(old.meta.updated_at) < status.started_at
     });
     // With bound volumes, the update could otherwise stop a second member of a quorum.
     !service.spec.binds_volumes()
-        && (node_loss::loss_of(view, old).is_some() || version_fits && old.has_released_place() && is_excused)
+        && (node_loss::loss_of(view, old).is_some() || version_fits && old.has_released_place() && may_skip)
 }
 
 fn is_unschedulable(slot: &Slot) -> bool {

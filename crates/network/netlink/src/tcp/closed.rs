@@ -29,19 +29,21 @@ impl ClosedSockets {
         Ok(Self(fd))
     }
 
-    /// Returns the sockets that were closed since the last call. The kernel drops all but the first hundred or so.
-    pub fn take(&self) -> io::Result<Vec<TcpSocket>> {
-        let (mut found, mut buffer) = (Vec::new(), [0; 4096]);
+    /// Returns the sockets that were closed since the last call, and whether the kernel has dropped some. It keeps the
+    /// first hundred or so.
+    pub fn take(&self) -> io::Result<(Vec<TcpSocket>, bool)> {
+        let (mut found, mut has_dropped, mut buffer) = (Vec::new(), false, [0; 4096]);
         for _ in 0..READS_MAX {
             match recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::empty()) {
                 Ok(length) => found.extend(
                     Messages::new(&buffer[..length]).filter_map(|message| super::read(message.payload)),
                 ),
-                Err(Errno::ENOBUFS | Errno::EINTR) => {}
+                Err(Errno::ENOBUFS) => has_dropped = true,
+                Err(Errno::EINTR) => {}
                 Err(Errno::EAGAIN) => break,
                 Err(errno) => return Err(errno.into()),
             }
         }
-        Ok(found)
+        Ok((found, has_dropped))
     }
 }

@@ -1,6 +1,6 @@
 //! Evidence that a container answers its clients, whichever path they take.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,9 @@ use crate::namespace::{NamespaceHandle, run_inside};
 const ACTION: &str = "observe the responses of a container";
 /// A client that closes its connection within this time after the last data has got its response, and has not given up.
 const CLOSE_DELAY_MAX_MS: u32 = 400;
+/// The interval at which closed sockets are read, and the number of the latest ones that are kept.
+const COLLECT_INTERVAL: Duration = Duration::from_millis(20);
+const CLOSED_SOCKETS_MAX: usize = 4096;
 
 /// The responses of a container in a period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -27,7 +30,13 @@ pub struct Responses {
 ///
 /// A list of the open sockets would miss a server that closes each connection right after its response.
 #[derive(Debug)]
-pub struct ResponseMonitor(Arc<(Socket, ClosedSockets)>);
+pub struct ResponseMonitor {
+    socket: Arc<Socket>,
+    subscription: ClosedSockets,
+    closed: VecDeque<TcpSocket>,
+    /// Set if a socket of the probe may be missing.
+    has_dropped: bool,
+}
 
 impl ResponseMonitor {
     /// Begins to observe the namespace at `path`, if it exists.
@@ -35,23 +44,49 @@ impl ResponseMonitor {
         let Some(namespace) = NamespaceHandle::open(path)? else { return Ok(None) };
         run_inside(&namespace, ACTION, || {
             let socket = Socket::open(Protocol::SockDiag).map_err(Error::kernel(ACTION))?;
-            let closed = ClosedSockets::subscribe().map_err(Error::kernel(ACTION))?;
-            Ok(Some(Self(Arc::new((socket, closed)))))
+            let subscription = ClosedSockets::subscribe().map_err(Error::kernel(ACTION))?;
+            Ok(Some(Self {
+                socket: Arc::new(socket),
+                subscription,
+                closed: VecDeque::new(),
+                has_dropped: false,
+            }))
         })
     }
 
+    /// Reads the closed sockets from before a probe, so that the kernel has room for those of the probe.
+    pub fn begin_probe(&mut self) {
+        self.read_closed();
+        self.closed.retain(|socket| !super::is_internal(socket));
+        self.has_dropped = false;
+    }
+
+    /// Keeps reading the closed sockets, until it is cancelled.
+    pub async fn collect(&mut self) -> std::convert::Infallible {
+        loop {
+            self.read_closed();
+            tokio::time::sleep(COLLECT_INTERVAL).await;
+        }
+    }
+
+    fn read_closed(&mut self) {
+        let (closed, has_dropped) = self.subscription.take().unwrap_or((Vec::new(), true));
+        self.has_dropped |= has_dropped;
+        self.closed
+            .extend(closed.into_iter().map(|socket| TcpSocket { state: SocketState::Closing, ..socket }));
+        self.closed.drain(..self.closed.len().saturating_sub(CLOSED_SOCKETS_MAX));
+    }
+
     /// Returns the responses within `period`, the time since the last call.
-    pub async fn responses(&self, period: Duration) -> Result<Responses, Error> {
-        let handles = self.0.clone();
-        let list = move || {
-            let mut sockets = tcp::sockets(&handles.0)?;
-            let closed = handles.1.take()?.into_iter();
-            sockets.extend(closed.map(|socket| TcpSocket { state: SocketState::Closing, ..socket }));
-            std::io::Result::Ok(sockets)
-        };
-        let sockets =
-            tokio::task::spawn_blocking(list).await.map_err(|_| Error::Thread { action: ACTION })?;
-        Ok(Responses::of(&sockets.map_err(Error::kernel(ACTION))?, period))
+    pub async fn responses(&mut self, period: Duration) -> Result<Responses, Error> {
+        let socket = self.socket.clone();
+        let open = tokio::task::spawn_blocking(move || tcp::sockets(&socket)).await;
+        let mut sockets =
+            open.map_err(|_| Error::Thread { action: ACTION })?.map_err(Error::kernel(ACTION))?;
+        self.read_closed();
+        sockets.extend(self.closed.drain(..));
+        let responses = Responses::of(&sockets, period);
+        Ok(Responses { to_itself: responses.to_itself && !self.has_dropped, ..responses })
     }
 }
 

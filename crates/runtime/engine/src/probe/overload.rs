@@ -1,4 +1,4 @@
-//! Tells a probe that waits behind the requests of clients from one that waits for a program that hangs.
+//! Tells a probe that waits behind the requests of clients from one that finds an error, or a program that hangs.
 
 use std::time::Duration;
 
@@ -39,7 +39,9 @@ impl OverloadDetector {
                 let monitor = network.response_monitor(container).await.inspect_err(warn);
                 self.monitor = monitor.ok().flatten().map(|monitor| (monitor, start));
             }
-            std::future::pending::<std::convert::Infallible>().await
+            let Some((monitor, _)) = &mut self.monitor else { return std::future::pending().await };
+            monitor.begin_probe();
+            monitor.collect().await
         };
         let probe = tokio::select! {
             probe = probe => probe,
@@ -54,7 +56,7 @@ impl OverloadDetector {
         let Some((monitor, read_at)) = &mut self.monitor else {
             return Outcome { probe, is_overload: false };
         };
-        tokio::time::sleep(CLOSE_REPORT_DELAY).await;
+        let Err(_elapsed) = tokio::time::timeout(CLOSE_REPORT_DELAY, monitor.collect()).await;
         let period = std::mem::replace(read_at, Instant::now()).elapsed();
         let responses = monitor.responses(period).await.inspect_err(warn).unwrap_or_default();
         let end = match probe.code {
