@@ -52,9 +52,12 @@ fn only_changes_are_transferred(project: &Project<'_>) {
     project.sh("echo 1 | tee constant edited removed privaté; touch -d @1000.5 edited").success();
     let build = || project.sh("drover run --rm $(drover build -q .)").success();
     let copies = || {
-        project
-            .sh("find $HOST_DIR/ -path '*/files/constant' -printf '%i %C@\\n' -o -name privaté -print")
-            .success()
+        let output = project.sh(
+            "LC_ALL=C find $HOST_DIR/ -path '*/files/constant' -printf '%i %C@\\n' -o -name privaté -print",
+        );
+        // The daemon deletes the directories of builds and containers in the background.
+        assert!(output.stderr.lines().all(|line| line.ends_with("No such file or directory")), "{output:?}");
+        output.stdout
     };
     assert_eq!(build(), "constant\nedited\nremoved\n1");
     let first = copies();

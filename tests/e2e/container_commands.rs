@@ -53,8 +53,14 @@ fn lifecycle(client: Client<'_>) {
 
 fn inspection(client: Client<'_>) {
     client.run("run -d --name seen -l team=a -p 127.0.0.1:8010:80 busybox sh -c 'echo out; echo err >&2; httpd -f -p 80'").success();
-    client.wait_for_output(5, "logs seen", "out");
-    let output = client.run("logs -t seen");
+    let (output, _) = eventually(30, "both streams are logged", || {
+        let output = client.run("logs -t seen");
+        if output.stdout.contains("out") && !output.stderr.is_empty() {
+            Ok(output)
+        } else {
+            Err(format!("{output:?}"))
+        }
+    });
     assert!(output.stdout.starts_with("20") && output.stderr.contains("err"), "{output:?}");
     client.run("logs --tail 1 seen").success();
     client.run("top seen").prints(&["PID", "httpd"]);

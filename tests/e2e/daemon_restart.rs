@@ -26,7 +26,8 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
         unchanged == 5 && !after.contains_key(&killed),
         "only the killed one was replaced: {before:?} {after:?}"
     );
-    eventually(10, "w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
+    // The manager may have listed the tasks from before its restart, so that the replacement is still to come.
+    eventually(60, "w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
 }
 
 #[test]

@@ -75,8 +75,11 @@ fn services(lab: &Lab) {
     lab.docker("m1", "service inspect --pretty web").prints(&["Name:", "web", "COLOUR=red", "Replicas:"]);
     lab.docker("m1", "service scale --detach web=4").prints(&["web scaled to 4"]);
     web.wait_until_running(4);
-    let logs = lab.docker("m1", "service logs web").success();
-    assert_eq!(logs.lines().filter(|line| line.contains("answers on port")).count(), 4, "{logs}");
+    // A task is running before its program has printed anything.
+    eventually(60, "each replica has logged its start", || {
+        let logs = lab.docker("m1", "service logs web").success();
+        if logs.matches("answers on port").count() == 4 { Ok(()) } else { Err(logs) }
+    });
     lab.docker("m1", "node ps w1").prints(&["web."]);
     lab.docker("m1", "service create --detach --name web drover/whoami").fails_with(&["already exists"]);
     lab.docker("m1", "service rm web").prints(&["web"]);

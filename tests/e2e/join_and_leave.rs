@@ -66,11 +66,7 @@ fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
     lab.drover("m1", "node rm w1").fails_with(&["is not down and can't be removed"]);
     lab.drover("w1", "swarm leave").prints(&["Node left the swarm."]);
     assert!(lab.container_directories("w1").is_empty(), "leaving the cluster removes all containers");
-    // The kernel removes the links of a namespace asynchronously.
-    eventually(10, "leaving the cluster removes all resources of containers", || {
-        let resources = lab.container_resources("w1");
-        if resources.is_empty() { Ok(()) } else { Err(format!("{resources:?}")) }
-    });
+    wait_until_resources_are_removed(lab, "w1");
     eventually(30, "w1 is down", || {
         let nodes = lab.nodes("m1")?;
         if nodes["w1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
@@ -86,11 +82,16 @@ fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
         running.len() == 4 && running.iter().all(|task| task.node != "w2")
     });
     lab.drover("w2", "swarm leave").prints(&["Node left the swarm."]);
-    let resources = lab.container_resources("w2");
-    assert!(
-        resources.is_empty(),
-        "resources of containers remain after a removed node has left: {resources:?}"
-    );
+    assert!(lab.containers("w2").is_empty(), "containers run after a removed node has left");
+    wait_until_resources_are_removed(lab, "w2");
+}
+
+/// The kernel removes the links of a namespace asynchronously.
+fn wait_until_resources_are_removed(lab: &Lab, host: &str) {
+    eventually(30, &format!("leaving the cluster removes all resources of containers on {host}"), || {
+        let resources = lab.container_resources(host);
+        if resources.is_empty() { Ok(()) } else { Err(format!("{resources:?}")) }
+    });
 }
 
 fn managers_leave(lab: &Lab) {

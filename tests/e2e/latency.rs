@@ -30,7 +30,8 @@ fn distant_nodes_join_serve_update_and_fail_over() {
     assert!(seconds.trim().parse::<f64>().unwrap() >= 0.5, "the request was not delayed: {seconds} s");
     lab.drover(follower, "service update --detach --force web").success();
     web.wait_until("the task is replaced", |tasks| {
-        tasks.iter().any(|task| task.is_running() && !before.contains(task) && task.desired == "Running")
+        let running = Vec::from_iter(tasks.iter().filter(|task| task.state.starts_with("Running ")));
+        matches!(running[..], [task] if task.is_running() && before.iter().all(|old| old.id != task.id))
     });
     assert_eq!(term(&lab, &leader), first_term, "there was an election");
     let containers = lab.containers("w1");
