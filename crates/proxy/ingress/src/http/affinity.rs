@@ -16,11 +16,11 @@ const TASKS_MAX: usize = 16;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
-/// What binds the connection of a client to backends. It is empty for most clients.
+/// The backends that a client's connection is pinned to. Most clients have none.
 #[derive(Default)]
-pub(crate) struct Affinity(OnceLock<Box<Binding>>);
+pub(crate) struct Affinity(OnceLock<Box<AffinityState>>);
 
-struct Binding {
+struct AffinityState {
     scope: Scope,
     /// The tasks that were sent credentials, the latest first.
     tasks: Mutex<Vec<String>>,
@@ -36,12 +36,12 @@ impl Affinity {
     pub(super) fn isolate(&self) {
         self.0.get_or_init(|| {
             let scope = Scope::Client(NEXT_ID.fetch_add(1, Ordering::Relaxed));
-            Box::new(Binding { scope, tasks: Mutex::default() })
+            Box::new(AffinityState { scope, tasks: Mutex::default() })
         });
     }
 
     /// Records the backend that gets the credentials.
-    pub(super) fn bind(&self, member: &PoolMember) {
+    pub(super) fn pin_to(&self, member: &PoolMember) {
         let Some(mut tasks) = self.tasks() else { return };
         tasks.retain(|task| *task != member.backend.task);
         tasks.insert(0, member.backend.task.clone());
@@ -49,7 +49,7 @@ impl Affinity {
     }
 
     pub(super) fn scope(&self, port: &Port) -> Scope {
-        self.0.get().map_or(Scope::Shared(port.namespace()), |binding| binding.scope)
+        self.0.get().map_or(Scope::Shared(port.namespace()), |state| state.scope)
     }
 
     /// Returns the result of `find` for the latest task that has one.
@@ -68,7 +68,7 @@ impl Affinity {
     }
 }
 
-impl Drop for Binding {
+impl Drop for AffinityState {
     fn drop(&mut self) {
         super::close_scope(self.scope);
     }

@@ -101,7 +101,7 @@ pub(crate) async fn exchange(
             }
         };
         if has_credentials {
-            exchange.client.affinity.bind(connection.counted.member());
+            exchange.client.affinity.pin_to(connection.counted.member());
         }
         let timeouts = state.timeouts.of(port).of_route(route);
         let ended = exchange.run(&mut connection, &selector.attempts, timeouts, timer).await;

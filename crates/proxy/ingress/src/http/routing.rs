@@ -33,7 +33,7 @@ struct Selection {
     /// The backend that the client's cookie names.
     sticky: Option<Arc<PoolMember>>,
     /// Without a cookie, the backend that has authenticated the connection.
-    bound: Option<Arc<PoolMember>>,
+    pinned: Option<Arc<PoolMember>>,
 }
 
 impl RefusedRequest {
@@ -101,7 +101,7 @@ fn select_with_retry<F: Fields>(
     loop {
         let snapshot = routes.snapshot();
         let selection = select(request, connection, affinity, &snapshot)?;
-        let member = selection.sticky.as_deref().or(selection.bound.as_deref());
+        let member = selection.sticky.as_deref().or(selection.pinned.as_deref());
         let mut attempts = member.map_or(Attempts::new(Unit::Request), Attempts::sticky);
         let port = &selection.target.upstream;
         let is_final = || previous.is_some_and(|previous| Arc::ptr_eq(&previous, &routes.snapshot()));
@@ -139,7 +139,7 @@ fn select<F: Fields>(
     Ok(select_sticky(targets, request.fields).or_else(|| select_bound(targets, affinity)).unwrap_or_else(
         || {
             let target = targets.choose(|port| port.upstream.accepts_clients()).clone();
-            Selection { target, sticky: None, bound: None }
+            Selection { target, sticky: None, pinned: None }
         },
     ))
 }
@@ -153,7 +153,7 @@ fn select_sticky(targets: &Targets<Port>, fields: &impl Fields) -> Option<Select
             .sticky_tasks(fields)
             .take(COOKIES_MAX)
             .find_map(|task| port.upstream.sticky_member(task))?;
-        Some(Selection { target: target.clone(), sticky: Some(member), bound: None })
+        Some(Selection { target: target.clone(), sticky: Some(member), pinned: None })
     })
 }
 
@@ -161,7 +161,7 @@ fn select_bound(targets: &Targets<Port>, affinity: &Affinity) -> Option<Selectio
     affinity.find_task(|task| {
         targets.iter().find_map(|target| {
             let member = target.upstream.upstream.sticky_member(task)?;
-            Some(Selection { target: target.clone(), sticky: None, bound: Some(member) })
+            Some(Selection { target: target.clone(), sticky: None, pinned: Some(member) })
         })
     })
 }

@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 
 use super::fields::http2_request;
 use super::request_body::{RequestBody, poll_frame};
-use super::sender::{AttemptWatch, SendError};
+use super::sender::{AttemptHandler, SendError};
 
 /// The limit of concurrent requests on one connection, if the backend allows as many.
 const STREAMS_MAX: usize = 1024;
@@ -113,7 +113,7 @@ impl StreamPermit {
         parts: &Parts,
         host: &Authority,
         body: &mut Option<Box<RequestBody>>,
-        watch: &mut AttemptWatch<'_, '_>,
+        handler: &mut AttemptHandler<'_, '_>,
     ) -> Result<Response<Download>, SendError> {
         let StreamPermit { mut sender, stream } = self;
         let sent = sender.send_request(http2_request(parts, host), body.is_none());
@@ -126,9 +126,9 @@ impl StreamPermit {
             }
             loop {
                 match response.poll_informational(context) {
-                    Poll::Ready(Some(Ok(interim))) => watch.forward_interim(interim),
+                    Poll::Ready(Some(Ok(interim))) => handler.forward_interim(interim),
                     Poll::Ready(Some(Err(_)) | None) => break,
-                    Poll::Pending => return watch.poll_lost(body.as_deref(), context).map(Err),
+                    Poll::Pending => return handler.poll_lost(body.as_deref(), context).map(Err),
                 }
             }
             Pin::new(&mut response).poll(context).map_err(|error| send_error(&error, is_first))

@@ -17,7 +17,7 @@ use router::{AdmittedRequest, Fields, Http2Head, Reply};
 
 use super::fields::{ForwardedCache, host};
 use super::interim::InterimResponses;
-use super::pending_request::{PendingRequest, Unanswered};
+use super::pending_request::{ForwardError, PendingRequest};
 use super::request_body::{BodyLimit, RequestBody, discard};
 use super::responder::Responder;
 use super::response_body::{Encoding, ResponseBody};
@@ -142,16 +142,16 @@ impl Stream<'_> {
                 return None;
             }
             Err(_) if limit.is_some_and(|limit| limit.is_exceeded()) => ProxyError::BodyTooLarge,
-            Err(Unanswered::Reset(reason)) => {
+            Err(ForwardError::Reset(reason)) => {
                 observation.set_status(ProxyError::BackendClosed.status());
                 self.responder.reset(reason);
                 return None;
             }
-            Err(Unanswered::Cancelled) => {
+            Err(ForwardError::Cancelled) => {
                 self.responder.reset(Reason::CANCEL);
                 return None;
             }
-            Err(Unanswered::Local(problem)) => {
+            Err(ForwardError::Local(problem)) => {
                 port.count_refused();
                 problem
             }

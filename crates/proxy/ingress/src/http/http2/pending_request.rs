@@ -19,7 +19,7 @@ use super::client_pool::{self, LastConnect};
 use super::fields::is_grpc;
 use super::interim::InterimResponses;
 use super::request_body::RequestBody;
-use super::sender::{AttemptWatch, SendError, Sender};
+use super::sender::{AttemptHandler, SendError, Sender};
 use super::stream_timer::StreamTimer;
 use super::version_probe::detect_http_version;
 use crate::connect::{ConnectError, connect_with_failover, shorten_keepalive};
@@ -35,7 +35,7 @@ use crate::worker_state::WorkerState;
 const ATTEMPTS_MAX: u32 = 256;
 
 /// The reason for which the client gets no response of a backend.
-pub(super) enum Unanswered {
+pub(super) enum ForwardError {
     Local(ProxyError),
     /// The backend has reset the stream.
     Reset(h2::Reason),
@@ -84,8 +84,8 @@ impl<'r> PendingRequest<'r> {
         state: &WorkerState,
         timer: &StreamTimer,
         client_stall: Duration,
-    ) -> Result<(Response<BackendBody>, BackendGuard), Unanswered> {
-        const TIMED_OUT: Unanswered = Unanswered::Local(ProxyError::BackendTimeout);
+    ) -> Result<(Response<BackendBody>, BackendGuard), ForwardError> {
+        const TIMED_OUT: ForwardError = ForwardError::Local(ProxyError::BackendTimeout);
         let has_credentials = authenticates_connection(&self.parts.headers);
         if has_credentials {
             self.affinity.isolate();
@@ -93,7 +93,7 @@ impl<'r> PendingRequest<'r> {
         let mut problem = ProxyError::NoBackend;
         for _ in 0..ATTEMPTS_MAX {
             let next = self.next_backend(port, timer).await;
-            let counted = next.map_err(|rejection| Unanswered::Local(problem.after(rejection)))?;
+            let counted = next.map_err(|rejection| ForwardError::Local(problem.after(rejection)))?;
             let connection = match self.pooled(port, counted.member()) {
                 Some(sender) => Some(BackendConnection { counted, sender, is_reused: true }),
                 None => {
@@ -104,7 +104,7 @@ impl<'r> PendingRequest<'r> {
                     match connected.ok_or(TIMED_OUT)? {
                         Some(Ok(connection)) => connection,
                         Some(Err(ConnectError::Busy)) | None => None,
-                        Some(Err(error)) => return Err(Unanswered::Local(problem.after_connect(error))),
+                        Some(Err(error)) => return Err(ForwardError::Local(problem.after_connect(error))),
                     }
                 }
             };
@@ -113,53 +113,53 @@ impl<'r> PendingRequest<'r> {
                 continue;
             };
             if has_credentials {
-                self.affinity.bind(counted.member());
+                self.affinity.pin_to(counted.member());
             }
             self.limit_upload_pauses(&counted, client_stall);
             let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port, timer))).await;
-            let (failure, unanswered) = match sent {
+            let (failure, forward_error) = match sent {
                 Some(Ok(response)) => {
                     counted.record_response(classify(&response));
                     return Ok((response, counted));
                 }
                 Some(Err(error)) => self.failure_of(error, is_reused)?,
-                None if timer.waits_for_upload() => return Err(Unanswered::Local(ProxyError::BodyTimeout)),
+                None if timer.waits_for_upload() => return Err(ForwardError::Local(ProxyError::BodyTimeout)),
                 None => (Failure::TimedOut, TIMED_OUT),
             };
             let is_kept = self.body.as_deref().is_none_or(RequestBody::is_replayable);
             let replay = if is_kept { self.replay } else { Replay::Impossible };
             let ejection_time = state.connect_policy.ejection_time;
             match self.attempts.after(failure, replay, &mut counted, &port.upstream, ejection_time) {
-                Decision::Fail => return Err(unanswered),
+                Decision::Fail => return Err(forward_error),
                 Decision::Retry { backoff } if backoff.is_zero() => {}
                 Decision::Retry { backoff } => tokio::time::sleep(backoff).await,
             }
-            if let Unanswered::Local(error) = unanswered {
+            if let ForwardError::Local(error) = forward_error {
                 problem = error;
             }
             self.body.iter_mut().for_each(|body| body.rewind());
             timer.restart();
         }
-        Err(Unanswered::Local(problem))
+        Err(ForwardError::Local(problem))
     }
 
     /// Returns the failure of the backend, and what the client gets without a retry. Fails if the backend is not at fault.
-    fn failure_of(&self, error: SendError, is_reused: bool) -> Result<(Failure, Unanswered), Unanswered> {
-        const CLOSED: Unanswered = Unanswered::Local(ProxyError::BackendClosed);
+    fn failure_of(&self, error: SendError, is_reused: bool) -> Result<(Failure, ForwardError), ForwardError> {
+        const CLOSED: ForwardError = ForwardError::Local(ProxyError::BackendClosed);
         Ok(match error {
             SendError::Unsent => (Failure::Unsent { is_reused }, CLOSED),
             SendError::Closed => (Failure::Closed { is_reused }, CLOSED),
             SendError::Unprocessed => (Failure::Unprocessed, CLOSED),
             SendError::Refused if self.attempts.is_retry() => (Failure::Refused, CLOSED),
-            SendError::Refused => (Failure::Refused, Unanswered::Local(ProxyError::BackendRefused)),
+            SendError::Refused => (Failure::Refused, ForwardError::Local(ProxyError::BackendRefused)),
             SendError::Invalid(reason) => {
-                (Failure::Invalid, Unanswered::Local(ProxyError::BadResponse(reason)))
+                (Failure::Invalid, ForwardError::Local(ProxyError::BadResponse(reason)))
             }
             SendError::Reset(reason @ h2::Reason::INTERNAL_ERROR) => {
-                (Failure::Invalid, Unanswered::Reset(reason))
+                (Failure::Invalid, ForwardError::Reset(reason))
             }
-            SendError::Reset(reason) => return Err(Unanswered::Reset(reason)),
-            SendError::Cancelled => return Err(Unanswered::Cancelled),
+            SendError::Reset(reason) => return Err(ForwardError::Reset(reason)),
+            SendError::Cancelled => return Err(ForwardError::Cancelled),
         })
     }
 
@@ -191,7 +191,7 @@ impl<'r> PendingRequest<'r> {
         port: &Port,
         timer: &StreamTimer,
     ) -> Result<Response<BackendBody>, SendError> {
-        let mut watch = AttemptWatch {
+        let mut handler = AttemptHandler {
             port,
             member: counted.member(),
             attempts: self.attempts,
@@ -200,7 +200,7 @@ impl<'r> PendingRequest<'r> {
             interim: self.interim.as_mut(),
             lost_backend: LostBackendWatch::start(),
         };
-        sender.send(self.affinity.scope(port), self.parts, self.host, &mut self.body, &mut watch).await
+        sender.send(self.affinity.scope(port), self.parts, self.host, &mut self.body, &mut handler).await
     }
 
     /// Returns the version for a backend that has not answered a version probe.

@@ -48,7 +48,7 @@ pub(super) enum SendError {
 }
 
 /// Handles the events of an attempt before its final response.
-pub(super) struct AttemptWatch<'a, 'r> {
+pub(super) struct AttemptHandler<'a, 'r> {
     pub(super) port: &'a Port,
     pub(super) member: &'a Arc<PoolMember>,
     pub(super) attempts: &'a Attempts,
@@ -58,7 +58,7 @@ pub(super) struct AttemptWatch<'a, 'r> {
     pub(super) lost_backend: LostBackendWatch,
 }
 
-impl AttemptWatch<'_, '_> {
+impl AttemptHandler<'_, '_> {
     pub(super) fn forward_interim(&mut self, response: Response<()>) {
         self.timer.restart();
         if let Some(interim) = &mut self.interim {
@@ -105,24 +105,24 @@ impl Sender {
         parts: &Parts,
         host: &Authority,
         body: &mut Option<Box<RequestBody>>,
-        watch: &mut AttemptWatch<'_, '_>,
+        handler: &mut AttemptHandler<'_, '_>,
     ) -> Result<Response<BackendBody>, SendError> {
         let stream = match self {
             Sender::Http1(stream) => stream,
             Sender::Http2(permit) => {
-                return Ok(permit.send(parts, host, body, watch).await?.map(BackendBody::Http2));
+                return Ok(permit.send(parts, host, body, handler).await?.map(BackendBody::Http2));
             }
         };
         // An HTTP/1 backend cannot tell that it has not processed what it was sent.
-        if let Some(body) = body.as_mut().filter(|_| watch.replay != Replay::Safe) {
+        if let Some(body) = body.as_mut().filter(|_| handler.replay != Replay::Safe) {
             body.keep_only_first_frame();
         }
         let mut exchange = Exchange::new(stream, parts, host, body.take());
         let response = poll_fn(|context| {
             let polled = Pin::new(&mut exchange).poll(context);
-            exchange.take_interim().into_iter().for_each(|interim| watch.forward_interim(interim));
+            exchange.take_interim().into_iter().for_each(|interim| handler.forward_interim(interim));
             let Poll::Ready(result) = polled else {
-                return watch.poll_lost(exchange.body().map(Box::as_ref), context).map(Err);
+                return handler.poll_lost(exchange.body().map(Box::as_ref), context).map(Err);
             };
             Poll::Ready(result.map_err(|error| match error {
                 Error::RequestBody => SendError::Cancelled,
@@ -133,6 +133,6 @@ impl Sender {
         })
         .await;
         *body = exchange.into_body();
-        Ok(response?.map(|download| BackendBody::http1(download, scope, watch.member)))
+        Ok(response?.map(|download| BackendBody::http1(download, scope, handler.member)))
     }
 }
