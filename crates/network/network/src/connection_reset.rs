@@ -36,7 +36,7 @@ pub enum Loss {
 pub type Losses = BTreeMap<String, BTreeMap<Ipv4Addr, Loss>>;
 
 /// The connections of one namespace to lost endpoints.
-struct Affected {
+struct AffectedConnections {
     namespace: NamespaceHandle,
     socket: Socket,
     connections: Vec<(Connection, Ipv4Addr, Loss)>,
@@ -59,7 +59,8 @@ impl NetworkController {
         let mut found = Vec::new();
         for (id, lost) in losses {
             found.extend(
-                self.find_overlay(id).map(|overlay| Affected::find(overlay.namespace()?, None, &[lost])),
+                self.find_overlay(id)
+                    .map(|overlay| AffectedConnections::find(overlay.namespace()?, None, &[lost])),
             );
         }
         // On an isolated overlay, the only peers of containers are the proxies of nodes.
@@ -71,14 +72,15 @@ impl NetworkController {
                 .filter(|overlay| is_node_down || !overlay.attach_settings().is_ok_and(|it| it.is_isolated));
             let lost: Vec<_> = shared.filter_map(|overlay| losses.get(overlay.id())).collect();
             if !lost.is_empty() {
-                let affected =
-                    filter.namespace().and_then(|namespace| Affected::find(namespace, Some(&filter), &lost));
+                let affected = filter
+                    .namespace()
+                    .and_then(|namespace| AffectedConnections::find(namespace, Some(&filter), &lost));
                 found.push(self.unless_detached(&filter, affected));
             }
         }
-        let affected: Vec<&Affected> = found.iter().flatten().flatten().collect();
+        let affected: Vec<&AffectedConnections> = found.iter().flatten().flatten().collect();
         let live_nodes = live_nodes(&affected)?;
-        for Affected { namespace: _, socket, connections, listed_at } in affected {
+        for AffectedConnections { namespace: _, socket, connections, listed_at } in affected {
             let ended =
                 connections.iter().filter(|(it, _, loss)| loss.ends(*listed_at - it.silent_for, &live_nodes));
             abort(socket, ended.map(|(connection, _, _)| connection));
@@ -87,13 +89,13 @@ impl NetworkController {
     }
 }
 
-impl Affected {
+impl AffectedConnections {
     /// Lists the connections to lost endpoints, in a container also those through virtual IPs.
     fn find(
         namespace: NamespaceHandle,
         container: Option<&ContainerFilter>,
         lost: &[&BTreeMap<Ipv4Addr, Loss>],
-    ) -> Result<Option<Affected>, Error> {
+    ) -> Result<Option<AffectedConnections>, Error> {
         let socket = open_socket(&namespace)?;
         let mut waiting = list(&socket)?;
         let listed_at = Instant::now();
@@ -113,14 +115,19 @@ impl Affected {
             Some((connection, address, *lost.iter().find_map(|lost| lost.get(&address))?))
         };
         let connections: Vec<_> = waiting.into_iter().filter_map(with_loss).collect();
-        Ok((!connections.is_empty()).then_some(Affected { namespace, socket, connections, listed_at }))
+        Ok((!connections.is_empty()).then_some(AffectedConnections {
+            namespace,
+            socket,
+            connections,
+            listed_at,
+        }))
     }
 }
 
 /// Returns the nodes that are down, but whose endpoints answer echo requests on the paths of their connections.
-fn live_nodes(affected: &[&Affected]) -> Result<BTreeSet<IpAddr>, Error> {
+fn live_nodes(affected: &[&AffectedConnections]) -> Result<BTreeSet<IpAddr>, Error> {
     let mut paths: BTreeMap<IpAddr, BTreeMap<Ipv4Addr, &NamespaceHandle>> = BTreeMap::new();
-    for Affected { namespace, connections, .. } in affected {
+    for AffectedConnections { namespace, connections, .. } in affected {
         for (_, address, loss) in connections {
             if let Loss::NodeDown(node) = loss {
                 paths.entry(*node).or_default().insert(*address, namespace);
