@@ -109,7 +109,7 @@ pub use node::{
 };
 pub use pending_update::{BlockReason, Blocker, PendingUpdate};
 pub use placement::{Constraint, Operator, Placement};
-pub use readiness::{ExpectedPorts, Listeners, PortSet};
+pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{NodeFailures, RestartCondition, RestartPolicy, Restarts};

@@ -1,6 +1,12 @@
 //! Readiness of tasks without a health check: the TCP ports that they should listen on, and those that they do.
 
+use std::time::Duration;
+
 use crate::{Protocol, ServiceSpec, Task, TaskState};
+
+/// The time that a running task has to open its target ports. An update then counts a task that lacks one as failed, and
+/// the autoscaler takes a program that has opened none to have no server.
+pub const LISTEN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// A sorted set of TCP ports. It keeps the lowest [`PortSet::LEN_MAX`], since an image can expose thousands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -125,6 +125,16 @@ impl Reservations {
         counts
     }
 
+    /// Returns the part that `other` does not cover. Only an equal item covers a generic resource.
+    #[must_use]
+    pub fn excess_over(&self, other: &Self) -> Self {
+        Self {
+            nano_cpus: self.nano_cpus.saturating_sub(other.nano_cpus),
+            memory_bytes: self.memory_bytes.saturating_sub(other.memory_bytes),
+            generic: self.generic.iter().filter(|item| !other.generic.contains(item)).cloned().collect(),
+        }
+    }
+
     /// Returns `true` if nothing is reserved.
     pub fn is_empty(&self) -> bool {
         self.nano_cpus == 0 && self.memory_bytes == 0 && self.generic.is_empty()

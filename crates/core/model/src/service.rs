@@ -58,6 +58,11 @@ impl Service {
         self.stored_specs().flat_map(|spec| spec.task.images())
     }
 
+    /// Returns `true` while an update or a rollback replaces tasks.
+    pub fn has_update_in_progress(&self) -> bool {
+        self.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
+    }
+
     /// Returns the key of the current task template.
     pub fn template_id(&self) -> TaskTemplateId {
         TaskTemplateId { service: self.id, version: self.spec_version }

@@ -68,7 +68,9 @@ pub(crate) fn is_interchangeable(view: &View, task: &Task) -> bool {
 /// Returns the old task of a start-first update, stopped, if only its addresses can let the new task continue.
 pub(crate) fn preempt(view: &View, new: &Task, networks: &[Arc<Network>]) -> Option<Task> {
     let service = view.service(new.service)?;
-    service.update_status.as_ref().filter(|status| status.state.is_in_progress())?;
+    if !service.has_update_in_progress() {
+        return None;
+    }
     let old = view.predecessor(new).filter(|old| old.is_live() && old.spec_version != new.spec_version)?;
     if !fits_in_place_of(view, new, old)? {
         return None;
@@ -95,9 +97,7 @@ fn fits_in_place_of(view: &View, new: &Task, old: &Task) -> Option<bool> {
     let [old_rules, rules] = [before, after].map(|spec| spec.placement.clone().unwrap_or_default());
     let node = view.node(old.node?)?;
     Some(
-        needed.nano_cpus <= held.nano_cpus
-            && needed.memory_bytes <= held.memory_bytes
-            && needed.generic.iter().all(|item| held.generic.contains(item))
+        needed.excess_over(&held).is_empty()
             && (rules.max_replicas, &rules.platforms) == (old_rules.max_replicas, &old_rules.platforms)
             && rules.constraints.iter().all(|text| text.parse().is_ok_and(|it: Constraint| it.matches(node))),
     )

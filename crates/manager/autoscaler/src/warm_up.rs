@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use model::{Service, Task, Timestamp};
+use model::{LISTEN_TIMEOUT, Service, Task, Timestamp};
 use store::View;
 
-/// The time after which a program that has opened no port is taken to have no server, as in an update.
-const TARGET_PORT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-/// The same without a target port. Workers often share the image of a server, with its exposed ports.
+/// Replaces [`LISTEN_TIMEOUT`] without a target port. Workers often share the image of a server, with its exposed ports.
 const EXPOSED_PORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The warm-up of the replicas of a service.
@@ -46,7 +44,7 @@ fn last_step_at(task: &Task) -> Timestamp {
 fn listener_timeout(task: &Task) -> Option<Duration> {
     let listeners = task.status.listeners.as_ref()?;
     match task.expected_ports.as_ref().filter(|ports| listeners.closed.intersects(&ports.targets)) {
-        Some(ports) => (!listeners.open.intersects(&ports.targets)).then_some(TARGET_PORT_TIMEOUT),
+        Some(ports) => (!listeners.open.intersects(&ports.targets)).then_some(LISTEN_TIMEOUT),
         None => (listeners.open.is_empty() && !listeners.closed.is_empty()).then_some(EXPOSED_PORT_TIMEOUT),
     }
 }

@@ -112,9 +112,8 @@ fn obstacle(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
 }
 
 fn reason_to_wait(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
-    let state = service_plan.service.update_status.as_ref().map(|status| status.state);
     let mut evicted = service_plan.evictions.keys().filter_map(|id| service_plan.view().task(*id));
-    if state.is_some_and(UpdateState::is_in_progress) {
+    if service_plan.service.has_update_in_progress() {
         Some("waiting for the update in progress")
     } else if service_plan.slots.iter().any(|(_, slot)| overload::replacement(service_plan, slot).is_some()) {
         Some("waiting for the replacement of an overloaded task")

@@ -175,7 +175,7 @@ fn is_in_progress(service_plan: &mut ServicePlan<'_, '_>) -> bool {
     if needs_update(service_plan) {
         start(service_plan);
     }
-    service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
+    service_plan.service.has_update_in_progress()
 }
 
 /// Starts an update that has no task to replace, so that the first tasks of its version are monitored. Call it before

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Node, Reservations, SpecVersion, Task, UpdateState};
+use model::{Node, SpecVersion, Task, UpdateState};
 use store::View;
 
 use crate::candidate::ResourceUsage;
@@ -17,11 +17,7 @@ pub(crate) fn add(view: &View, node: &Node, usage: &mut ResourceUsage) {
         };
         let [needed, held] =
             [before, after].map(|spec| spec.task.reservations().cloned().unwrap_or_default());
-        let missing = Reservations {
-            nano_cpus: needed.nano_cpus.saturating_sub(held.nano_cpus),
-            memory_bytes: needed.memory_bytes.saturating_sub(held.memory_bytes),
-            generic: needed.generic.iter().filter(|item| !held.generic.contains(item)).cloned().collect(),
-        };
+        let missing = needed.excess_over(&held);
         let has_changed = !missing.is_empty() || before.task.placement != after.task.placement;
         if has_changed && new.node != old.node && !needed.is_empty() {
             usage.add_claim(node, old.id, needed);

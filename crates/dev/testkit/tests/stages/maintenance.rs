@@ -93,13 +93,7 @@ fn reboot_has_no_restart_delay_and_fails_no_update() {
 
     assert_eq!(cluster.after("db.1 running, db.1 failed cause=host-shutdown"), "db→a assigned/running");
 
-    assert!(
-        cluster
-            .0
-            .view
-            .services()
-            .all(|db| db.update_status.as_ref().is_some_and(|it| it.state.is_in_progress()))
-    );
+    assert!(cluster.0.view.services().all(|db| db.has_update_in_progress()));
 }
 
 #[test]

@@ -75,7 +75,9 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
 /// Returns the evidence for an update whose new version does not fit in the place of an old task. Additional replicas hold up no update.
 fn blocked_update(replicas: &Replicas<'_>, waiting: &[&Task]) -> Option<String> {
     let service = replicas.service;
-    service.update_status.as_ref().filter(|status| status.state.is_in_progress())?;
+    if !service.has_update_in_progress() {
+        return None;
+    }
     let is_replaced = |old: &Task| {
         old.spec_version != service.spec_version && replicas.node(old).is_some_and(scheduler::is_available)
     };

@@ -13,8 +13,7 @@ const RESTARTS_MAX: u32 = 5;
 /// Returns `true` if a service has an update that can end while this replica stays: nothing in its wait-for graph has failed,
 /// is stalled, or is the service of that replica.
 pub(super) fn is_progressing<'a>(view: &'a View, service: &'a Service, replica: &Task) -> bool {
-    let is_updating = service.update_status.as_ref().is_some_and(|status| status.state.is_in_progress());
-    if !is_updating && service.pending.is_none() {
+    if !service.has_update_in_progress() && service.pending.is_none() {
         return false;
     }
     let (mut open, mut visited) = (vec![service], BTreeSet::from([service.id]));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Service, Task, TaskState, Timestamp, UpdateConfig};
+use model::{LISTEN_TIMEOUT, Service, Task, TaskState, Timestamp, UpdateConfig};
 
 use super::waiting_slots;
 use crate::readiness;
@@ -12,8 +12,6 @@ use crate::slots::{Slot, SlotKey, Slots};
 
 /// The default monitoring period, as in Swarm.
 const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
-/// The time for which an update waits for the ports of a new task. A task that then lacks a target port has failed.
-const LISTEN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// The progress of a rolling update.
 #[derive(Debug, Default)]
