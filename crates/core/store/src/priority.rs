@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{NodeState, Task, TaskState};
+use model::{Task, TaskState};
 
 use crate::View;
 
@@ -29,9 +29,7 @@ impl View {
                 && old.status.state >= TaskState::Assigned
                 && old.desired_state < TaskState::Remove
         });
-        let is_up = |old: &Task| {
-            old.node.and_then(|node| self.node(node)).is_some_and(|node| node.status.state != NodeState::Down)
-        };
+        let is_up = |old: &Task| old.node.is_some_and(|node| self.is_node_up(node));
         placed.max_by_key(|old| {
             (old.is_live(), old.is_stopping() && is_up(old), old.meta.updated_at, old.meta.created_at)
         })

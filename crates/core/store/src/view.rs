@@ -5,8 +5,8 @@ use std::sync::Arc;
 use image_reference::RepositoryName;
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Network,
-    NetworkId, Node, NodeId, Secret, SecretId, SecretKind, Service, ServiceId, SpecVersion, Task, TaskId,
-    TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
+    NetworkId, Node, NodeId, NodeState, Secret, SecretId, SecretKind, Service, ServiceId, SpecVersion, Task,
+    TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
 };
 
 use crate::index::Indexes;
@@ -64,6 +64,11 @@ impl View {
     /// Returns the node with this id.
     pub fn node(&self, id: NodeId) -> Option<&Arc<Node>> {
         self.nodes.get(&id)
+    }
+
+    /// Returns `true` if the node exists and is not `Down`.
+    pub fn is_node_up(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|node| node.status.state != NodeState::Down)
     }
 
     /// Returns the service with this id.

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{
-    Constraint, EndpointMode, Meta, Network, NodeState, StatusText, StopCause, Task, TaskAddress, TaskId,
-    TaskState, TaskStatus, TaskTemplateId, Version,
+    Constraint, EndpointMode, Meta, Network, StatusText, StopCause, Task, TaskAddress, TaskId, TaskState,
+    TaskStatus, TaskTemplateId, Version,
 };
 use store::{Draft, Env, View};
 
@@ -105,10 +105,7 @@ fn fits_in_place_of(view: &View, new: &Task, old: &Task) -> Option<bool> {
 
 /// Returns `true` if a task is stopping on a node that can report its end.
 pub(crate) fn will_release_addresses(view: &View, task: &Task) -> bool {
-    let node = task.node.and_then(|node| view.node(node));
-    task.is_stopping()
-        && task.may_be_running()
-        && node.is_some_and(|node| node.status.state != NodeState::Down)
+    task.is_stopping() && task.may_be_running() && task.node.is_some_and(|node| view.is_node_up(node))
 }
 
 /// Marks the addresses that ended tasks have left for new ones as used, and returns them.

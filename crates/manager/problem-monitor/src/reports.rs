@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{NodeId, NodeState};
+use model::NodeId;
 use node_client::Error;
 use problem::node_report::{EMPTY_DIGEST, NodeReport, Reports};
 use store::View;
@@ -60,7 +60,7 @@ impl ReportCache {
 
     /// Forgets the nodes that are down or removed, and returns what is known about the others.
     pub fn coverage(&mut self, view: &View, now: Duration) -> Coverage {
-        let is_up = |id: &NodeId| view.node(*id).is_some_and(|node| node.status.state != NodeState::Down);
+        let is_up = |id: &NodeId| view.is_node_up(*id);
         let validity = validity(view);
         let down: BTreeSet<NodeId> = view.down_nodes().map(|node| node.id).collect();
         let (mut up, mut missing) =

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use control::{Control, find};
 use engine_json as json;
 use http::StatusCode;
-use model::{Mode, NetworkId, NodeState, ServiceId, TaskState};
+use model::{Mode, NetworkId, ServiceId, TaskState};
 use store::View;
 
 use super::network_lookup::{self, FoundNetwork, is_predefined};
@@ -98,8 +98,7 @@ fn status(view: &View, service: &model::Service) -> json::ServiceStatus {
 
 /// Returns whether the task's node would report that the task does not run any more.
 fn has_live_node(view: &View, task: &model::Task) -> bool {
-    let node = task.node.and_then(|node| view.node(node));
-    node.is_some_and(|node| node.status.state != NodeState::Down)
+    task.node.is_some_and(|node| view.is_node_up(node))
 }
 
 fn prefix_of(view: &View) -> impl Fn(NetworkId) -> Option<u8> {

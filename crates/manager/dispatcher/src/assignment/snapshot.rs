@@ -4,8 +4,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    EndpointMode, EndpointPhase, NetworkId, Node, NodeId, NodeState, Protocol, PublishMode, ServiceId, Task,
-    TaskState, TaskTemplate,
+    EndpointMode, EndpointPhase, NetworkId, Node, NodeId, Protocol, PublishMode, ServiceId, Task, TaskState,
+    TaskTemplate,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::View;
@@ -121,7 +121,7 @@ impl Snapshot {
     }
 
     pub fn is_live(&self, node: NodeId) -> bool {
-        self.view.node(node).is_some_and(|node| node.status.state != NodeState::Down)
+        self.view.is_node_up(node)
     }
 
     /// Returns the DNS names of a service on a network. There are none on the ingress network, and none until the
