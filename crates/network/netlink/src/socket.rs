@@ -37,6 +37,14 @@ pub enum Protocol {
     Xfrm,
 }
 
+/// Opens a non-blocking socket in the calling thread's network namespace, and joins the multicast groups of a mask.
+pub(crate) fn subscribe(protocol: SockProtocol, groups: u32) -> io::Result<OwnedFd> {
+    let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+    let fd = socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)?;
+    nix::sys::socket::bind(fd.as_raw_fd(), &NetlinkAddr::new(0, groups))?;
+    Ok(fd)
+}
+
 /// A netlink socket; it stays in the network namespace it was opened in, whichever thread uses it.
 #[derive(Debug)]
 pub struct Socket {

@@ -4,12 +4,11 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use nix::errno::Errno;
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, socket,
-};
+use nix::sys::socket::{MsgFlags, SockProtocol, recv};
 
 use super::TcpSocket;
 use crate::reader::Messages;
+use crate::socket;
 
 /// The mask of `SKNLGRP_INET_TCP_DESTROY` and `SKNLGRP_INET6_TCP_DESTROY`.
 const GROUPS: u32 = 0b101;
@@ -23,10 +22,7 @@ pub struct ClosedSockets(OwnedFd);
 impl ClosedSockets {
     /// Subscribes in the calling thread's network namespace.
     pub fn subscribe() -> io::Result<Self> {
-        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-        let fd = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkSockDiag)?;
-        bind(fd.as_raw_fd(), &NetlinkAddr::new(0, GROUPS))?;
-        Ok(Self(fd))
+        socket::subscribe(SockProtocol::NetlinkSockDiag, GROUPS).map(Self)
     }
 
     /// Returns the sockets that were closed since the last call, and whether the kernel has dropped some. It keeps the
