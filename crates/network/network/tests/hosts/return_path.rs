@@ -135,6 +135,16 @@ fn connection_of_a_proxy_that_is_gone_is_reset() {
 }
 
 #[test]
+fn proxy_may_reuse_ports_in_time_wait() {
+    let cluster = Cluster::new(false);
+
+    let setting = cluster.lab.run_in(&cluster.proxy(1), "cat /proc/sys/net/ipv4/tcp_tw_reuse");
+
+    // The default of a new namespace is 2: only on loopback.
+    assert_eq!(setting, "1\n");
+}
+
+#[test]
 fn damaged_return_path_is_repaired() {
     let cluster = Cluster::new(true);
 
