@@ -182,8 +182,8 @@ impl View {
 
     /// Returns the name of a node for messages, which tells a former entry from the host that has joined again.
     pub fn describe_node(&self, node: &Node) -> String {
-        let has_rejoined = node.status.state == model::NodeState::Down
-            && self.nodes().any(|other| node.has_rejoined_as(other));
+        let has_rejoined =
+            node.status.state == NodeState::Down && self.nodes().any(|other| node.has_rejoined_as(other));
         if has_rejoined { format!("the former {}", node.name()) } else { node.name() }
     }
 
