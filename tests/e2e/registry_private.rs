@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use crate::stored_data::traverse_data_root;
 use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
 
 const REGISTRY: &str = "m1:5000";
@@ -69,13 +70,11 @@ fn serves_a_service(client: Client<'_>, image: &str, config: &Path) {
     let service = create("--with-registry-auth");
     service.wait_until_running(1);
     lab.drover(client.host, "service inspect box").prints(&["sleep"]);
-    let secret =
-        "$(printf 'user:correct horse' | base64); $(printf '\"correct horse\"' | base64 | cut -c 1-16)";
-    let script = format!(
-        "for secret in 'correct horse' {secret}; do grep -rlF \"$secret\" {}; done",
-        lab.host_dir(client.host).display()
+    let encoded = format!(
+        "-e $(printf 'user:{PASSWORD}' | base64) -e $(printf '\"{PASSWORD}\"' | base64 | cut -c 1-16)"
     );
-    assert_eq!(lab.sh(client.host, &script).stdout, "", "credentials are stored in plain text");
+    let search = format!("grep -rlF -e '{PASSWORD}' {encoded} . ../daemon.log");
+    assert_eq!(traverse_data_root(lab, client.host, &search), "", "credentials are stored in plain text");
     service.remove();
     eventually(20, "the image is free", || lab.drover(client.host, &format!("rmi {image}")).into_result());
 }

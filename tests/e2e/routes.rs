@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use crate::stored_data::traverse_data_root;
 use crate::support::{
     BackgroundProcess, Client, CommandOutput, Lab, Pebble, Service, add_name, create_certificate, eventually,
 };
@@ -118,11 +119,8 @@ fn one_order_serves_five_nodes_and_no_request_fails_during_changes() {
 
     assert_eq!(pebble.count("accounts in memory"), 1);
     for host in [manager, "w1"] {
-        let search = format!(
-            "cd {}/data && grep -rl 'PRIVATE KEY' --exclude-dir=images .",
-            lab.host_dir(host).display()
-        );
-        assert_eq!(lab.sh(host, &search).success(), "./swarm/identity.pem");
+        let found = traverse_data_root(&lab, host, "grep -rl 'PRIVATE KEY' --exclude-dir=images .");
+        assert_eq!(found, "./swarm/identity.pem");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use crate::stored_data::traverse_data_root;
 use crate::support::{Client, Lab};
 
 #[test]
@@ -54,8 +55,7 @@ fn many_containers_share_one_copy_of_the_image(client: Client<'_>) {
 
 /// Returns the disk usage of a host's data directory, without mounts.
 fn used_kib(client: Client<'_>) -> i64 {
-    let data = client.lab.host_dir(client.host).join("data");
-    let text = client.lab.sh("m1", &format!("du -skx {}", data.display())).success();
+    let text = traverse_data_root(client.lab, client.host, "du -skx .");
     text.split_whitespace().next().unwrap().parse().unwrap()
 }
 
