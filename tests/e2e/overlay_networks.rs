@@ -39,11 +39,11 @@ fn services_communicate_only_on_their_networks() {
     for service in [web, front_probe.0, back_probe.0] {
         service.remove();
     }
-    eventually(20, "the networks are free", || {
-        ["front", "back"]
-            .iter()
-            .try_for_each(|name| docker.run(&format!("network rm {name}")).into_result().map(drop))
-    });
+    for name in ["front", "back"] {
+        eventually(20, &format!("{name} is free"), || {
+            docker.run(&format!("network rm {name}")).into_result()
+        });
+    }
     lab.wait_until_clean();
 }
 

@@ -42,6 +42,9 @@ fn pending_tasks_report_the_reason_and_are_scheduled_once_possible() {
         tasks.iter().filter(|task| task.is_running()).count() >= 3
     });
     assert_eq!((running(port), running(ssd), running(big)), (3, 0, 0));
+    few.wait_until("each node runs a task", |tasks| {
+        tasks.iter().filter(|task| task.is_running()).count() >= 3
+    });
     let ls = lab.drover("m1", "service ls").success();
     assert!(ls.contains("3/4 (max 1 per node)"), "{ls}");
 

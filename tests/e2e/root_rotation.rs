@@ -15,6 +15,8 @@ fn rotating_the_root_ca_fails_no_request_and_excludes_no_node() {
     let token = lab.docker("m1", "swarm join-token -q worker").success();
     lab.drover("w2", "swarm leave").success();
     eventually(60, "the spare host is removed", || lab.drover("m1", "node rm w2").into_result());
+    // By default, the tasks of a daemon that is away for three seconds are replaced.
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     let members = lab.hosts_except(&["w2"]);
     web.wait_until_running(8);
     let before = lab.all_containers();

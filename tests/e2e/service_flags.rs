@@ -97,13 +97,12 @@ fn health(lab: &Lab) {
     let flags = "--publish 8080:80 --health-cmd 'test -e /tmp/ok' --health-interval 100ms --health-retries 3 \
                  --health-start-period 30s --health-start-interval 100ms --restart-delay 100ms --update-order start-first \
                  --update-monitor 1s --stop-grace-period 100ms";
-    let script =
-        "httpd -f -p 80 -h /tmp & busybox test -e /tmp/no || { sleep $LATE; echo fine > /tmp/ok; }; wait";
-    let command = format!("{flags} --env LATE=2 test/box:1 sh -c '{script}'");
+    let command = format!("{flags} test/box:1 sh -c 'httpd -f -p 80 -h /tmp & wait'");
     let web = Service::create(lab, "m1", "web", &command);
     let fetch = || lab.sh("m1", "curl -s -m 1 http://127.0.0.1:8080/ok");
-    web.wait_until("it is starting", |tasks| tasks.iter().any(|task| task.state.starts_with("Starting")));
+    let starting = wait_for_starting_task(web);
     assert!(!fetch().is_success(), "a task that is not healthy yet gets no requests");
+    make_healthy(lab, &starting);
     let (first, _) = web.wait_until_running(1);
     eventually(10, "it serves", || fetch().into_result());
 
@@ -111,15 +110,28 @@ fn health(lab: &Lab) {
     lab.docker("m1", &format!("exec {container} busybox rm /tmp/ok")).success();
     let failed = web.wait_for_error("dockerexec: unhealthy container");
     assert!(first.iter().all(|task| task.id == failed.id), "{failed:?}");
+    make_healthy(lab, &wait_for_starting_task(web));
     let (second, _) = web.wait_until_running(1);
     assert!(second.is_disjoint(&first));
 
-    let update = "service update --env-add LATE=1000 --health-start-period 0s --health-start-interval 0s web";
+    let update = "service update --env-add RELEASE=2 --health-start-period 0s --health-start-interval 0s web";
     lab.drover("m1", update).fails_with(&["service update paused", "failure or early termination of task"]);
     let is_unchanged = |task: &Task| task.is_running() && second.iter().any(|old| old.id == task.id);
     assert!(web.tasks().unwrap().iter().any(is_unchanged), "the former task keeps running");
     eventually(10, "it serves", || fetch().into_result());
     web.remove();
+}
+
+fn wait_for_starting_task(service: Service<'_>) -> Task {
+    let is_starting = |task: &Task| task.state.starts_with("Starting");
+    let (tasks, _) = service.wait_until("a task is starting", |tasks| tasks.iter().any(is_starting));
+    tasks.into_iter().find(is_starting).unwrap()
+}
+
+/// Creates the file that the health check of a task looks for, once its container runs.
+fn make_healthy(lab: &Lab, task: &Task) {
+    let exec = format!("drover exec $(drover ps -qf name={}) sh -c 'echo fine > /tmp/ok'", task.id);
+    eventually(30, "the container runs", || lab.sh("m1", &exec).into_result());
 }
 
 #[test]

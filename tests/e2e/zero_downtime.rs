@@ -1,9 +1,11 @@
 //! Zero downtime: no request fails while services are scaled and updated, nodes are drained and daemons are replaced.
 
+use std::io::{Write, read_to_string};
+use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Lab, Load, Service, eventually, fetch, fetch_path};
+use crate::support::{Lab, Load, Service, eventually, fetch};
 
 /// The port that is balanced by connection.
 const TCP_PORT: u16 = 8080;
@@ -46,6 +48,8 @@ fn no_request_fails_while_services_are_scaled() {
 #[test]
 fn no_request_fails_while_daemons_are_restarted() {
     let lab = Lab::start("daemons", 3, 1);
+    // By default, the tasks of a daemon that is away for three seconds are replaced.
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     create_services(&lab, 4);
 
     let hosts = lab.addresses(&lab.hosts());
@@ -154,9 +158,10 @@ fn restart_daemon(lab: &Lab, host: &str) {
 
 /// The service is scaled to zero while the request is in flight.
 fn long_request_is_answered(lab: &Lab, bytes: Service<'_>) {
-    let request = fetch_in_background(lab, TCP_PORT, "/?wait=2000");
+    let request = send_request(lab, TCP_PORT, "/?wait=2000");
     lab.drover("m1", "service scale --detach bytes=0").success();
-    request.join().unwrap().unwrap();
+    let response = read_to_string(request).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     bytes.wait_until("nothing runs", |tasks| !tasks.iter().any(|task| task.is_running()));
     bytes.remove();
 }
@@ -164,19 +169,22 @@ fn long_request_is_answered(lab: &Lab, bytes: Service<'_>) {
 fn long_request_is_aborted_after_the_drain_timeout_of_the_service(lab: &Lab) {
     lab.drover("m1", "service update --detach --label-add drover.drain.timeout=0.2s http").success();
     let http = Service::named(lab, "m1", "http");
-    let request = fetch_in_background(lab, HTTP_PORT, "/?wait=2500");
+    // The default timeout of 10 s would let this request finish.
+    let request = send_request(lab, HTTP_PORT, "/?wait=9000");
     lab.drover("m1", "service scale --detach http=0").success();
-    let refused = request.join().unwrap().unwrap_err();
-    assert!(refused.contains("502"), "{refused}");
+    let response = read_to_string(request).unwrap();
+    assert!(response.starts_with("HTTP/1.1 502 "), "{response}");
     http.remove();
     lab.wait_until_clean();
 }
 
-/// Sends a request in another thread, and returns when it is in flight.
-fn fetch_in_background(lab: &Lab, port: u16, path: &'static str) -> thread::JoinHandle<Result<(), String>> {
-    let host = lab.address("w1");
-    let request = thread::spawn(move || fetch_path(host, port, path).map(drop));
+/// Sends a request, and returns its connection when it is in flight.
+fn send_request(lab: &Lab, port: u16, path: &str) -> TcpStream {
+    let mut stream = TcpStream::connect((lab.address("w1"), port)).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    let request = format!("GET {path} HTTP/1.1\r\nHost: lab\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
     // This cannot be observed from outside: half a second is many times the needed time.
     thread::sleep(Duration::from_millis(500));
-    request
+    stream
 }

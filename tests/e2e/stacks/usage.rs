@@ -22,9 +22,10 @@ pub(super) fn use_all_stacks(stacks: &Stacks<'_>) {
     site(8084).post("/", "it is nice here");
     site(8084).wait_for_page("/", &["it is nice here"]);
 
-    let jobs = stacks.lab.drover("m1", "stack services jobs").success();
-    assert!(jobs.contains("(2/2 completed)") && jobs.contains("(6/6 completed)"), "{jobs}");
     let manager = Client { lab: stacks.lab, host: "m1", program: "drover" };
+    for progress in ["(2/2 completed)", "(6/6 completed)"] {
+        manager.wait_for_output(60, "stack services jobs", progress);
+    }
     for host in ["m1", "w1"] {
         stacks.wait_for_exec_output(
             "logs_store",
