@@ -7,11 +7,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ForwardingMode, Protocol, Task, TaskId};
+use model::{ForwardingMode, Protocol, Task, TaskId, TaskState};
 use tokio::sync::watch;
 use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::runtime::{Runtime, TaskAssignment};
+
+/// The time that clients have for further requests, as those of a transaction, in idle timeouts.
+const REQUEST_DEADLINE_FACTOR: u32 = 5;
 
 /// The connections for which a stopping task waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +25,8 @@ pub enum DrainScope {
     Active {
         /// The time without data after which a connection is idle.
         idle_timeout: Duration,
+        /// The time from which further requests on a connection are not awaited. A busy pool is never idle.
+        request_deadline: Option<Duration>,
         /// The service has a route or an HTTP port, which the ingress proxy serves.
         has_http_ingress: bool,
         /// The ports to which proxies balance the requests of other containers.
@@ -49,8 +54,12 @@ impl DrainScope {
             Some(AssignmentItem::Policy(policy)) => policy.traffic.balanced_ports.clone(),
             _ => BTreeSet::new(),
         };
-        let idle_timeout = assignment.spec.service_labels.extensions().drain_idle_timeout;
-        Self::Active { idle_timeout, has_http_ingress, balanced_ports }
+        let labels = &assignment.spec.service_labels;
+        let idle_timeout = labels.extensions().drain_idle_timeout;
+        // No replacement waits for a task that is removed.
+        let request_deadline = (task.desired_state == TaskState::Shutdown && !labels.has_drain_timeout())
+            .then(|| idle_timeout.saturating_mul(REQUEST_DEADLINE_FACTOR));
+        Self::Active { idle_timeout, request_deadline, has_http_ingress, balanced_ports }
     }
 }
 
@@ -91,7 +100,7 @@ fn ready_replicas<'a>(
 
 #[cfg(test)]
 mod tests {
-    use model::{NodeId, PortTimeouts, ServiceId, TaskState, TrafficPolicy};
+    use model::{NodeId, PortTimeouts, ServiceId, TrafficPolicy};
     use testkit::notation::{self, id_bits};
     use wire::assignment::{AssignedPolicy, AssignedPort};
 
@@ -148,6 +157,19 @@ mod tests {
     }
 
     #[test]
+    fn all_requests_are_awaited_if_no_replacement_waits_or_the_user_has_set_a_timeout() {
+        for service in [
+            "db : 1→a running to-remove ip=back:10.0.1.2",
+            &format!("db label=drover.drain.timeout=10s : {STOPPING}"),
+        ] {
+            assert!(
+                matches!(scope(service, None), DrainScope::Active { request_deadline: None, .. }),
+                "{service}"
+            );
+        }
+    }
+
+    #[test]
     fn only_replica_waits_for_the_connections_of_http_proxies() {
         let port = |service, forwarding_mode| {
             AssignmentItem::Port(AssignedPort {
@@ -177,8 +199,11 @@ mod tests {
         ] {
             let scope = scope(&format!("web : {STOPPING}"), Some(item));
 
-            let idle_timeout = Duration::from_millis(200);
-            assert_eq!(scope, DrainScope::Active { idle_timeout, has_http_ingress, balanced_ports });
+            let (idle_timeout, request_deadline) = (Duration::from_millis(200), Some(Duration::from_secs(1)));
+            assert_eq!(
+                scope,
+                DrainScope::Active { idle_timeout, request_deadline, has_http_ingress, balanced_ports }
+            );
         }
     }
 }

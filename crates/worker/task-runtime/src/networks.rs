@@ -243,12 +243,17 @@ impl Networks {
         const IDLE_CHECKS: u32 = 2;
         /// Long requests are checked less often.
         const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(200);
+        let start = std::time::Instant::now();
         let idle = async {
             let connections = self.network.container_sockets(id).await?;
             let (mut idle_checks, mut pause) = (0, CHECK_INTERVAL);
             while idle_checks < IDLE_CHECKS {
                 tokio::time::sleep(if idle_checks == 0 { pause } else { CHECK_INTERVAL }).await;
-                if connections.in_flight(|client, port| drained_when(scope, client, port)).await? == 0 {
+                if connections
+                    .in_flight(|client, port| drained_when(scope, start.elapsed(), client, port))
+                    .await?
+                    == 0
+                {
                     idle_checks += 1;
                 } else {
                     idle_checks = 0;
@@ -481,16 +486,20 @@ impl Networks {
 }
 
 /// Returns the state in which the connection of a client to a port of a stopping task is drained.
-fn drained_when(scope: &DrainScope, client: IpAddr, port: u16) -> DrainedWhen {
-    let DrainScope::Active { idle_timeout, has_http_ingress, balanced_ports } = scope else {
+fn drained_when(scope: &DrainScope, elapsed: Duration, client: IpAddr, port: u16) -> DrainedWhen {
+    let DrainScope::Active { idle_timeout, request_deadline, has_http_ingress, balanced_ports } = scope
+    else {
         return DrainedWhen::Closed;
     };
     let proxies = Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX);
     let is_ingress_proxy =
         matches!(client, IpAddr::V4(address) if proxies.is_some_and(|net| net.contains(address)));
-    match *has_http_ingress && is_ingress_proxy || balanced_ports.contains(&port) {
-        true => DrainedWhen::Closed,
-        false => DrainedWhen::IdleFor(*idle_timeout),
+    if *has_http_ingress && is_ingress_proxy || balanced_ports.contains(&port) {
+        return DrainedWhen::Closed;
+    }
+    match request_deadline.and_then(|deadline| elapsed.checked_sub(deadline)) {
+        Some(within) => DrainedWhen::IdleOrReused { idle_timeout: *idle_timeout, within },
+        None => DrainedWhen::IdleFor(*idle_timeout),
     }
 }
 

@@ -44,12 +44,17 @@ impl Extensions for TaskExtensions {
 }
 
 impl TemplateLabels {
+    /// Returns `true` if the user has set a drain timeout.
+    pub fn has_drain_timeout(&self) -> bool {
+        label::DRAIN_TIMEOUT.text_in(self).is_some()
+    }
+
     /// Returns these labels with the timeout of an [extended drain](crate::Task::has_extended_drain), or `None` if the user
     /// has set a drain timeout.
     pub fn with_extended_drain(&self) -> Option<Self> {
         let mut labels = self.clone();
-        let own = labels.insert(label::DRAIN_TIMEOUT.name.to_owned(), EXTENDED_DRAIN_TIMEOUT.to_owned());
-        own.is_none().then_some(labels)
+        labels.insert(label::DRAIN_TIMEOUT.name.to_owned(), EXTENDED_DRAIN_TIMEOUT.to_owned());
+        (!self.has_drain_timeout()).then_some(labels)
     }
 
     /// Returns these labels with the service's values of those that update tasks, or `None` if they have them already.

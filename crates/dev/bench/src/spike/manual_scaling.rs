@@ -79,10 +79,9 @@ fn deploy(lab: &Lab) -> Result<()> {
         lab.hosts.sh("m1", &format!("drover service create {flags} {}", arguments.join(" ")))?;
         lab.hosts.cluster.wait_for_replicas("m1", name, replicas, |_| true).map(drop)
     };
-    // Busy pools would extend the drain of the only replica to its timeout.
     let postgres = "--constraint node.hostname==w1 --mount src=db,dst=/var/lib/postgresql/data \
         --health-cmd 'pg_isready -h 127.0.0.1 -U postgres' --health-interval 1s --health-retries 60 \
-        --label drover.drain.timeout=0s -e POSTGRES_PASSWORD=bench localhost:5000/postgres";
+        -e POSTGRES_PASSWORD=bench localhost:5000/postgres";
     let health = "--health-cmd 'busybox wget -q -O /dev/null http://127.0.0.1:8000/health' \
         --health-interval 2s --health-timeout 2s --health-start-period 30s --health-start-interval 1s";
     let nginx =
