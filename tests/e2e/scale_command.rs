@@ -31,7 +31,8 @@ fn commands_report_the_replicas_that_do_not_fit() {
         assert!(output.stderr.contains("raise --replicas-max-per-node"), "{output:?}");
         assert_eq!(output.success(), format!("shop_web scaled to {count}"));
     }
-    for output in [lab.drover("m1", "service update --force shop_web"), deploy(4), deploy(4)] {
+    let update = |flags: &str| lab.drover("m1", &format!("service update {flags} shop_web"));
+    for output in [update("--label-add x=y"), update("--force"), deploy(4), deploy(4)] {
         assert!(output.stderr.contains("2 of 4 replicas run, and the rest wait"), "{output:?}");
         output.prints(&["updated, with waiting replicas"]);
     }

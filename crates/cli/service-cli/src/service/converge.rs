@@ -5,6 +5,7 @@ mod display;
 pub(crate) mod failure;
 pub(crate) mod last_output;
 pub(crate) mod poll;
+pub(crate) mod readiness;
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use super::ConvergeOptions;
 use super::progress::{Progress, service_progress, waiting_replicas_warning};
 pub(crate) use display::ProgressDisplay;
 use failure::{Failure, Failures};
+use readiness::PortWait;
 
 /// The polling interval: half of Docker's, because tasks start within milliseconds.
 const POLL: Duration = Duration::from_millis(100);
@@ -42,10 +44,30 @@ enum TargetSpec {
     Running,
 }
 
+/// Whether a command waits for replicas that have no room. None does after a completed update or rollback.
+#[derive(Clone, Copy)]
+pub(super) enum WaitingReplicas<'a> {
+    Awaited,
+    /// Only if the service has more replicas than in this earlier state.
+    AwaitedIfAdded(&'a Service),
+}
+
+impl WaitingReplicas<'_> {
+    fn are_accepted(self, service: &Service) -> bool {
+        is_completed(service)
+            || match self {
+                Self::Awaited => false,
+                Self::AwaitedIfAdded(before) => {
+                    service.update_status.is_none() && !has_added_replicas(before, service)
+                }
+            }
+    }
+}
+
 /// Waits until all tasks run and have been stable for the monitor period of the service's update settings, or until the
 /// user interrupts it.
 pub(super) async fn wait(context: &mut Context, name: &str, options: &ConvergeOptions) -> Result<()> {
-    wait_for(context, name, options, TargetSpec::New).await
+    wait_for(context, name, options, TargetSpec::New, WaitingReplicas::Awaited).await
 }
 
 /// Waits like [`wait`] for a rollback that the user has requested.
@@ -54,7 +76,7 @@ pub(super) async fn wait_for_rollback(
     name: &str,
     options: &ConvergeOptions,
 ) -> Result<()> {
-    wait_for(context, name, options, TargetSpec::Previous).await
+    wait_for(context, name, options, TargetSpec::Previous, WaitingReplicas::Awaited).await
 }
 
 /// Waits like [`wait`] after a change of the service `before`. Scaling leaves an unfinished update or rollback as it is.
@@ -63,21 +85,22 @@ pub(super) async fn wait_after_change(
     name: &str,
     before: &Service,
     options: &ConvergeOptions,
+    replicas: WaitingReplicas<'_>,
 ) -> Result<()> {
     if !is_paused(before) && !is_rolling_back(before) && before.pending_update.is_none() {
-        return wait(context, name, options).await;
+        return wait_for(context, name, options, TargetSpec::New, replicas).await;
     }
     let after = poll::service(context, name).await?;
     let is_kept = has_same_update(before, &after);
     if before.pending_update.is_some() {
         // Repeating an update that is still pending must not count as its success.
         return match is_kept && after.spec != before.spec {
-            true => wait_for_running_version(context, &after, options).await,
-            false => wait(context, name, options).await,
+            true => wait_for_running_version(context, &after, options, replicas).await,
+            false => wait_for(context, name, options, TargetSpec::New, replicas).await,
         };
     }
     if !is_kept {
-        return wait(context, name, options).await;
+        return wait_for(context, name, options, TargetSpec::New, replicas).await;
     }
     check_update_failure(before).or_else(|error| {
         bail!(
@@ -93,10 +116,11 @@ pub(super) async fn wait_for_running_version(
     context: &mut Context,
     service: &Service,
     options: &ConvergeOptions,
+    replicas: WaitingReplicas<'_>,
 ) -> Result<()> {
     let (name, reason) = (&service.spec.name, dependencies::wait_reason(service).unwrap_or_default());
     context.console.write_error_line(&format!("WARNING: {name} still runs its previous version: {reason}"));
-    wait_for(context, name, options, TargetSpec::Running).await
+    wait_for(context, name, options, TargetSpec::Running, replicas).await
 }
 
 async fn wait_for(
@@ -104,10 +128,11 @@ async fn wait_for(
     name: &str,
     options: &ConvergeOptions,
     target: TargetSpec,
+    replicas: WaitingReplicas<'_>,
 ) -> Result<()> {
     let status_command = format!("drover service ps {name}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        until_converged(context, name, options.quiet, target).await
+        until_converged(context, name, options.quiet, target, replicas).await
     })
     .await
 }
@@ -135,6 +160,7 @@ async fn until_converged(
     name: &str,
     is_quiet: bool,
     target: TargetSpec,
+    replicas: WaitingReplicas<'_>,
 ) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stability = Stability::default();
@@ -158,8 +184,12 @@ async fn until_converged(
             Ok(UpdateState::RollingBack) => false,
         };
         let nodes = poll::active_nodes(context).await?;
-        let waiting = waiting_replicas_warning(&service, &tasks, &nodes).filter(|_| is_completed(&service));
+        let waiting =
+            waiting_replicas_warning(&service, &tasks, &nodes).filter(|_| replicas.are_accepted(&service));
         if is_done {
+            let progress = |tasks: &[Task]| service_progress(&service, tasks, &nodes, false);
+            let ports = PortWait::new(std::slice::from_ref(&service), tasks);
+            ports.run(context, &mut display, poll::service_filter(&service), progress).await?;
             let warnings = Vec::from_iter(waiting);
             display.show_result(&mut context.console, &format!("Service {name}"), &warnings)?;
             warn_of_unavailable_ports(context, &service).await;
@@ -335,6 +365,12 @@ pub(crate) fn has_rollback(service: &Service) -> bool {
 pub(crate) fn has_same_update(before: &Service, after: &Service) -> bool {
     let started_at = |service: &Service| service.update_status.as_ref().and_then(|status| status.started_at);
     started_at(before).is_some() && started_at(before) == started_at(after)
+}
+
+/// Returns `true` if a change has raised the number of replicas.
+pub(crate) fn has_added_replicas(before: &Service, after: &Service) -> bool {
+    let replicas = |service: &Service| service.spec.mode.replicated?.replicas;
+    replicas(after) > replicas(before)
 }
 
 /// Returns the monitor period of a service: the time for which its tasks must stay up.

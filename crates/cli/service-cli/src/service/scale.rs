@@ -32,10 +32,15 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
     }
     if !arguments.waiting.is_detached() {
+        let replicas = converge::WaitingReplicas::Awaited;
         for (name, before) in scaled {
             let result = match before.pending_update.is_some() && before.job_status.is_none() {
-                true => converge::wait_for_running_version(context, &before, &arguments.waiting).await,
-                false => converge::wait_after_change(context, name, &before, &arguments.waiting).await,
+                true => {
+                    converge::wait_for_running_version(context, &before, &arguments.waiting, replicas).await
+                }
+                false => {
+                    converge::wait_after_change(context, name, &before, &arguments.waiting, replicas).await
+                }
             };
             if let Err(error) = result {
                 failures.push(format!("{name}: {error:#}"));

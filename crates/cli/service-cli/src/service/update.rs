@@ -58,7 +58,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.waiting.is_detached() {
         return Ok(());
     }
-    converge::wait_after_change(context, name, &before, &arguments.waiting).await
+    let replicas = converge::WaitingReplicas::AwaitedIfAdded(&before);
+    converge::wait_after_change(context, name, &before, &arguments.waiting, replicas).await
 }
 
 async fn changed_spec(context: &Context, service: &Service, change: &UpdateFlags) -> Result<ServiceSpec> {

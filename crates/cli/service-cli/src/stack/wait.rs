@@ -11,10 +11,11 @@ use super::prepare::ServiceChange;
 use super::restart_hint::RestartHints;
 use super::stack_filter;
 use crate::service::converge::failure::Failures;
+use crate::service::converge::readiness::PortWait;
 use crate::service::converge::{
-    ProgressDisplay, Stability, check_update_failure, dependencies, has_no_eligible_node, has_rollback,
-    has_same_update, is_completed, is_monitored, is_rolling_back, last_output, monitor_period, poll,
-    warn_of_unavailable_ports,
+    ProgressDisplay, Stability, check_update_failure, dependencies, has_added_replicas, has_no_eligible_node,
+    has_rollback, has_same_update, is_completed, is_monitored, is_rolling_back, last_output, monitor_period,
+    poll, warn_of_unavailable_ports,
 };
 use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress, waiting_replicas_warning};
 
@@ -44,12 +45,11 @@ impl Awaited<'_> {
     /// it has added none, or its update or rollback has completed.
     fn accepts_waiting_replicas(&self, service: &Service) -> bool {
         let is_settled = service.update_status.is_none() || is_completed(service);
-        let replicas = |service: &Service| service.spec.mode.replicated?.replicas;
         match self.0.get(&service.spec.name) {
             Some(Expectation::Deployed { before }) => before.is_some_and(|before| {
                 let is_updated =
                     is_completed(service) && (!is_completed(before) || !has_same_update(before, service));
-                is_updated || is_settled && replicas(service) <= replicas(before)
+                is_updated || is_settled && !has_added_replicas(before, service)
             }),
             Some(Expectation::RolledBack) => is_settled,
             None => false,
@@ -206,6 +206,9 @@ async fn until_converged(
             display.set_footer(&mut context.console, "verify: Detected task failure")?;
         } else if let Some(remaining) = stability.remaining(stable_period) {
             if remaining.is_zero() && !services.iter().any(is_monitored) {
+                let progress = |tasks: &[Task]| summary(&services, tasks, &active, warnings.len());
+                let ports = PortWait::new(&services, tasks);
+                ports.run(context, &mut display, stack_filter(stack), progress).await?;
                 display.show_result(&mut context.console, &format!("Stack {stack}"), &warnings)?;
                 for service in &services {
                     warn_of_unavailable_ports(context, service).await;

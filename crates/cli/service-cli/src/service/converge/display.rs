@@ -20,6 +20,7 @@ pub(crate) struct ProgressDisplay {
     footer: String,
     overall: String,
     reported_errors: BTreeMap<String, String>,
+    deferred_warnings: Vec<String>,
 }
 
 impl ProgressDisplay {
@@ -68,6 +69,11 @@ impl ProgressDisplay {
         )
     }
 
+    /// Keeps a warning until the result is shown, since redrawing would overwrite it.
+    pub(super) fn defer_warning(&mut self, warning: String) {
+        self.deferred_warnings.push(warning);
+    }
+
     /// Displays the end of the wait, with the warnings about replicas that have no room.
     pub(crate) fn show_result(
         &mut self,
@@ -77,7 +83,7 @@ impl ProgressDisplay {
     ) -> Result<()> {
         let result = if warnings.is_empty() { "converged" } else { "updated, with waiting replicas" };
         self.set_footer(console, &format!("verify: {subject} {result}"))?;
-        warnings.iter().for_each(|warning| console.write_error_line(warning));
+        warnings.iter().chain(&self.deferred_warnings).for_each(|warning| console.write_error_line(warning));
         Ok(())
     }
 

@@ -222,3 +222,53 @@ async fn completed_update_with_waiting_replicas_is_not_called_converged() {
         );
     }
 }
+
+#[tokio::test]
+async fn only_an_update_that_adds_no_replica_leaves_replicas_waiting() {
+    for (command, replicas_before, result) in [
+        ("update --label-add x=y web", 2, "updated, with waiting replicas"),
+        ("update --replicas 2 web", 3, "updated, with waiting replicas"),
+        ("update --replicas 2 web", 1, "converged"),
+        ("scale web=2", 2, "converged"),
+    ] {
+        let (mut before, mut waiting) = (service(Value::Null), task(2));
+        before["Spec"]["Mode"]["Replicated"]["Replicas"] = json!(replicas_before);
+        waiting["Status"] = json!({"State": "pending", "Err": "no suitable node"});
+        let mut fake_responses = cluster(Value::Null);
+        fake_responses.insert("GET /services/web #1".to_owned(), (200, before));
+        for poll in 1..=3 {
+            fake_responses.insert(format!("GET /tasks #{poll}"), (200, json!([task(1), waiting])));
+        }
+
+        let outcome = fake::run(&format!("service {command}"), fake_responses).await;
+
+        assert_eq!(outcome.code, 0, "{}", outcome.err);
+        assert!(outcome.out.ends_with(&format!("Service web {result}\n")), "{command}: {}", outcome.out);
+        assert_eq!(outcome.err.contains("1 of 2 replicas run"), result != "converged", "{command}");
+    }
+}
+
+#[tokio::test]
+async fn scaling_waits_for_the_port_of_a_new_replica_and_does_not_fail_over_it() {
+    let (mut waiting, mut failed) = (task(2), task(2));
+    waiting["Status"] = json!({"State": "running", "Message": "waits for port 80", "AwaitedPorts": [80]});
+    failed["Status"] = json!({"State": "failed", "Err": "exit 1"});
+    for (last_response, reason) in [
+        ((200, json!([task(1), task(2)])), None),
+        ((200, json!([task(1)])), None),
+        ((200, json!([task(1), failed])), Some("exit 1")),
+        ((403, json!({"message": "denied"})), Some("waits for port 80")),
+    ] {
+        let mut fake_responses = cluster(Value::Null);
+        fake_responses.insert("GET /tasks".to_owned(), (200, json!([task(1), waiting])));
+        fake_responses.insert("GET /tasks #4".to_owned(), last_response);
+
+        let outcome = fake::run("service scale web=2", fake_responses).await;
+
+        let warning = reason.map(|reason| {
+            format!("WARNING: web: 1 new replica gets no traffic ({reason}); see `drover service why web`\n")
+        });
+        assert!(outcome.out.contains("verify: A new replica waits for port 80"), "{}", outcome.out);
+        assert_eq!((outcome.code, outcome.err), (0, warning.unwrap_or_default()));
+    }
+}
