@@ -14,11 +14,14 @@ pub enum EndpointPhase {
     Gone,
 }
 
-/// The verdict of a node on a running task whose health check has used up its retries.
+/// The verdict on a running task whose health check has used up its retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckFailure {
     /// The check times out while the task answers its clients. The task keeps serving, and may recover.
     Overloaded,
+    /// The check times out, and the node sees no response to a client. The task may hang or be overloaded, so it keeps serving
+    /// until the orchestrator declares it unhealthy, which it does for few replicas at a time.
+    Unresponsive,
     /// The node stops the task once its endpoints are withdrawn.
     Unhealthy,
 }
@@ -42,7 +45,12 @@ impl Task {
         self.status.check_failure == Some(CheckFailure::Unhealthy)
     }
 
-    /// Returns `true` if the task serves, and its health check times out.
+    /// Returns `true` if the node of the task waits for the orchestrator to declare it unhealthy.
+    pub fn is_unresponsive(&self) -> bool {
+        self.status.check_failure == Some(CheckFailure::Unresponsive)
+    }
+
+    /// Returns `true` if the task answers its clients, and its health check times out.
     pub fn is_overloaded(&self) -> bool {
         self.status.check_failure == Some(CheckFailure::Overloaded) && self.is_live()
     }

@@ -152,7 +152,11 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
     let listeners = (port_set(), port_set()).prop_map(|(open, closed)| model::Listeners { open, closed });
     let cause = (
         maybe(select(model::EndCause::ALL.to_vec())),
-        maybe(select(vec![model::CheckFailure::Overloaded, model::CheckFailure::Unhealthy])),
+        maybe(select(vec![
+            model::CheckFailure::Overloaded,
+            model::CheckFailure::Unresponsive,
+            model::CheckFailure::Unhealthy,
+        ])),
     );
     (task_state(), time(), text(), text(), cause, maybe(container), vec(port(), 0..3), maybe(listeners))
         .prop_map(|(state, at, message, err, (cause, check_failure), container, ports, listeners)| {

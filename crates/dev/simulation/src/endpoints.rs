@@ -12,7 +12,8 @@ use tokio::sync::watch;
 
 use crate::cluster::Cluster;
 use crate::convergence::{self, require};
-use crate::{clock, fake_runtime, history, workload};
+use crate::host::Host;
+use crate::{clock, fake_runtime, history, network, workload};
 
 const SERVICE: &str = "shop";
 const NOTATION: &str = "shop x3 publish=80:80 delay=0s monitor=1s";
@@ -75,7 +76,7 @@ pub fn run(cluster: &mut Cluster) -> Duration {
             .expect("a service can be created");
     });
     cluster.run_for(Duration::from_secs(4));
-    let mut events: [fn(&mut Cluster); 5] = [scale, update, fail_check, overload, recover];
+    let mut events: [fn(&mut Cluster); 6] = [scale, update, fail_check, hang, overload, recover];
     events.shuffle(&mut cluster.rng);
     let mut started_at = clock::now();
     for event in events {
@@ -113,14 +114,19 @@ fn fail_check(cluster: &mut Cluster) {
     assert_eq!(view.task(task).and_then(|task| task.end_cause()), Some(EndCause::Unhealthy));
 }
 
+fn hang(cluster: &mut Cluster) {
+    let old = fail_all(cluster, CheckFailure::Unresponsive);
+    settle(cluster, 2..=3, |running| running.is_disjoint(&old));
+}
+
 fn overload(cluster: &mut Cluster) {
-    let old = overload_all(cluster);
+    let old = fail_all(cluster, CheckFailure::Overloaded);
     settle(cluster, 3..=4, |running| running.is_disjoint(&old));
 }
 
 /// Ends an overload before a successor can have passed its monitoring period.
 fn recover(cluster: &mut Cluster) {
-    let old = overload_all(cluster);
+    let old = fail_all(cluster, CheckFailure::Overloaded);
     cluster.run_until(LIMIT, |cluster| {
         require!(running(cluster) != old, "no successor starts");
         Ok(())
@@ -129,11 +135,9 @@ fn recover(cluster: &mut Cluster) {
     settle(cluster, 3..=4, |running| *running == old);
 }
 
-fn overload_all(cluster: &mut Cluster) -> BTreeSet<TaskId> {
+fn fail_all(cluster: &mut Cluster, failure: CheckFailure) -> BTreeSet<TaskId> {
     let tasks = running(cluster);
-    change(cluster, |state| {
-        state.failures.extend(tasks.iter().map(|task| (*task, CheckFailure::Overloaded)))
-    });
+    change(cluster, |state| state.failures.extend(tasks.iter().map(|task| (*task, failure))));
     tasks
 }
 
@@ -148,13 +152,25 @@ fn running(cluster: &Cluster) -> BTreeSet<TaskId> {
     cluster.hosts.iter().flat_map(|host| host.runtime.running_tasks()).collect()
 }
 
+/// Ends the sessions and Raft connections of a host. Faults that take a node down would excuse lost requests.
+fn reset_connections(cluster: &mut Cluster) {
+    let host = cluster.choose(|_| true).expect("a cluster has hosts");
+    network::with(|network| network.reset_connections(host));
+    cluster.hosts.iter_mut().for_each(Host::wake);
+}
+
 /// Checks the invariants at each step, until the cluster has converged with the expected containers.
 fn settle(
     cluster: &mut Cluster,
     capacity: std::ops::RangeInclusive<usize>,
     is_expected: impl Fn(&BTreeSet<TaskId>) -> bool,
 ) {
+    // After the write of the event, which is not repeated.
+    let mut fault_at = Some(clock::now() + cluster.millis(300..3000));
     cluster.run_until(LIMIT, |cluster| {
+        if fault_at.take_if(|time| *time <= clock::now()).is_some() {
+            reset_connections(cluster);
+        }
         let running = running(cluster);
         let states = || cluster.hosts.iter().map(|host| host.runtime.programs.0.borrow());
         let (view, backends) = history::with(|history| (history.latest_view(), history.backends.clone()));

@@ -55,10 +55,11 @@ const MAINTENANCE: [(&str, &str); 5] = [
     ("node-failures-forgotten", "the scheduler ignores the failures of a replica on a node"),
 ];
 
-const ENDPOINTS: [(&str, &str); 4] = [
+const ENDPOINTS: [(&str, &str); 5] = [
     ("undeclared-ports-ignored", "a new replica gets traffic before it listens like the others"),
     ("unhealthy-not-withdrawn", "an unhealthy task is stopped while nodes still route to it"),
     ("dns-answers-not-awaited", "a task is stopped while clients have its address in their caches"),
+    ("unresponsive-all-stopped", "all replicas whose health checks time out are stopped at once"),
     ("overloaded-stopped-first", "an overloaded replica is stopped before its successor serves"),
 ];
 

@@ -18,7 +18,7 @@ use crate::{describe, notation};
 /// web.1 @a starting          the task is also assigned to node a
 /// web.1 running +80 -443     the task listens on port 80, and not on its known port 443
 /// web.1 failed cause=user    the task also reports the cause of its end
-/// web.1 check=overloaded     its health check times out; also `unhealthy` and `passing`
+/// web.1 check=overloaded     its health check times out; also `unresponsive`, `unhealthy` and `passing`
 /// node a down                the node is replaced by the one in the notation
 /// service web x3 v2          the service is updated; its endpoint is kept and its update status is cleared
 /// remove web | remove node a
@@ -107,6 +107,7 @@ fn report_state(cluster: &mut TestCluster, label: &str, words: &str) {
                 if let Some(name) = word.strip_prefix("check=") {
                     status.check_failure = match name {
                         "overloaded" => Some(model::CheckFailure::Overloaded),
+                        "unresponsive" => Some(model::CheckFailure::Unresponsive),
                         "unhealthy" => Some(model::CheckFailure::Unhealthy),
                         "passing" => None,
                         _ => panic!("no such result of a check: {name}"),

@@ -10,7 +10,7 @@ use store::{Draft, Env, View};
 
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
-use crate::{delayed_start, graceful_drain, restart, rollout};
+use crate::{delayed_start, graceful_drain, restart, rollout, unresponsive};
 
 /// Plans a global service.
 ///
@@ -27,6 +27,7 @@ pub(crate) fn plan(
     if service_plan.service.spec.mode != Mode::Global {
         return;
     }
+    unresponsive::plan(&mut service_plan);
     let selector = NodeSelector::new(service_plan.view(), &service_plan.service);
     exclude_nodes(&mut service_plan, &selector, excess_tasks);
     // An update would take the exit of a program that runs once for a failure.

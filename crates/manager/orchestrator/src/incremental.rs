@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Mode, Service, UpdateState};
+use model::{Mode, Service};
 use store::{Draft, Env};
 
 use crate::scope::Scope;
@@ -18,9 +18,7 @@ use crate::{delayed_start, eviction, overload, readiness, restart, rollout, scal
 /// are evicted, overloaded or rebalanced, while the number of slots is wrong, and in a singleton, which may wait for a removed slot.
 pub(crate) fn plan(draft: &mut Draft, service: &Arc<Service>, scope: Scope<'_>, env: &mut Env<'_>) -> bool {
     let Scope::Changed(changed) = scope else { return false };
-    let status = service.update_status.as_ref().map(|status| status.state);
-    let is_updating = status.is_some_and(UpdateState::is_in_progress);
-    if is_updating
+    if service.has_update_in_progress()
         || rollout::is_singleton(service)
         || service.running_rebalance().is_some()
         || !matches!(service.spec.mode, Mode::Replicated { .. })

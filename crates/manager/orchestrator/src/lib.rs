@@ -37,6 +37,7 @@ mod scope;
 mod service_plan;
 mod slots;
 mod template_labels;
+mod unresponsive;
 
 use std::collections::BTreeSet;
 

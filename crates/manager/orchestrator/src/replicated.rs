@@ -7,7 +7,7 @@ use model::{Mode, Service, TaskId};
 use store::{Draft, Env};
 
 use crate::service_plan::ServicePlan;
-use crate::{delayed_start, eviction, overload, rebalance, restart, rollout, scale};
+use crate::{delayed_start, eviction, overload, rebalance, restart, rollout, scale, unresponsive};
 
 /// Plans a replicated service; `excess_tasks` are the tasks that exceed the resources of their nodes.
 ///
@@ -39,6 +39,7 @@ pub(crate) fn plan(
     scale::plan(&mut service_plan, replicas);
     eviction::plan(&mut service_plan);
     rollout::plan(&mut service_plan);
+    unresponsive::plan(&mut service_plan);
     overload::plan(&mut service_plan);
     rebalance::plan(&mut service_plan);
     delayed_start::plan(&mut service_plan);

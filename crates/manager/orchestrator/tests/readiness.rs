@@ -384,6 +384,7 @@ fn endpoint_phase_follows_the_task() {
         ("assigned", "starting", Starting),
         ("running", "check=passing", Serving),
         ("running", "check=overloaded", Serving),
+        ("running", "check=unresponsive", Serving),
         ("running", "check=unhealthy", Draining),
         ("running to-shutdown", "check=overloaded", Draining),
         ("starting to-remove", "running", Draining),
@@ -442,6 +443,23 @@ fn overloaded_replica_stays_where_no_successor_can_run() {
         );
     }
     runs(ONE, &[("web.1 check=overloaded, pass 999s", "1v1")]);
+}
+
+#[test]
+fn at_most_half_of_the_unresponsive_replicas_stop_at_a_time_and_so_does_the_only_one() {
+    runs(
+        "node a | web x5 delay=0s : 1→a running, 2→a running, 3→a running, 4 pending, 5 pending",
+        &[
+            (
+                "web.1 check=unresponsive, web.2 check=unresponsive, web.3 check=unresponsive",
+                "1v1? 2v1 3v1 4v1. 5v1.",
+            ),
+            ("web.1 failed", "1v1. 2v1 3v1 4v1. 5v1."),
+            ("web.1 @a starting, web.2 check=passing", "1v1. 2v1 3v1 4v1. 5v1."),
+            ("web.1 running", "1v1 2v1 3v1? 4v1. 5v1."),
+        ],
+    );
+    runs(ONE, &[("web.1 check=unresponsive", "1v1?")]);
 }
 
 #[test]

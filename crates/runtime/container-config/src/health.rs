@@ -168,6 +168,16 @@ pub struct Health {
     pub has_exited: bool,
     /// The number of further failures after which the last sign of overload is outdated.
     overload_retries: u32,
+    /// Set if the last probe has timed out.
+    has_timed_out: bool,
+}
+
+/// The behaviour of a container during a probe that has timed out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProbeTimeout {
+    /// It has answered its clients.
+    WithResponses,
+    WithoutResponses,
 }
 
 impl Health {
@@ -179,6 +189,7 @@ impl Health {
             log: VecDeque::new(),
             has_exited: false,
             overload_retries: 0,
+            has_timed_out: false,
         }
     }
 
@@ -209,9 +220,17 @@ impl Health {
         self.is_failing() && self.overload_retries > 0
     }
 
-    /// Records that the last probe has timed out while the container answered its clients.
-    pub fn record_overload(&mut self, check: &ProbeConfig) {
-        self.overload_retries = check.retries;
+    /// Returns `true` if the check fails, and its last probe has timed out.
+    pub fn is_timing_out(&self) -> bool {
+        self.is_failing() && self.has_timed_out
+    }
+
+    /// Records that the last probe has timed out.
+    pub fn record_timeout(&mut self, check: &ProbeConfig, timeout: ProbeTimeout) {
+        self.has_timed_out = true;
+        if timeout == ProbeTimeout::WithResponses {
+            self.overload_retries = check.retries;
+        }
     }
 
     /// Records the result of a probe. Returns `true` if the status changed.
@@ -219,6 +238,7 @@ impl Health {
         let previous_status = self.status;
         let uptime = probe.start.duration_since(started_at).unwrap_or_default();
         self.overload_retries = self.overload_retries.saturating_sub(1);
+        self.has_timed_out = false;
         if probe.code == 0 {
             self.failing_streak = 0;
             self.status = Status::Healthy;
@@ -293,10 +313,14 @@ mod tests {
         let config =
             Healthcheck { test: vec!["CMD".into(), "check".into()], retries: 2, ..Healthcheck::default() };
         let (check, start) = (ProbeConfig::from_config(Some(&config), &[]).unwrap(), SystemTime::UNIX_EPOCH);
-        // A probe passes, fails, or times out under load; the container is healthy, overloaded or unhealthy.
-        for (probes, expected) in
-            [("pff", "hhu"), ("ptttp", "hhooh"), ("ttftff", "hoooou"), ("ttpff", "hohhu")]
-        {
+        // A probe passes, fails, times out under load, or stalls; the container is healthy, overloaded, stalled or unhealthy.
+        for (probes, expected) in [
+            ("pff", "hhu"),
+            ("ptttp", "hhooh"),
+            ("ttftff", "hoooou"),
+            ("ttpff", "hohhu"),
+            ("sstssf", "hsoosu"),
+        ] {
             let mut health = Health::without_check();
             let verdicts = probes.chars().map(|kind| {
                 health.record_probe(
@@ -304,11 +328,14 @@ mod tests {
                     start,
                     ProbeResult { start, end: start, code: i32::from(kind != 'p'), output: String::new() },
                 );
-                if kind == 't' {
-                    health.record_overload(&check);
+                match kind {
+                    't' => health.record_timeout(&check, ProbeTimeout::WithResponses),
+                    's' => health.record_timeout(&check, ProbeTimeout::WithoutResponses),
+                    _ => {}
                 }
                 match (health.is_overloaded(), health.is_failing()) {
                     (true, _) => 'o',
+                    (false, true) if health.is_timing_out() => 's',
                     (false, true) => 'u',
                     (false, false) => 'h',
                 }

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
 use container::{Exit, Signal, Started};
-use container_config::health::{self, Health, ProbeConfig, ProbeOutput, ProbeResult};
+use container_config::health::{self, Health, ProbeConfig, ProbeOutput, ProbeResult, ProbeTimeout};
 use engine_json::container::ExecBody;
 use engine_json::{Channel, Frame};
 use tokio::io::AsyncReadExt;
@@ -33,8 +33,8 @@ const EXIT_CODE_UNKNOWN: i32 = -1;
 
 struct Outcome {
     probe: ProbeResult,
-    /// Set if the probe has timed out while the container answered its clients.
-    is_overload: bool,
+    /// Set if the probe of a task has timed out.
+    timeout: Option<ProbeTimeout>,
 }
 
 impl Engine {
@@ -75,7 +75,7 @@ impl Engine {
                 && status == health::Status::Starting
                 && let Some(success) = self.probe_early(entry, started, &check, due).await
             {
-                self.record_probe(entry, started, &check, Outcome { probe: success, is_overload: false });
+                self.record_probe(entry, started, &check, Outcome { probe: success, timeout: None });
                 continue;
             }
             sleep_until(due).await;
@@ -85,7 +85,7 @@ impl Engine {
             let probe = self.probe(entry, &check);
             let outcome = match is_task {
                 true => detector.observe(self.network(), &entry.id, check.timeout, probe).await,
-                false => Outcome { probe: probe.await, is_overload: false },
+                false => Outcome { probe: probe.await, timeout: None },
             };
             // A probe that was paused together with the container may have timed out for that reason.
             if self.is_paused(&entry.id) {
@@ -100,13 +100,13 @@ impl Engine {
         entry: &ContainerEntry,
         started: Started,
         check: &ProbeConfig,
-        Outcome { probe, is_overload }: Outcome,
+        Outcome { probe, timeout }: Outcome,
     ) {
         let mut has_changed = false;
         entry.health.send_modify(|health| {
             has_changed = health.record_probe(check, started.at, probe);
-            if is_overload {
-                health.record_overload(check);
+            if let Some(timeout) = timeout {
+                health.record_timeout(check, timeout);
             }
         });
         if has_changed {

@@ -421,6 +421,7 @@ impl Agent {
             assignments,
             status: status.clone(),
             recovered_cause,
+            unresponsive_since: None,
             reports: self.reports.0.clone(),
             permits: self.permits.clone(),
             volume_gate: self.volume_gate.clone(),

@@ -160,7 +160,7 @@ mod tests {
     fn all_requests_are_awaited_if_no_replacement_waits_or_the_user_has_set_a_timeout() {
         for service in [
             "db : 1→a running to-remove ip=back:10.0.1.2",
-            &format!("db label=drover.drain.timeout=10s : {STOPPING}"),
+            &format!("db drover.drain.timeout=10s : {STOPPING}"),
         ] {
             assert!(
                 matches!(scope(service, None), DrainScope::Active { request_deadline: None, .. }),

@@ -35,6 +35,7 @@ mod session_sender;
 mod step;
 mod task_assignment;
 mod tunnel;
+mod unresponsive;
 mod volume_gate;
 
 pub use agent::{Agent, OpenError};

@@ -8,8 +8,8 @@ use model::{
     TaskId, TaskState, TaskStatus, Timestamp,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::Instant;
 
-use crate::backoff;
 use crate::drain::{self, DrainScope};
 use crate::exit::{self, Outcome};
 use crate::lease::Lease;
@@ -17,6 +17,7 @@ use crate::network_reconciler::NetworkSnapshot;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
 use crate::step::{RunnerStep, next_step};
 use crate::volume_gate::{Admission, VolumeGate};
+use crate::{backoff, unresponsive};
 
 /// The time that a stopped task waits for the preparation of its container. Creating one is fast; if it takes longer,
 /// an image is being pulled, and the preparation is cancelled.
@@ -57,6 +58,8 @@ pub(crate) struct Runner {
     pub status: TaskStatus,
     /// The cause of an exit before this agent, if the agent knows it better than the runtime.
     pub recovered_cause: Option<EndCause>,
+    /// The time of the report that the task is unresponsive, while that is its status.
+    pub unresponsive_since: Option<Instant>,
     pub reports: mpsc::UnboundedSender<StatusReport>,
     /// Limits the number of containers that are created or started concurrently on this node.
     pub permits: Arc<Semaphore>,
@@ -257,8 +260,13 @@ impl Runner {
         let assignment = self.assignments.borrow().clone();
         let task = assignment.task.id;
         let runtime = self.runtime.clone();
+        let unhealthy_at = (self.status.check_failure == Some(CheckFailure::Unresponsive)).then(|| {
+            *self.unresponsive_since.get_or_insert_with(Instant::now)
+                + unresponsive::stop_delay(&assignment.task)
+        });
         let exit = tokio::select! {
             exit = runtime.wait(task) => exit,
+            () = sleep_until(unhealthy_at) => return self.report_check(Some(CheckFailure::Unhealthy)),
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             _changed = self.assignments.changed() => return,
             failure = runtime.wait_for_check(task, self.status.check_failure) => {
@@ -280,9 +288,11 @@ impl Runner {
     /// Reports the verdict on the health check. The time of the status stays that of the start.
     fn report_check(&mut self, failure: Option<CheckFailure>) {
         self.status.check_failure = failure;
+        self.unresponsive_since = None;
         let message = match failure {
             None => "started",
             Some(CheckFailure::Overloaded) => "overloaded",
+            Some(CheckFailure::Unresponsive) => "unresponsive",
             Some(CheckFailure::Unhealthy) => "unhealthy",
         };
         self.status.message = message.into();
@@ -452,6 +462,14 @@ async fn wait_for_listener(
     match has_observable_ports(assignment) {
         true => runtime.wait_for_listener(assignment, &last.unwrap_or_default()).await,
         false => std::future::pending().await,
+    }
+}
+
+/// Waits forever without a deadline.
+async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
     }
 }
 

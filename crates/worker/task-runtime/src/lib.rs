@@ -158,6 +158,7 @@ impl agent::Runtime for Runtime {
             HealthStatus::Starting => last,
             HealthStatus::Unhealthy if health.has_exited => last,
             HealthStatus::Unhealthy if health.is_overloaded() => Some(CheckFailure::Overloaded),
+            HealthStatus::Unhealthy if health.is_timing_out() => Some(CheckFailure::Unresponsive),
             HealthStatus::Unhealthy => Some(CheckFailure::Unhealthy),
             HealthStatus::None | HealthStatus::Healthy => None,
         };

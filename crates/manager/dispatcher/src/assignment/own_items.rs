@@ -179,8 +179,8 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         && before.desired_state == *desired
         && before.stop_request == *stop_request
         && before.has_provisional_stop() == after.has_provisional_stop()
-        // The node stops an unhealthy task once all nodes have applied this assignment.
-        && before.is_unhealthy() == after.is_unhealthy()
+        // The node waits for the verdict of managers before it stops a task for its health check.
+        && before.status.check_failure == after.status.check_failure
         && before.node == *node
         && before.addresses == *addresses
         && before.generic == *generic

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use container_config::health::ProbeResult;
+use container_config::health::{ProbeResult, ProbeTimeout};
 use network::{Network, ResponseMonitor, Responses};
 use tokio::time::Instant;
 
@@ -52,18 +52,19 @@ impl OverloadDetector {
             self.monitor = None;
             self.fastest_success =
                 Some(self.fastest_success.map_or(duration, |fastest| fastest.min(duration)));
+            return Outcome { probe, timeout: None };
         }
-        let Some((monitor, read_at)) = &mut self.monitor else {
-            return Outcome { probe, is_overload: false };
-        };
-        let Err(_elapsed) = tokio::time::timeout(CLOSE_REPORT_DELAY, monitor.collect()).await;
-        let period = std::mem::replace(read_at, Instant::now()).elapsed();
-        let responses = monitor.responses(period).await.inspect_err(warn).unwrap_or_default();
+        let mut responses = Responses::default();
+        if let Some((monitor, read_at)) = &mut self.monitor {
+            let Err(_elapsed) = tokio::time::timeout(CLOSE_REPORT_DELAY, monitor.collect()).await;
+            let period = std::mem::replace(read_at, Instant::now()).elapsed();
+            responses = monitor.responses(period).await.inspect_err(warn).unwrap_or_default();
+        }
         let end = match probe.code {
             EXIT_CODE_UNKNOWN if duration >= timeout => ProbeEnd::Killed,
             _ => ProbeEnd::Exited { duration, usual: self.fastest_success.unwrap_or_default() },
         };
-        Outcome { probe, is_overload: is_overload(end, responses) }
+        Outcome { probe, timeout: timeout_of(end, responses) }
     }
 }
 
@@ -73,16 +74,18 @@ enum ProbeEnd {
     Exited { duration: Duration, usual: Duration },
 }
 
-/// Returns `true` if a failed probe has timed out while clients got responses. One that has got a response itself, however
-/// late, has found an error.
-fn is_overload(end: ProbeEnd, responses: Responses) -> bool {
-    responses.to_clients
-        && match end {
-            ProbeEnd::Killed => true,
-            ProbeEnd::Exited { duration, usual } => {
-                !responses.to_itself && duration >= usual * 3 / 2 + SLOW_PROBE
-            }
+/// Returns `None` if a failed probe has found an error. So has one that has got a response itself, however late.
+fn timeout_of(end: ProbeEnd, responses: Responses) -> Option<ProbeTimeout> {
+    let has_timed_out = match end {
+        ProbeEnd::Killed => true,
+        ProbeEnd::Exited { duration, usual } => {
+            !responses.to_itself && duration >= usual * 3 / 2 + SLOW_PROBE
         }
+    };
+    has_timed_out.then_some(match responses.to_clients {
+        true => ProbeTimeout::WithResponses,
+        false => ProbeTimeout::WithoutResponses,
+    })
 }
 
 #[cfg(test)]
@@ -96,18 +99,14 @@ mod tests {
             usual: Duration::from_millis(usual),
         };
         for (end, to_clients, to_itself, expected) in [
-            (ProbeEnd::Killed, true, false, true),
-            (ProbeEnd::Killed, false, false, false),
-            (exited(1050, 50), true, false, true),
-            (exited(1050, 50), true, true, false),
-            (exited(2400, 2000), true, false, false),
-            (exited(60, 50), true, false, false),
+            (ProbeEnd::Killed, true, false, Some(ProbeTimeout::WithResponses)),
+            (ProbeEnd::Killed, false, false, Some(ProbeTimeout::WithoutResponses)),
+            (exited(1050, 50), true, false, Some(ProbeTimeout::WithResponses)),
+            (exited(1050, 50), true, true, None),
+            (exited(2400, 2000), true, false, None),
+            (exited(60, 50), true, false, None),
         ] {
-            assert_eq!(
-                is_overload(end, Responses { to_clients, to_itself }),
-                expected,
-                "{end:?} {to_itself}"
-            );
+            assert_eq!(timeout_of(end, Responses { to_clients, to_itself }), expected, "{end:?} {to_itself}");
         }
     }
 }

@@ -33,6 +33,7 @@ impl Scenario {
         let (applied_sender, applied) = watch::channel(1);
         let runner = Runner {
             recovered_cause: None,
+            unresponsive_since: None,
             runtime: fake.clone(),
             assignments,
             status,
@@ -209,6 +210,28 @@ async fn overloaded_task_stays_and_an_unhealthy_one_stops_even_without_managers(
 
     let status = scenario.reports.recv().await.unwrap().status;
     assert_eq!((status.state, status.cause, status.check_failure), (Failed, Some(EndCause::Unhealthy), None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unresponsive_task_waits_for_the_verdict_of_managers_for_a_limited_time() {
+    for (stored, seconds) in
+        [(Some(CheckFailure::Unhealthy), 0), (Some(CheckFailure::Unresponsive), 300), (None, 0)]
+    {
+        let mut scenario = Scenario::begin("1→a assigned");
+        scenario.expect_reports(UP_TO_RUNNING).await;
+        scenario.fake.script(|script| script.check_failure = Some(CheckFailure::Unresponsive));
+        scenario.expect_reports(&["running unresponsive"]).await;
+        let start = Instant::now();
+
+        let assignments = scenario.assignments.as_ref().unwrap();
+        assignments.send_modify(|it| Arc::make_mut(&mut it.task).status.check_failure = stored);
+
+        let status = scenario.reports.recv().await.unwrap().status;
+        assert_eq!(
+            (status.check_failure, start.elapsed().as_secs()),
+            (Some(CheckFailure::Unhealthy), seconds)
+        );
+    }
 }
 
 #[tokio::test]

@@ -92,8 +92,8 @@ fn lasting_failure(health: &Health) -> Option<&ProbeResult> {
     let interval = probes.next().and_then(|previous| last.start.duration_since(previous.start).ok());
     let duration = interval.unwrap_or_default().saturating_mul(health.failing_streak.saturating_sub(1));
     let is_not_executable = matches!(last.code, 126 | 127);
-    let is_stopping = health.is_failing() && !health.is_overloaded();
-    (is_stopping || is_not_executable || duration >= CHECK_FAILURE_TIME).then_some(last)
+    let is_due_to_stop = health.is_failing() && !health.is_overloaded();
+    (is_due_to_stop || is_not_executable || duration >= CHECK_FAILURE_TIME).then_some(last)
 }
 
 #[cfg(test)]
