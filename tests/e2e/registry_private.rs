@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use crate::stored_data::traverse_data_root;
 use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
 
 const REGISTRY: &str = "m1:5000";
@@ -74,7 +73,7 @@ fn serves_a_service(client: Client<'_>, image: &str, config: &Path) {
         "-e $(printf 'user:{PASSWORD}' | base64) -e $(printf '\"{PASSWORD}\"' | base64 | cut -c 1-16)"
     );
     let search = format!("grep -rlF -e '{PASSWORD}' {encoded} . ../daemon.log");
-    assert_eq!(traverse_data_root(lab, client.host, &search), "", "credentials are stored in plain text");
+    assert_eq!(lab.traverse_data_root(client.host, &search), "", "credentials are stored in plain text");
     service.remove();
     eventually(20, "the image is free", || lab.drover(client.host, &format!("rmi {image}")).into_result());
 }

@@ -4,7 +4,6 @@ use std::net::Ipv4Addr;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::stored_data::traverse_data_root;
 use crate::support::{
     BackgroundProcess, Client, CommandOutput, Lab, Pebble, Service, add_name, create_certificate, eventually,
 };
@@ -119,7 +118,7 @@ fn one_order_serves_five_nodes_and_no_request_fails_during_changes() {
 
     assert_eq!(pebble.count("accounts in memory"), 1);
     for host in [manager, "w1"] {
-        let found = traverse_data_root(&lab, host, "grep -rl 'PRIVATE KEY' --exclude-dir=images .");
+        let found = lab.traverse_data_root(host, "grep -rl 'PRIVATE KEY' --exclude-dir=images .");
         assert_eq!(found, "./swarm/identity.pem");
     }
 }

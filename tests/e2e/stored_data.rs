@@ -30,16 +30,6 @@ fn data_root(lab: &Lab) -> PathBuf {
     lab.host_dir("m1").join("data")
 }
 
-/// Runs a command that traverses the data root of a running daemon, and returns its output. The only error that it may
-/// report is a file that has vanished meanwhile, as temporary ones do.
-#[track_caller]
-pub fn traverse_data_root(lab: &Lab, host: &str, command: &str) -> String {
-    let output = lab.sh(host, &format!("cd {}/data && LC_ALL=C {command}", lab.host_dir(host).display()));
-    let has_vanished = |line: &str| line.contains("./") && line.ends_with("No such file or directory");
-    assert!(matches!(output.code, Some(0..=2)) && output.stderr.lines().all(has_vanished), "{output:?}");
-    output.stdout
-}
-
 fn stored(version: u32) -> PathBuf {
     tests_dir().join(format!("stored/format-{version}"))
 }

@@ -10,6 +10,17 @@ use super::wait::eventually;
 const ID_LENGTH: usize = 64;
 
 impl Lab {
+    /// Runs a command that traverses the data root of a running daemon, and returns its output. The only error that it may
+    /// report is a file that has vanished meanwhile, as temporary ones do.
+    #[track_caller]
+    pub fn traverse_data_root(&self, host: &str, command: &str) -> String {
+        let output =
+            self.sh(host, &format!("cd {}/data && LC_ALL=C {command}", self.host_dir(host).display()));
+        let has_vanished = |line: &str| line.contains("./") && line.ends_with("No such file or directory");
+        assert!(matches!(output.code, Some(0..=2)) && output.stderr.lines().all(has_vanished), "{output:?}");
+        output.stdout
+    }
+
     /// Returns the process ids of all containers of a host. They change when a container is restarted.
     pub fn containers(&self, host: &str) -> BTreeMap<String, BTreeSet<u32>> {
         let cgroup_prefix = format!("/drover-{}-{host}/", self.name());

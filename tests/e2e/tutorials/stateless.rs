@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use crate::stored_data::traverse_data_root;
 use crate::support::{Client, Lab};
 
 #[test]
@@ -55,7 +54,7 @@ fn many_containers_share_one_copy_of_the_image(client: Client<'_>) {
 
 /// Returns the disk usage of a host's data directory, without mounts.
 fn used_kib(client: Client<'_>) -> i64 {
-    let text = traverse_data_root(client.lab, client.host, "du -skx .");
+    let text = client.lab.traverse_data_root(client.host, "du -skx .");
     text.split_whitespace().next().unwrap().parse().unwrap()
 }
 

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::lab::{self, Lab, NETWORK, TIMEOUT};
-use super::timeline::{self, Second, Slot, Stop};
+use super::timeline::{self, Sample, Slot, Stop};
 use super::{print_figure, print_with_target};
 use crate::engine_client::EngineClient;
 use xtask::demo::wait_for;
@@ -105,7 +105,7 @@ fn request_time(capacity: usize) -> Duration {
 }
 
 /// Sends the load, while it runs the commands and observes the replicas.
-fn record(lab: &Lab) -> Result<Vec<Second>> {
+fn record(lab: &Lab) -> Result<Vec<Sample>> {
     let load = Load {
         addresses: lab.route_addresses(),
         path: PATH.into(),
@@ -151,7 +151,7 @@ fn operate(lab: &Lab, start: Instant) -> Result<()> {
     Ok(())
 }
 
-fn observe(api: &mut EngineClient, start: Instant) -> Result<Vec<Second>> {
+fn observe(api: &mut EngineClient, start: Instant) -> Result<Vec<Sample>> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let services: Vec<Value> = api.get("/services")?;
     let names: BTreeMap<_, _> =
@@ -167,7 +167,7 @@ fn observe(api: &mut EngineClient, start: Instant) -> Result<Vec<Second>> {
         sleep_until(start, second);
         let tasks: Vec<Value> = api.get("/tasks")?;
         let replicas = tasks.iter().filter(is_running).filter_map(replica).collect();
-        seconds.push(Second { replicas, ..Second::default() });
+        seconds.push(Sample { replicas, ..Sample::default() });
     }
     Ok(seconds)
 }
@@ -176,8 +176,8 @@ fn sleep_until(start: Instant, second: usize) {
     thread::sleep((start + Duration::from_secs(second as u64)).saturating_duration_since(Instant::now()));
 }
 
-fn print_timeline(seconds: &[Second]) {
-    let row = |title: &str, figure: &dyn Fn(&[Second]) -> usize| {
+fn print_timeline(seconds: &[Sample]) {
+    let row = |title: &str, figure: &dyn Fn(&[Sample]) -> usize| {
         let cells: Vec<String> = seconds.chunks(5).map(|chunk| format!("{:>3}", figure(chunk))).collect();
         println!("  {title:<10} {}", cells.join(" "));
     };
@@ -195,7 +195,7 @@ fn check(title: &str, value: &str, target: &str, is_met: bool) -> bool {
     is_met
 }
 
-fn check_stops(seconds: &[Second]) -> bool {
+fn check_stops(seconds: &[Sample]) -> bool {
     let is_unrequested = |stop: &Stop<'_>| match stop.slot.service.as_str() {
         "db" => false,
         "web" | "api" => {
@@ -211,7 +211,7 @@ fn check_stops(seconds: &[Second]) -> bool {
     check("other replicas stopped", &stopped.len().to_string(), "0", stopped.is_empty())
 }
 
-fn check_database(seconds: &[Second]) -> bool {
+fn check_database(seconds: &[Sample]) -> bool {
     let outages = timeline::outages(seconds, "db");
     let [quiet, loaded] = outages[..] else {
         return check("outages of PostgreSQL, in seconds", &format!("{outages:?}"), "two", false);
@@ -221,13 +221,13 @@ fn check_database(seconds: &[Second]) -> bool {
     check("… in the spike", &format!("{loaded} s"), &format!("{limit} s"), loaded <= limit)
 }
 
-fn check_goodput(seconds: &[Second]) -> bool {
+fn check_goodput(seconds: &[Sample]) -> bool {
     // The database was up at the start of a second if it was at the end of the previous one.
     let periods = seconds.windows(RECONNECT_SECONDS + 2);
     let with_database = periods.filter(|period| timeline::runs_throughout(period, "db"));
-    let counted: Vec<&Second> = with_database.filter_map(<[Second]>::last).collect();
+    let counted: Vec<&Sample> = with_database.filter_map(<[Sample]>::last).collect();
     let capacity =
-        |second: &Second| (second.running("web") * WEB_CAPACITY).min(second.running("api") * API_CAPACITY);
+        |second: &Sample| (second.running("web") * WEB_CAPACITY).min(second.running("api") * API_CAPACITY);
     let percent = timeline::lowest_goodput(&counted, WINDOW_SECONDS, capacity);
     let failures: usize = counted.iter().map(|second| second.failures).sum();
     print_figure("failed requests outside of its restarts", &failures.to_string());
@@ -235,7 +235,7 @@ fn check_goodput(seconds: &[Second]) -> bool {
     check(&title, &format!("{percent:.1} %"), &format!("> {TARGET_PERCENT} %"), percent > TARGET_PERCENT)
 }
 
-fn check_replicas(seconds: &[Second]) -> bool {
+fn check_replicas(seconds: &[Sample]) -> bool {
     let target = format!("{REPLICAS_FITTING}, {REPLICAS_BEFORE}");
     let results = ["web", "api"].map(|service| {
         let most = seconds.iter().map(|second| second.running(service)).max().unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The running replicas at the end of a second, and its requests.
 #[derive(Debug, Default)]
-pub struct Second {
+pub struct Sample {
     /// By the id of the task.
     pub replicas: BTreeMap<String, Slot>,
     /// The requests that were due.
@@ -29,7 +29,7 @@ pub struct Stop<'a> {
     pub has_successor: bool,
 }
 
-impl Second {
+impl Sample {
     /// Returns the number of slots of a service that have a running task.
     pub fn running(&self, service: &str) -> usize {
         self.replicas.values().filter(|slot| slot.service == service).collect::<BTreeSet<_>>().len()
@@ -37,7 +37,7 @@ impl Second {
 }
 
 /// Returns the ends of all running replicas.
-pub fn stops(seconds: &[Second]) -> Vec<Stop<'_>> {
+pub fn stops(seconds: &[Sample]) -> Vec<Stop<'_>> {
     let mut stops = Vec::new();
     for (second, pair) in (1..).zip(seconds.windows(2)) {
         let (before, after) = (&pair[0].replicas, &pair[1].replicas);
@@ -49,7 +49,7 @@ pub fn stops(seconds: &[Second]) -> Vec<Stop<'_>> {
 }
 
 /// Returns the seconds without a replica after each stop in a service; 0 if the outage fell between two observations.
-pub fn outages(seconds: &[Second], service: &str) -> Vec<usize> {
+pub fn outages(seconds: &[Sample], service: &str) -> Vec<usize> {
     let length = |stop: &Stop<'_>| {
         seconds[stop.second..].iter().take_while(|second| second.running(service) == 0).count()
     };
@@ -57,7 +57,7 @@ pub fn outages(seconds: &[Second], service: &str) -> Vec<usize> {
 }
 
 /// Returns `true` if one task of a service runs in all of these seconds.
-pub fn runs_throughout(seconds: &[Second], service: &str) -> bool {
+pub fn runs_throughout(seconds: &[Sample], service: &str) -> bool {
     let mut replicas = seconds.iter().take(1).flat_map(|second| &second.replicas);
     replicas.any(|(id, slot)| {
         slot.service == service && seconds.iter().all(|second| second.replicas.contains_key(id))
@@ -65,10 +65,10 @@ pub fn runs_throughout(seconds: &[Second], service: &str) -> bool {
 }
 
 /// Returns the lowest percentage of possible responses that succeeded in a sliding window; 0 if none were possible.
-pub fn lowest_goodput(seconds: &[&Second], window: usize, capacity: impl Fn(&Second) -> usize) -> f64 {
-    let percent = |window: &[&Second]| {
+pub fn lowest_goodput(seconds: &[&Sample], window: usize, capacity: impl Fn(&Sample) -> usize) -> f64 {
+    let percent = |window: &[&Sample]| {
         // A replica counts if it has run both at the start and at the end of a second.
-        let possible = |pair: &[&Second]| pair[1].load.min(capacity(pair[0])).min(capacity(pair[1]));
+        let possible = |pair: &[&Sample]| pair[1].load.min(capacity(pair[0])).min(capacity(pair[1]));
         let possible: usize = window.windows(2).map(possible).sum();
         let successes: usize = window[1..].iter().map(|second| second.successes).sum();
         if possible == 0 { 0.0 } else { 100.0 * successes as f64 / possible as f64 }
@@ -81,10 +81,10 @@ mod tests {
     use super::*;
 
     /// Commas separate seconds, and each letter is a task in the only slot of `db`.
-    fn timeline(text: &str) -> Vec<Second> {
+    fn timeline(text: &str) -> Vec<Sample> {
         let replica = |id: char| (id.to_string(), Slot { service: "db".into(), number: 1 });
         text.split(',')
-            .map(|ids| Second { replicas: ids.chars().map(replica).collect(), ..Second::default() })
+            .map(|ids| Sample { replicas: ids.chars().map(replica).collect(), ..Sample::default() })
             .collect()
     }
 
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn goodput_is_relative_to_the_lower_of_load_and_capacity() {
-        let seconds = [10, 4, 4, 10].map(|successes| Second { load: 10, successes, ..Second::default() });
+        let seconds = [10, 4, 4, 10].map(|successes| Sample { load: 10, successes, ..Sample::default() });
 
         for (capacity, expected) in [(20, 40.0), (5, 80.0), (0, 0.0)] {
             assert_eq!(lowest_goodput(&seconds.each_ref(), 2, |_| capacity), expected);
