@@ -125,13 +125,20 @@ impl Reservations {
         counts
     }
 
-    /// Returns the part that `other` does not cover. Only an equal item covers a generic resource.
+    /// Returns the part that `other` does not cover.
     #[must_use]
     pub fn excess_over(&self, other: &Self) -> Self {
+        let uncovered = |item: &GenericResource| match item {
+            GenericResource::Named { .. } => (!other.generic.contains(item)).then(|| item.clone()),
+            GenericResource::Discrete { kind, value } => {
+                let value = value.saturating_sub(GenericResource::total(&other.generic, kind));
+                (value > 0).then(|| GenericResource::Discrete { kind: kind.clone(), value })
+            }
+        };
         Self {
             nano_cpus: self.nano_cpus.saturating_sub(other.nano_cpus),
             memory_bytes: self.memory_bytes.saturating_sub(other.memory_bytes),
-            generic: self.generic.iter().filter(|item| !other.generic.contains(item)).cloned().collect(),
+            generic: self.generic.iter().filter_map(uncovered).collect(),
         }
     }
 
@@ -279,6 +286,14 @@ mod tests {
 
         assert_eq!(reserved.generic["gpu"], i64::MAX);
         assert_eq!(GenericResource::total(&[most.clone(), counted("ssd", 1), most], "gpu"), i64::MAX);
+    }
+
+    #[test]
+    fn excess_of_generic_resources_is_their_difference() {
+        let gpus = |count| Reservations { generic: vec![counted("gpu", count)], ..Reservations::default() };
+
+        assert_eq!(gpus(3).excess_over(&gpus(1)), gpus(2));
+        assert!(gpus(1).excess_over(&gpus(3)).is_empty());
     }
 
     #[test]
