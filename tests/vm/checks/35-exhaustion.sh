@@ -18,16 +18,25 @@ has_hogs() {
     [ "$(pgrep --count --exact dd)" = "$1" ]
 }
 
+# start_hogs REPLICAS SCRIPT
+start_hogs() {
+    # The check stands for a client on another host. With the weight of a container, each of its commands would take a minute.
+    systemctl set-property --runtime checks.service CPUWeight=1000
+    trap remove_hogs EXIT
+    drover service create --detach --no-resolve-image --name hog --replicas "$1" --stop-signal KILL busybox sh -c "$2"
+}
+
 remove_hogs() {
-    docker service rm hog
+    drover service rm hog
     wait_for has_hogs 0
+    systemctl set-property --runtime checks.service CPUWeight=100
 }
 
 # Prints what changes if the node goes down or loses a process, even for a moment.
 node_state() {
     node_pids
-    docker node inspect --format '{{.Status.State}} {{.Version.Index}}' self
-    docker service ps --quiet witness
+    drover node inspect --format '{{.Status.State}} {{.Version.Index}}' self
+    drover service ps --quiet witness
 }
 
 # Sends requests for longer than the timeout of heartbeats.
@@ -61,10 +70,8 @@ test_processes_of_the_node_take_precedence_over_containers() {
 test_node_stays_ready_while_tasks_exhaust_its_cpus() {
     local before
     before=$(node_state)
-    trap remove_hogs EXIT
 
-    drover service create --detach --no-resolve-image --name hog --replicas 8 --stop-signal KILL busybox \
-        sh -c 'for _ in 1 2 3 4; do /bin/dd if=/dev/zero of=/dev/null & done; wait'
+    start_hogs 8 'for _ in 1 2 3 4; do /bin/dd if=/dev/zero of=/dev/null & done; wait'
     wait_for has_hogs 32
 
     proxy_keeps_answering
@@ -75,10 +82,8 @@ test_node_stays_ready_while_tasks_exhaust_its_memory() {
     local before kills quarter_kib
     before=$(node_state) kills=$(oom_kills)
     quarter_kib=$(awk '/^MemTotal:/ { print int($2 / 4) }' /proc/meminfo)
-    trap remove_hogs EXIT
 
-    drover service create --detach --no-resolve-image --name hog --replicas 5 --stop-signal KILL busybox \
-        sh -c "while :; do /bin/dd if=/dev/zero of=/dev/null bs=${quarter_kib}k; done"
+    start_hogs 5 "while :; do /bin/dd if=/dev/zero of=/dev/null bs=${quarter_kib}k; done"
     while [ "$(oom_kills)" = "$kills" ]; do
         proxy_answers
         sleep 1

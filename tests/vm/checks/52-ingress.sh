@@ -39,3 +39,23 @@ test_two_proxies_connect_with_the_same_client_address_and_port() {
     # A proxy uses its own address if the replica needs more than 100 ms, as it may under emulation.
     wait_for connections_with_one_source_port_keep_the_client_address
 }
+
+test_slow_download_ends_when_its_replica_is_gone() {
+    local address status=0
+    trap 'drover lab down' EXIT
+    drover lab up --managers 1 --workers 0
+    address=$(drover lab ps --format '{{.Address}}')
+    on m1 drover swarm update --dispatcher-heartbeat 60s
+    on m1 drover load --input /mnt/busybox.tar
+    on m1 drover service create --detach --no-resolve-image --name web --init --publish 8080:80 busybox \
+        sh -c 'truncate -s 1G /file; exec httpd -f -h /'
+    wait_for curl -fsS --max-time 10 --head "http://$address:8080/file"
+    curl -sS --limit-rate 200k --max-time 240 --output download "http://$address:8080/file" &
+    wait_for test -s download
+
+    on m1 drover service scale --detach web=0
+
+    wait $! || status=$?
+    # The connection was closed or reset. A timeout would be 28.
+    [[ $status = 18 || $status = 56 ]]
+}
