@@ -2,6 +2,7 @@
 //!
 //! * [`Reference`]: the name of an image, parsed by the grammar of the distribution project and normalized as in Docker.
 //! * [`RepositoryName`] and [`Tag`]: the parts of such a name within a registry.
+//! * [`RegistryLocation`]: whether a name belongs to the registry of the cluster.
 //! * [`Digest`]: the digest that identifies content.
 //! * [`familiar`], [`familiar_name`] and [`without_digest`]: short forms for lists, where any text may stand.
 //!
@@ -9,8 +10,10 @@
 
 mod digest;
 mod reference;
+mod registry_location;
 mod repository_name;
 
 pub use digest::{Digest, Digester, ParseError as DigestError};
 pub use reference::{Error as ReferenceError, Reference, familiar, familiar_name, without_digest};
+pub use registry_location::RegistryLocation;
 pub use repository_name::{InvalidName, RepositoryName, Tag};

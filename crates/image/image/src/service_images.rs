@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use registry_client::{Digest, Reference};
+use registry_client::{Digest, Reference, RegistryLocation};
 
 use crate::error::Error;
 use crate::store::{ImageStore, resolve_image};
@@ -36,8 +36,7 @@ impl ImageStore {
     /// Returns the images that were neither pulled from a registry outside of the cluster nor pushed to one.
     pub fn images_without_registry(&self) -> BTreeSet<Digest> {
         let is_external = |name: Reference| {
-            let host = name.registry().rsplit_once(':').map_or(name.registry(), |(host, _port)| host);
-            name.digest().is_some() && !matches!(host, "localhost" | "127.0.0.1" | "[::1]")
+            name.digest().is_some() && name.registry_location() == RegistryLocation::Outside
         };
         let state = self.inner.lock_state();
         let tables = state.index.tables();

@@ -21,7 +21,7 @@ use crate::request_error::{self, RequestError};
 use crate::retry::{RetryPolicy, RetryState};
 use crate::token::{TokenCache, TokenRequest, TokenResponse};
 
-type BuildRequest<'a> = dyn Fn(&Client) -> RequestBuilder + Sync + 'a;
+pub(crate) type BuildRequest<'a> = dyn Fn(&Client) -> RequestBuilder + Sync + 'a;
 
 /// Limit for a response of the token server; tokens have a few kilobytes.
 const TOKEN_RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -145,6 +145,27 @@ impl Connection {
         })
     }
 
+    /// Returns a connection to the same server that has neither the credentials nor their tokens.
+    pub(crate) fn without_credentials(&self) -> Self {
+        Self {
+            http: self.http.clone(),
+            base: self.base.clone(),
+            stall_timeout: self.stall_timeout,
+            retry_policy: self.retry_policy,
+            auth: Auth::default(),
+            auth_state: Mutex::new(AuthState { challenge: self.challenge(), ..AuthState::default() }),
+        }
+    }
+
+    /// Returns `true` if there are credentials of the kind that the registry has asked for.
+    pub(crate) fn sends_credentials(&self) -> bool {
+        match self.challenge() {
+            None => false,
+            Some(Challenge::Basic) => !self.auth.username.is_empty(),
+            Some(Challenge::Bearer { .. }) => !self.auth.is_anonymous(),
+        }
+    }
+
     /// Finds the scheme and the authentication challenge of a registry, with retries.
     pub(crate) async fn open(
         &mut self,
@@ -214,7 +235,7 @@ impl Connection {
         self.send_boxed(scopes, &build).await
     }
 
-    fn send_boxed<'a>(
+    pub(crate) fn send_boxed<'a>(
         &'a self,
         scopes: &'a [String],
         build: &'a BuildRequest<'a>,

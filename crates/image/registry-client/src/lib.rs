@@ -11,6 +11,7 @@
 //!
 //! The crate stores nothing on disk, and does not unpack layers.
 
+mod anonymous_fallback;
 mod auth;
 mod certificates;
 mod challenge;
@@ -46,7 +47,7 @@ pub use download::Download;
 pub use error::{Access, Error};
 pub use file_download::{FileDownload, FileDownloadError};
 pub use image_content::ImageContent;
-pub use image_reference::{Digest, Digester, Reference};
+pub use image_reference::{Digest, Digester, Reference, RegistryLocation};
 pub use insecure_registry::InsecureRegistry;
 pub use local_registry::LocalRegistry;
 pub use login::{Login, login};

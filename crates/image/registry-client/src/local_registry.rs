@@ -6,7 +6,7 @@
 
 use std::path::PathBuf;
 
-use http_client::split_port;
+use crate::{Reference, RegistryLocation};
 
 /// The registry of this daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,11 +17,9 @@ pub struct LocalRegistry {
 }
 
 impl LocalRegistry {
-    /// Returns `true` if the registry of a reference, `host[:port]`, is the address of this one.
-    pub(crate) fn is_at(&self, registry: &str) -> bool {
-        let host = split_port(registry).0;
-        let port = registry.rsplit_once(':').map_or(Ok(80), |(_, port)| port.parse());
-        (host.eq_ignore_ascii_case("localhost") || host == "127.0.0.1") && port == Ok(self.port)
+    /// Returns `true` if a name has the address of this registry.
+    pub(crate) fn is_registry_of(&self, name: &Reference) -> bool {
+        name.registry_location() == RegistryLocation::Cluster { port: self.port }
     }
 }
 
@@ -32,12 +30,13 @@ mod tests {
     #[test]
     fn only_its_own_address_names_the_local_registry() {
         let local = LocalRegistry { port: 5000, socket: PathBuf::new() };
+        let is_at = |registry: &str| local.is_registry_of(&format!("{registry}/shop").parse().unwrap());
 
         for registry in ["localhost:5000", "LocalHost:5000", "127.0.0.1:5000", "localhost:05000"] {
-            assert!(local.is_at(registry), "{registry}");
+            assert!(is_at(registry), "{registry}");
         }
         for registry in ["localhost", "localhost:5001", "127.0.0.2:5000", "[::1]:5000", "registry.lan:5000"] {
-            assert!(!local.is_at(registry), "{registry}");
+            assert!(!is_at(registry), "{registry}");
         }
     }
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
 
+use crate::anonymous_fallback::AnonymousFallback;
 use crate::auth::Auth;
 use crate::config::Config;
 use crate::connection::{Connection, Endpoint, host_and_port};
@@ -26,12 +27,15 @@ pub struct Repository {
     pub(crate) context: RequestContext,
     name: Reference,
     scope: String,
+    /// `None` for pushes.
+    anonymous_fallback: Option<AnonymousFallback>,
     /// The URL of the only blob, if the server is not a registry.
     blob_url: Option<String>,
 }
 
 impl Repository {
-    /// Connects to the registry of an image.
+    /// Connects to the registry of an image. With [`Access::Pull`], a request whose credentials are refused is repeated
+    /// without them.
     pub async fn connect(
         name: &Reference,
         access: Access,
@@ -50,7 +54,7 @@ impl Repository {
             let context = RequestContext::image(name, access, &auth, config);
             Ok::<_, Error>(Self::new(name, access, connection, context))
         };
-        if let Some(local) = config.local_registry.as_ref().filter(|local| local.is_at(name.registry())) {
+        if let Some(local) = config.local_registry.as_ref().filter(|local| local.is_registry_of(name)) {
             let repository = at(&Endpoint::of_local(name.registry(), local))?;
             if repository.exists().await? {
                 return Ok(repository);
@@ -108,12 +112,12 @@ impl Repository {
     }
 
     fn new(name: &Reference, access: Access, connection: Connection, context: RequestContext) -> Self {
-        let actions = match access {
-            Access::Pull => "pull",
-            Access::Push => "pull,push",
+        let (actions, anonymous_fallback) = match access {
+            Access::Pull => ("pull", Some(AnonymousFallback::default())),
+            Access::Push => ("pull,push", None),
         };
         let scope = format!("repository:{}:{actions}", name.repository());
-        Self { connection, context, name: name.clone(), scope, blob_url: None }
+        Self { connection, context, name: name.clone(), scope, anonymous_fallback, blob_url: None }
     }
 
     async fn open(mut self, endpoint: &Endpoint) -> Result<Self, Error> {
@@ -216,8 +220,7 @@ impl Repository {
         let url = self.blob_url(digest);
         let mut attempts = self.connection.retry_state();
         loop {
-            let scopes = std::slice::from_ref(&self.scope);
-            match self.connection.send(scopes, |http| http.head(&url)).await {
+            match self.send_in_scope(|http| http.head(&url)).await {
                 Ok(_there) => return Ok(true),
                 Err(RequestError::ErrorStatus(response)) if response.status == StatusCode::NOT_FOUND => {
                     return Ok(false);
@@ -244,8 +247,18 @@ impl Repository {
         &self,
         build: impl Fn(&reqwest::Client) -> RequestBuilder + Sync,
     ) -> Result<Response, Error> {
-        let result = self.connection.send(std::slice::from_ref(&self.scope), build).await;
-        result.map_err(|failure| self.context.to_error(failure))
+        self.send_in_scope(build).await.map_err(|failure| self.context.to_error(failure))
+    }
+
+    async fn send_in_scope(
+        &self,
+        build: impl Fn(&reqwest::Client) -> RequestBuilder + Sync,
+    ) -> Result<Response, RequestError> {
+        let scopes = std::slice::from_ref(&self.scope);
+        match &self.anonymous_fallback {
+            Some(fallback) => fallback.send(&self.connection, scopes, &build).await,
+            None => self.connection.send_boxed(scopes, &build).await,
+        }
     }
 
     pub(crate) fn scope(&self) -> &str {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use image_reference::{Digest, Reference};
+use image_reference::{Digest, Reference, RegistryLocation};
 use model::{Availability, MountKind, Node, NodeId, NodeState, Service, ServiceId, ServiceSpec};
 use store::View;
 
@@ -133,8 +133,7 @@ fn second_node(view: &View, tracker: &Tracker, holder: &Node, digest: Digest) ->
 
 /// Returns the digest of an image if no external registry has it.
 fn local_digest(tracker: &Tracker, image: &Reference) -> Option<Digest> {
-    let host = image.registry().rsplit_once(':').map_or(image.registry(), |(host, _port)| host);
-    let is_in_cluster = matches!(host, "localhost" | "127.0.0.1" | "[::1]");
+    let is_in_cluster = image.registry_location() != RegistryLocation::Outside;
     let tagged = image.tag().map(|tag| format!("{}:{tag}", image.name()));
     match (image.digest(), tagged) {
         (Some(digest), _) if is_in_cluster => Some(digest),
@@ -216,6 +215,17 @@ mod tests {
         let images: std::collections::BTreeMap<_, _> = images_by_owner(&web).collect();
 
         assert_eq!(Vec::from_iter(images.into_values()), ["shop:1", "shop:2"]);
+    }
+
+    #[test]
+    fn manifest_of_a_registry_on_a_node_is_kept_in_each_spelling() {
+        let digest = Digest::of(b"manifest");
+
+        for registry in ["localhost", "LocalHost:5000", "127.0.0.1:5001", "[::1]", "[::1]:5000"] {
+            let image: Reference = format!("{registry}/shop@{digest}").parse().unwrap();
+
+            assert_eq!(local_digest(&Tracker::default(), &image), Some(digest), "{registry}");
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use image_reference::{Digest, Reference, RepositoryName};
+use image_reference::{Digest, Reference, RegistryLocation, RepositoryName};
 use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, TaskTemplateId, Version};
 use store::{Change, Key, View};
 
@@ -22,7 +22,7 @@ pub(crate) fn names(view: &View) -> BTreeSet<&str> {
 /// Returns the id of an image that is pinned to a manifest in the registry of the cluster.
 pub(crate) fn image_id(view: &View, name: &str) -> Option<Digest> {
     let name = Reference::parse_normalized(name).ok()?;
-    if !matches!(name.registry().rsplit_once(':'), Some(("localhost" | "127.0.0.1", _))) {
+    if !matches!(name.registry_location(), RegistryLocation::Cluster { .. }) {
         return None;
     }
     image_of_manifest(view, &name.repository().parse().ok()?, name.digest()?)

@@ -1,6 +1,8 @@
 //! Pulls from Debian's docker-registry, to which skopeo has pushed.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpListener};
 
 use image::{Auth, Digest, ErrorKind, Platform, ProgressReporter, Reference};
 use serde_json::{Value, json};
@@ -245,6 +247,40 @@ async fn private_registry_requires_the_correct_password() {
     assert!(nobody.error_chain().starts_with(&expected), "{}", nobody.error_chain());
     assert_eq!(wrong.kind(), ErrorKind::Unauthorized, "{wrong:?}");
     assert_eq!(right.repo_tags, [name.familiar()]);
+}
+
+/// Starts a server that asks for a password, refuses each one, and redirects anonymous reads to a registry.
+fn refuse_passwords(registry: &Registry) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, target) = (listener.local_addr().unwrap(), registry.address.clone());
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().map_while(Result::ok) {
+            let (mut reader, mut head) = (BufReader::new(&client), String::new());
+            // The client tries TLS first.
+            let is_http = reader.fill_buf().unwrap().first().is_some_and(u8::is_ascii_uppercase);
+            while is_http && !head.ends_with("\r\n\r\n") && reader.read_line(&mut head).unwrap() > 0 {}
+            let path = head.split(' ').nth(1).unwrap_or("/v2/");
+            let start = if path == "/v2/" || head.contains("Basic ") {
+                "401 Unauthorized\r\nWWW-Authenticate: Basic realm=\"test\"".to_owned()
+            } else {
+                format!("307 Temporary Redirect\r\nLocation: http://{target}{path}")
+            };
+            let _ = write!(client, "HTTP/1.1 {start}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn public_image_is_pulled_with_an_expired_password() {
+    let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    registry.push(&sample("public"), "web:1", &[]);
+    let name: Reference = format!("{}/web:1", refuse_passwords(&registry)).parse().unwrap();
+    let auth = Auth { username: "user".into(), password: "expired".into(), ..Auth::default() };
+
+    let image = store.images.pull(&name, Some(&auth), None, &ProgressReporter::none()).await.unwrap();
+
+    assert_eq!(image.repo_tags, [name.familiar()]);
 }
 
 #[tokio::test]

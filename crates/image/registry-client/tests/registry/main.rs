@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
+mod anonymous_fallback;
 mod credentials;
 mod fake;
 mod files;
