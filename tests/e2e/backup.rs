@@ -91,6 +91,8 @@ fn check_restore(services: usize) {
     let before = LISTS.map(|path| list(&lab, "m1", path));
     let (tasks, nodes) = (list(&lab, "m1", "/tasks"), list(&lab, "m1", "/nodes"));
     let cluster = get(&lab, "m1", "/swarm");
+    lab.drover("m1", "registry login -u ci -p secret --stack shop localhost:5000").success();
+    let logins = get(&lab, "m1", "/drover/registry/logins");
     let backup = back_up(&lab, "m1");
     lab.run_lab("kill", &["m1"]).success();
 
@@ -110,6 +112,7 @@ fn check_restore(services: usize) {
         &list(&lab, "m2", "/tasks"),
         &["/Version", "/UpdatedAt", "/Status/Err", "/Status/Timestamp"],
     );
+    assert_eq!(get(&lab, "m2", "/drover/registry/logins"), logins);
     let mut restored_nodes = list(&lab, "m2", "/nodes");
     restored_nodes.retain(|_, node| node["Description"]["Hostname"] != "m2");
     let roles = ["/Version", "/UpdatedAt", "/Status", "/ManagerStatus", "/Spec/Role"];

@@ -80,6 +80,7 @@ mod quorum_loss;
 mod readiness;
 mod rebalancing;
 mod registry;
+mod registry_login;
 mod registry_private;
 mod release_series;
 mod remote_containers;

@@ -77,3 +77,13 @@ class Swarm(TestCase):
         self.assertIn("BEGIN CERTIFICATE", created["Certificate"])
         self.assertEqual([(user["Name"], user["Role"]) for user in users], [("ci", "deploy")])
         self.assertEqual(send(manager, "GET", "/drover/audit").json()[-1]["Object"], "ci")
+
+    def test_registry_login_is_listed_without_its_password(self) -> None:
+        body = {"Username": "ci", "Password": "hunter2", "Stacks": ["shop"], "AllServices": True}
+        written = send(manager, "POST", "/drover/registry/localhost:5000/login", json=body).json()
+        listed = send(manager, "GET", "/drover/registry/logins").json()
+        send(manager, "POST", "/drover/registry/localhost:5000/logout?stack=shop&all_services=true")
+
+        self.assertEqual(listed, written)
+        self.assertEqual([login["Stack"] for login in listed], ["", "shop"])
+        self.assertNotIn("hunter2", str(listed))

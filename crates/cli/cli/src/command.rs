@@ -7,8 +7,8 @@ use engine_json::SecretKind;
 use service_cli::{service, stack};
 
 use crate::{
-    audit, completion, inspect, login, network, node, port_forward, route, secret, swarm, system, top, ui,
-    upgrade, user,
+    audit, completion, inspect, login, network, node, port_forward, registry, route, secret, swarm, system,
+    top, ui, upgrade, user,
 };
 
 /// A top-level command.
@@ -62,6 +62,9 @@ pub enum Command {
     /// Manage users of the API, who authenticate with certificates
     #[command(subcommand, arg_required_else_help = true)]
     User(user::Command),
+    /// Manage the registry credentials of the cluster
+    #[command(subcommand, arg_required_else_help = true)]
+    Registry(registry::Command),
     /// List the problems of the cluster with their remedies; exit with 1 if there are any
     Why(service_cli::problems::why::Arguments),
     /// Show which changes were requested, by whom
@@ -128,6 +131,7 @@ impl Command {
             Self::Ps(arguments) => container_cli::ls::run(context, arguments).await,
             Self::Ui(arguments) => ui::run(context, arguments).await,
             Self::PortForward(arguments) => port_forward::run(context, arguments).await,
+            Self::Registry(command) => command.run(context).await,
             Self::User(command) => command.run(context).await,
             Self::Why(arguments) => service_cli::problems::why::run(context, arguments).await,
             Self::Audit(arguments) => audit::run(context, arguments).await,

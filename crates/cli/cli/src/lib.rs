@@ -17,6 +17,7 @@ mod login;
 mod network;
 mod node;
 mod port_forward;
+mod registry;
 mod route;
 mod route_certificate;
 mod secret;

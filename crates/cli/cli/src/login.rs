@@ -48,6 +48,18 @@ pub(crate) async fn login(context: &mut Context, arguments: Login) -> Result<()>
             context.console.write_error_line("Stored credentials invalid or expired");
         }
     }
+    let auth = complete(context, arguments, password).await?;
+    let response = authenticate(context, &auth).await?;
+    store(context, auth, response)
+}
+
+/// Returns the credentials of the arguments, and asks for what they lack.
+pub(crate) async fn complete(
+    context: &mut Context,
+    arguments: Login,
+    password: Option<String>,
+) -> Result<RegistryAuth> {
+    let serveraddress = credentials::registry_key(arguments.server.as_deref().unwrap_or("docker.io"));
     let is_interactive = password.is_none() || arguments.username.is_none();
     if is_interactive && !context.console.is_input_terminal() {
         bail!("Error: Cannot perform an interactive login from a non TTY device");
@@ -66,12 +78,10 @@ pub(crate) async fn login(context: &mut Context, arguments: Login) -> Result<()>
     if password.is_empty() {
         bail!("Error: Password Required");
     }
-    let auth = RegistryAuth { username, password, serveraddress: key, ..RegistryAuth::default() };
-    let response = authenticate(context, &auth).await?;
-    store(context, auth, response)
+    Ok(RegistryAuth { username, password, serveraddress, ..RegistryAuth::default() })
 }
 
-async fn password(context: &mut Context, arguments: &Login) -> Result<Option<String>> {
+pub(crate) async fn password(context: &mut Context, arguments: &Login) -> Result<Option<String>> {
     match (&arguments.password, arguments.password_stdin) {
         (Some(_), true) => bail!("--password and --password-stdin are mutually exclusive"),
         (Some(password), false) => {

@@ -41,6 +41,7 @@ mod node_drain;
 mod omitempty;
 mod progress;
 mod rebalance;
+mod registry_login;
 mod resources;
 mod revision;
 mod route;
@@ -100,6 +101,7 @@ pub use node::{
 pub use node_drain::{DrainForecast, DrainProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use rebalance::{Rebalance, TaskMove};
+pub use registry_login::{RegistryLogin, RegistryLoginRequest};
 pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };

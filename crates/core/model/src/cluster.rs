@@ -42,6 +42,8 @@ pub struct Cluster {
     pub removed_nodes: BTreeMap<NodeId, Timestamp>,
     /// The users of the Engine API by their names. Written by: `control`.
     pub users: BTreeMap<String, User>,
+    /// Sorted by registry and stack. Written by: `control`.
+    pub registry_logins: Vec<crate::RegistryLogin>,
     /// Written by: `acme`.
     pub acme_account: Option<crate::AcmeAccount>,
     /// The lock of the upgrade that is in progress. Written by: `control`.
@@ -295,6 +297,7 @@ mod tests {
             last_subnet: None,
             last_vni: None,
             removed_nodes: BTreeMap::new(),
+            registry_logins: Vec::new(),
             acme_account: None,
             upgrade_lock: None,
             encryption: None,

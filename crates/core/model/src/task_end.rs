@@ -12,6 +12,8 @@ pub enum EndCause {
     /// Its health check has failed.
     Unhealthy,
     ImageUnavailable,
+    /// The registry has refused all credentials for its image.
+    CredentialsRefused,
     NotExecutable,
     /// Its user or group does not exist in the image.
     UnknownUser,
@@ -31,11 +33,12 @@ pub enum EndCause {
 
 impl EndCause {
     /// All causes.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Exit,
         Self::OutOfMemory,
         Self::Unhealthy,
         Self::ImageUnavailable,
+        Self::CredentialsRefused,
         Self::NotExecutable,
         Self::UnknownUser,
         Self::MissingBindSource,
@@ -59,6 +62,7 @@ impl EndCause {
             Self::OutOfMemory => "out-of-memory",
             Self::Unhealthy => "unhealthy",
             Self::ImageUnavailable => "image-unavailable",
+            Self::CredentialsRefused => "credentials-refused",
             Self::NotExecutable => "not-executable",
             Self::UnknownUser => "unknown-user",
             Self::MissingBindSource => "missing-bind-source",

@@ -41,6 +41,8 @@ pub struct TaskTemplate {
     pub endpoint: EndpointSpec,
     /// The registry credentials for the image. Written by: `control`, which may renew them for future tasks.
     pub registry_auth: Option<RegistryAuth>,
+    /// The logins of the cluster that the tasks may use. Empty in the store: `dispatcher` adds them to assignments.
+    pub registry_logins: Vec<crate::RegistryLogin>,
 }
 
 impl TaskTemplate {

@@ -27,6 +27,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),
+        registry_logins: Vec::new(),
         acme_account: None,
         upgrade_lock: None,
         encryption: None,
@@ -111,6 +112,7 @@ pub(crate) fn spec(service: u128, version: u32) -> TaskTemplate {
         task: task_spec(),
         endpoint: EndpointSpec::default(),
         registry_auth: None,
+        registry_logins: Vec::new(),
     }
 }
 

@@ -294,6 +294,11 @@ impl View {
         self.indexes.secret_by_name(kind, name).and_then(|id| self.secret(id))
     }
 
+    /// Returns the registry credentials of the cluster.
+    pub fn registry_logins(&self) -> &[model::RegistryLogin] {
+        self.cluster().map(|cluster| cluster.registry_logins.as_slice()).unwrap_or_default()
+    }
+
     /// Returns the network of the routing mesh, if it exists.
     pub fn ingress_network(&self) -> Option<&Arc<Network>> {
         self.indexes.ingress().and_then(|id| self.network(id))

@@ -52,6 +52,7 @@ fn redact_credentials(item: &AssignmentItem) -> pb::Item {
     let mut item = pb::Item::from(item);
     if let Some(pb::item::Kind::TaskTemplate(spec)) = &mut item.kind {
         spec.registry_auth = None;
+        spec.registry_logins.clear();
     }
     item
 }
@@ -115,6 +116,7 @@ mod tests {
     fn without_credentials(mut item: AssignmentItem) -> AssignmentItem {
         if let AssignmentItem::TaskTemplate(spec) = &mut item {
             Arc::make_mut(spec).registry_auth = None;
+            Arc::make_mut(spec).registry_logins.clear();
         }
         item
     }

@@ -122,18 +122,36 @@ fn generic() -> impl Strategy<Value = Vec<GenericResource>> {
     vec(one, 0..3)
 }
 
+fn registry_logins() -> BoxedStrategy<Vec<model::RegistryLogin>> {
+    let login = (text(), maybe(text()), text(), text().prop_map(RegistryAuth), time()).prop_map(
+        |(registry, stack, username, auth, updated_at)| model::RegistryLogin {
+            registry,
+            stack,
+            username,
+            auth,
+            updated_at,
+        },
+    );
+    vec(login, 0..3).boxed()
+}
+
 fn spec() -> BoxedStrategy<TaskTemplate> {
     let auth = maybe(text().prop_map(RegistryAuth));
-    (template_id(), meta(), text(), labels(), task_spec(), endpoint_spec(), auth)
-        .prop_map(|(id, meta, service_name, service_labels, task, endpoint, registry_auth)| TaskTemplate {
-            id,
-            meta,
-            service_name,
-            service_labels: service_labels.into(),
-            task,
-            endpoint,
-            registry_auth,
-        })
+    (template_id(), meta(), text(), labels(), task_spec(), endpoint_spec(), auth, registry_logins())
+        .prop_map(
+            |(id, meta, service_name, service_labels, task, endpoint, registry_auth, registry_logins)| {
+                TaskTemplate {
+                    id,
+                    meta,
+                    service_name,
+                    service_labels: service_labels.into(),
+                    task,
+                    endpoint,
+                    registry_auth,
+                    registry_logins,
+                }
+            },
+        )
         .boxed()
 }
 

@@ -164,8 +164,59 @@ paths:
           description: The digest and the platforms.
           content: {application/json: {schema: {$ref: '#/components/schemas/Distribution'}}}
 
+  /drover/registry/logins:
+    get:
+      operationId: listRegistryLogins
+      summary: List the registry credentials of the cluster, without passwords
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The logins.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/RegistryLogin'}}}}
+
+  /drover/registry/{name}/login:
+    post:
+      operationId: logInToRegistry
+      summary: Check credentials with a registry, and store them in the cluster
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/RegistryLoginRequest'}}}}
+      responses:
+        '200':
+          description: The logins that were written.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/RegistryLogin'}}}}
+
+  /drover/registry/{name}/logout:
+    post:
+      operationId: logOutOfRegistry
+      summary: Remove the named logins for a registry, or all of them
+      x-drover-extension: true
+      parameters:
+        - {name: stack, in: query, schema: {type: array, items: {type: string}}, description: The logins with these patterns.}
+        - {name: all_services, in: query, schema: {type: boolean}, description: The login for all services.}
+      responses:
+        '204': {description: The logins were removed.}
+
 components:
   schemas:
+    RegistryLoginRequest:
+      type: object
+      description: A request to store credentials. Without a grant, it renews the logins that have this registry and user name.
+      properties:
+        Username: {type: string}
+        Password: {type: string}
+        Stacks: {type: array, items: {type: string}, description: 'The granted stacks, as patterns with `*`.'}
+        AllServices: {type: boolean, description: 'Grants the credentials to all services, including those outside of stacks.'}
+
+    RegistryLogin:
+      type: object
+      description: A login in a list.
+      required: [Registry, Stack, Username, UpdatedAt]
+      properties:
+        Registry: {type: string}
+        Stack: {type: string, description: 'The granted stacks, as a pattern with `*`; empty means all services.'}
+        Username: {type: string}
+        UpdatedAt: {type: string, format: date-time}
+
     ImageSummary:
       type: object
       description: An image in a list.

@@ -183,7 +183,7 @@ components:
         AwaitedPorts: {type: array, items: {type: integer}, description: The ports that a running task has to listen on before it gets traffic. Docker lacks this field.}
         Cause:
           type: string
-          enum: [exit, out-of-memory, unhealthy, image-unavailable, not-executable, unknown-user, missing-bind-source, host-port-in-use, start-failed, user, cluster, fenced, host-shutdown]
+          enum: [exit, out-of-memory, unhealthy, image-unavailable, credentials-refused, not-executable, unknown-user, missing-bind-source, host-port-in-use, start-failed, user, cluster, fenced, host-shutdown]
           description: The cause of the end of the task. Docker lacks this field.
 
     ContainerStatus:

@@ -25,7 +25,8 @@ use crate::routes::MatchedRoute;
 /// The user in the records of the read-only socket. No real one has this name.
 const READ_ONLY_USER: &str = "(read-only)";
 /// Objects of the cluster, whose changes are in its log.
-const CLUSTER_KINDS: [&str; 8] = ["config", "node", "secret", "service", "stack", "swarm", "task", "user"];
+const CLUSTER_KINDS: [&str; 9] =
+    ["config", "node", "registry", "secret", "service", "stack", "swarm", "task", "user"];
 /// The routes that answer with 200 at once, and end their stream of progress with an error if they fail.
 const PROGRESS_ROUTES: [&str; 4] = ["/build", "/images/create", "/images/load", "/images/{*rest}/push"];
 

@@ -33,6 +33,7 @@ mod node_drain;
 mod openapi;
 mod problem;
 mod rebalance;
+mod registry_login;
 mod revision;
 mod route_table;
 #[cfg(test)]
@@ -138,6 +139,7 @@ fn all() -> Routes {
         .merge(volume_binding::routes())
         .merge(volume_move::routes())
         .merge(user::routes())
+        .merge(registry_login::routes())
         .merge(metrics::routes())
         .merge(usage::routes())
         .merge(watch::routes())

@@ -146,6 +146,7 @@ fn default_cluster() -> Cluster {
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),
+        registry_logins: Vec::new(),
         acme_account: None,
         upgrade_lock: None,
         encryption: None,
@@ -537,6 +538,7 @@ pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
         task,
         endpoint: service.spec.endpoint.clone(),
         registry_auth: None,
+        registry_logins: Vec::new(),
     }
 }
 

@@ -53,6 +53,24 @@ impl ImageStore {
         Ok(image)
     }
 
+    /// Returns the first credentials with which a registry shows a tag. Without a choice, it is not asked.
+    pub async fn credentials_for_tag<'a>(
+        &self,
+        name: &Reference,
+        candidates: &'a [Auth],
+    ) -> Option<&'a Auth> {
+        if candidates.len() > 1 {
+            for auth in candidates {
+                let registry = PullSource::new(name, Some(auth), self.registry_config());
+                let answer = tokio::time::timeout(REGISTRY_TIMEOUT, self.manifest_of_tag(&registry)).await;
+                if !matches!(answer, Ok(Err(error)) if error.may_depend_on_credentials()) {
+                    return Some(auth);
+                }
+            }
+        }
+        candidates.first()
+    }
+
     /// Asks a registry for a limited time. If it fails, warns of a fallback that may be outdated.
     async fn try_registry(
         &self,

@@ -144,6 +144,25 @@ impl Error {
         }
     }
 
+    /// Returns `true` if a registry has refused the credentials, or their access to the repository.
+    pub fn is_refusal(&self) -> bool {
+        use registry_client::Error::{AccessDenied, Unauthorized, UnexpectedResponse};
+        // OAuth2 answers an expired refresh token with 400.
+        matches!(
+            self,
+            Self::Registry(
+                AccessDenied { .. }
+                    | Unauthorized { .. }
+                    | UnexpectedResponse { status: 400 | 401 | 403, .. }
+            )
+        )
+    }
+
+    /// Returns `true` if other credentials may succeed. Some registries report a private image as missing.
+    pub fn may_depend_on_credentials(&self) -> bool {
+        self.is_refusal() || self.kind() == ErrorKind::NotFound
+    }
+
     /// Returns `true` if another source of the content would not help, for example because the disk is full.
     pub(crate) fn is_local(&self) -> bool {
         self.kind() == ErrorKind::Internal

@@ -66,8 +66,16 @@ fn check_spec(
 
 /// Checks a task template. It is a copy of a part of its service, which is written and checked with it.
 pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Result<(), Denied> {
-    let TaskTemplate { id: _, meta: _, service_name: _, service_labels, task, endpoint: _, registry_auth: _ } =
-        template;
+    let TaskTemplate {
+        id: _,
+        meta: _,
+        service_name: _,
+        service_labels,
+        task,
+        endpoint: _,
+        registry_auth: _,
+        registry_logins: _,
+    } = template;
     if scope.view.template(template.id).is_none() {
         scope.check_labels(service_labels)?;
     }

@@ -74,6 +74,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),
+        registry_logins: Vec::new(),
         acme_account: None,
         upgrade_lock: None,
         encryption,

@@ -221,6 +221,7 @@ impl Control {
             task,
             endpoint: spec.endpoint.clone(),
             registry_auth: self.registry_auth.clone().or(previous_auth),
+            registry_logins: Vec::new(),
         }
     }
 

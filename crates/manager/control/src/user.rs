@@ -71,7 +71,7 @@ impl Control {
     }
 }
 
-fn find_cluster(view: &View) -> Result<&Cluster, Error> {
+pub(crate) fn find_cluster(view: &View) -> Result<&Cluster, Error> {
     view.cluster().map(AsRef::as_ref).ok_or_else(|| Error::not_found("cluster", "default"))
 }
 

@@ -80,6 +80,7 @@ fn one_cause_is_one_problem() {
         ("web : 1→a failed cause=out-of-memory", "crashing, critical out-of-memory"),
         ("web : 1→a failed cause=unhealthy", "crashing, critical unhealthy"),
         ("web : 1→a rejected cause=image-unavailable", "failed, critical image-unavailable"),
+        ("web : 1→a rejected cause=credentials-refused", "failed, critical image-unavailable"),
         ("web x2 : 1→a rejected, 2→a running", "degraded, warning start-failed"),
         ("web restart=none : 1→c running to-shutdown", "failed, critical not-restarted"),
         ("web job=1/1 : 0→a failed to-shutdown", "failed, critical job-failed"),

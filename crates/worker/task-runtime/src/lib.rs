@@ -32,6 +32,7 @@ mod overlays;
 mod port_failures;
 mod port_takeover;
 mod proxied_services;
+mod pull;
 mod reserved_ports;
 mod switch_probes;
 
@@ -44,8 +45,7 @@ use agent::{
 };
 use async_trait::async_trait;
 use engine::{ContainerId, Engine, Health, HealthStatus};
-use engine_json::RegistryAuth;
-use image::{Auth, ImageStore, ProgressReporter, Reference};
+use image::{ImageStore, ProgressReporter, Reference};
 use model::{
     CheckFailure, EndCause, MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId,
 };
@@ -102,7 +102,7 @@ impl agent::Runtime for Runtime {
             self.engine.volume_service().check_bound_volumes(container_spec::volume_ids(&assignment)).await;
         bound.map_err(|error| runtime_error(&error))?;
         let container = &assignment.spec.task.container;
-        let image = self.image(&container.image, assignment.spec.registry_auth.as_ref()).await?;
+        let image = self.image(&container.image, &assignment.spec.credentials_for(&container.image)).await?;
         self.image_gc.record_service(&assignment.task.service.to_string(), image.id).await;
         self.pull_mounted_images(assignment.task.service, Arc::make_mut(&mut assignment.spec)).await?;
         let assignment = &assignment;
@@ -338,7 +338,7 @@ impl Runtime {
 
     /// Ensures that this node has the image of a service, and protects it from the garbage collection. Returns its id.
     pub async fn keep_image(&self, service: &str, name: &str) -> Result<image::Digest, RuntimeError> {
-        let image = self.image(name, None).await?;
+        let image = self.image(name, &[]).await?;
         self.image_gc.record_service(service, image.id).await;
         Ok(image.id)
     }
@@ -347,7 +347,7 @@ impl Runtime {
     async fn image(
         &self,
         name: &str,
-        auth: Option<&model::RegistryAuth>,
+        credentials: &[&model::RegistryAuth],
     ) -> Result<image::Image, RuntimeError> {
         let reference = name.parse::<Reference>();
         if !reference.as_ref().is_ok_and(|reference| self.images.has_tag(reference))
@@ -372,12 +372,8 @@ impl Runtime {
                 return Ok(image);
             }
         }
-        let auth = auth.map(|auth| RegistryAuth::from_header(&auth.0)).transpose();
-        let auth = auth.map_err(|error| runtime_error(&error))?.and_then(|auth| credentials(&auth));
-        let pulled = match reference.digest() {
-            Some(_) => self.images.pull(&reference, auth.as_ref(), None, &ProgressReporter::none()).await,
-            None => self.images.pull_for_task(&reference, auth.as_ref()).await,
-        };
+        let credentials = pull::decode(credentials);
+        let pulled = pull::with_credentials(&self.images, &reference, &credentials).await;
         self.image_gc.trigger();
         if pulled.is_err()
             && let Some(image) = self.loaded_image(name, &reference).await
@@ -387,8 +383,9 @@ impl Runtime {
         pulled.map_err(|error| {
             let message = format!("No such image: {name}: {}", error.error_chain());
             let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));
+            let is_refused = !credentials.is_empty() && error.is_refusal();
             RuntimeError::with_cause(
-                EndCause::ImageUnavailable,
+                if is_refused { EndCause::CredentialsRefused } else { EndCause::ImageUnavailable },
                 match self.images.find(&tagged) {
                     Some(_) => {
                         format!("{message}; {tagged} is another image here: load the same one on every node")
@@ -406,16 +403,15 @@ impl Runtime {
         service: model::ServiceId,
         spec: &mut model::TaskTemplate,
     ) -> Result<(), RuntimeError> {
-        let container = &mut spec.task.container;
-        for mount in container.mounts.iter_mut().filter(|mount| matches!(mount.kind, MountKind::Image { .. }))
-        {
-            // The credentials are those for the registry of the container's image.
-            let auth =
-                spec.registry_auth.as_ref().filter(|_| is_same_registry(&container.image, &mount.source));
-            let mounted = self.image(&mount.source, auth).await?;
+        for index in 0..spec.task.container.mounts.len() {
+            let mount = &spec.task.container.mounts[index];
+            if !matches!(mount.kind, MountKind::Image { .. }) {
+                continue;
+            }
+            let mounted = self.image(&mount.source, &spec.credentials_for(&mount.source)).await?;
             self.image_gc.record_service(&format!("{service}{}", mount.target), mounted.id).await;
             if self.images.find(&mount.source).is_none_or(|named| named.id != mounted.id) {
-                mount.source = mounted.id.to_string();
+                spec.task.container.mounts[index].source = mounted.id.to_string();
             }
         }
         Ok(())
@@ -492,11 +488,6 @@ fn unambiguous_name(name: &str) -> String {
     if is_ambiguous { format!("{name}:latest") } else { name.to_owned() }
 }
 
-fn is_same_registry(image: &str, other: &str) -> bool {
-    let [image, other] = [image, other].map(Reference::parse_normalized);
-    matches!((image, other), (Ok(image), Ok(other)) if image.registry() == other.registry())
-}
-
 /// Returns a port of the host for each address.
 fn host_ports(port: &model::PortSpec) -> Result<Vec<HostPort>, RuntimeError> {
     let protocol = match port.protocol {
@@ -529,16 +520,6 @@ fn published(port: &HostPort) -> PublishedPort {
     }
 }
 
-/// Converts credentials for the registry client; `None` if they are anonymous.
-fn credentials(auth: &RegistryAuth) -> Option<Auth> {
-    (!auth.is_anonymous()).then(|| Auth {
-        username: auth.username.clone(),
-        password: auth.password.clone(),
-        identity_token: auth.identitytoken.clone(),
-        registry_token: auth.registrytoken.clone(),
-    })
-}
-
 fn runtime_error(error: &dyn std::error::Error) -> RuntimeError {
     RuntimeError::new(format::error_chain(error))
 }
@@ -546,14 +527,6 @@ fn runtime_error(error: &dyn std::error::Error) -> RuntimeError {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn mounted_image_gets_the_credentials_only_in_the_same_registry() {
-        assert!(is_same_registry("a.test/web:1", "a.test/files") && is_same_registry("web", "docker.io/a/b"));
-        for other in ["b.test/web:1", "a.test:5000/web:1", "web:1", ""] {
-            assert!(!is_same_registry("a.test/web:1", other), "{other}");
-        }
-    }
 
     #[test]
     fn short_name_of_a_service_image_is_no_prefix_of_an_id() {

@@ -7,8 +7,8 @@ use crate::container::{
 };
 use crate::extension::LoadQuery;
 use crate::{
-    ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth, SecretSpec,
-    ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
+    ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth,
+    RegistryLoginRequest, SecretSpec, ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
 };
 use label::Object;
 use serde::Serialize;
@@ -279,6 +279,7 @@ impl RequestBody for ExecStart {}
 impl RequestBody for JoinRequest {}
 impl RequestBody for LoadQuery {}
 impl RequestBody for NetworkDisconnect {}
+impl RequestBody for RegistryLoginRequest {}
 impl RequestBody for UnlockKey {}
 impl RequestBody for UserCreate {}
 

@@ -1,8 +1,8 @@
 //! Conversion of the cluster object.
 
 use model::{
-    Cluster, ClusterSpec, FormatVersion, NodeId, RootRotation, Timestamp, UnlockKey, UpgradeHolder,
-    UpgradeLock, User,
+    Cluster, ClusterSpec, FormatVersion, NodeId, RegistryLogin, RootRotation, Timestamp, UnlockKey,
+    UpgradeHolder, UpgradeLock, User,
 };
 
 use crate::field::{
@@ -28,6 +28,7 @@ impl From<&Cluster> for pb::Cluster {
             root_rotation,
             removed_nodes,
             users,
+            registry_logins,
             acme_account,
             upgrade_lock,
             encryption,
@@ -49,6 +50,7 @@ impl From<&Cluster> for pb::Cluster {
             root_rotation: to_optional_message(root_rotation),
             removed_nodes: removed_nodes.iter().map(pb::RemovedNode::from).collect(),
             users: users.iter().map(pb::User::from).collect(),
+            registry_logins: to_messages(registry_logins),
             acme_account: to_optional_message(acme_account),
             upgrade_lock: to_optional_message(upgrade_lock),
             encryption: to_optional_message(encryption),
@@ -77,6 +79,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             root_rotation,
             removed_nodes,
             users,
+            registry_logins,
             acme_account,
             upgrade_lock,
             encryption,
@@ -98,11 +101,40 @@ impl TryFrom<pb::Cluster> for Cluster {
             root_rotation: convert_optional(root_rotation, "root_rotation")?,
             removed_nodes: removed_nodes.into_iter().map(removed_node).collect::<Result<_, _>>()?,
             users: users.into_iter().map(user).collect::<Result<_, _>>()?,
+            registry_logins: convert_list(registry_logins, "registry_logins")?,
             acme_account: acme_account.map(Into::into),
             upgrade_lock: upgrade_lock.map(Into::into),
             encryption: convert_optional(encryption, "encryption")?,
             path_mtu,
             format: FormatVersion::new(format).max(Self::FORMAT_MIN),
+        })
+    }
+}
+
+impl From<&RegistryLogin> for pb::RegistryLogin {
+    fn from(login: &RegistryLogin) -> Self {
+        let RegistryLogin { registry, stack, username, auth, updated_at } = login;
+        Self {
+            registry: registry.clone(),
+            stack: stack.clone(),
+            username: username.clone(),
+            auth: Some(auth.into()),
+            updated_at: updated_at.0,
+        }
+    }
+}
+
+impl TryFrom<pb::RegistryLogin> for RegistryLogin {
+    type Error = Error;
+
+    fn try_from(login: pb::RegistryLogin) -> Result<Self, Error> {
+        let pb::RegistryLogin { registry, stack, username, auth, updated_at } = login;
+        Ok(Self {
+            registry,
+            stack,
+            username,
+            auth: required(auth, "auth")?.into(),
+            updated_at: Timestamp(updated_at),
         })
     }
 }

@@ -32,7 +32,7 @@ enums! {
     EncryptionPhase { Prepared, Probing, Sending, Enforced }
     EndCause {
         Exit, OutOfMemory, Unhealthy, ImageUnavailable, NotExecutable, UnknownUser, MissingBindSource,
-        HostPortInUse, StartFailed, User, Cluster, Fenced, HostShutdown,
+        HostPortInUse, StartFailed, User, Cluster, Fenced, HostShutdown, CredentialsRefused,
     }
     EndpointMode { Vip, Dnsrr }
     FailureAction { Pause, Continue, Rollback }

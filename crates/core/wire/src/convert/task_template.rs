@@ -2,12 +2,21 @@
 
 use model::{RegistryAuth, TaskTemplate};
 
-use crate::field::{convert_optional, convert_required, to_optional_message};
+use crate::field::{convert_list, convert_optional, convert_required, to_messages, to_optional_message};
 use crate::{Error, pb};
 
 impl From<&TaskTemplate> for pb::TaskTemplate {
     fn from(spec: &TaskTemplate) -> Self {
-        let TaskTemplate { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
+        let TaskTemplate {
+            id,
+            meta,
+            service_name,
+            service_labels,
+            task,
+            endpoint,
+            registry_auth,
+            registry_logins,
+        } = spec;
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
@@ -16,6 +25,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             task: Some(task.into()),
             endpoint: Some(endpoint.into()),
             registry_auth: to_optional_message(registry_auth),
+            registry_logins: to_messages(registry_logins),
         }
     }
 }
@@ -24,7 +34,16 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
     type Error = Error;
 
     fn try_from(spec: pb::TaskTemplate) -> Result<Self, Error> {
-        let pb::TaskTemplate { id, meta, service_name, service_labels, task, endpoint, registry_auth } = spec;
+        let pb::TaskTemplate {
+            id,
+            meta,
+            service_name,
+            service_labels,
+            task,
+            endpoint,
+            registry_auth,
+            registry_logins,
+        } = spec;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
@@ -33,6 +52,7 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             task: convert_required(task, "task")?,
             endpoint: convert_required(endpoint, "endpoint")?,
             registry_auth: convert_optional(registry_auth, "registry_auth")?,
+            registry_logins: convert_list(registry_logins, "registry_logins")?,
         })
     }
 }

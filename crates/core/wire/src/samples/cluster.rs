@@ -13,12 +13,13 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
         secrets,
         pools,
         removed_nodes,
-        btree_map(text(), user(), 0..3),
+        (btree_map(text(), user(), 0..3), registry_logins()),
         maybe(routes::account()),
         (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>(), active_format()),
     )
-        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, users, acme_account, state)| {
+        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, access, acme_account, state)| {
             let (upgrade_lock, encryption, path_mtu, format) = state;
+            let (users, registry_logins) = access;
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
             let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
             Cluster {
@@ -36,6 +37,7 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
                 last_vni,
                 removed_nodes,
                 users,
+                registry_logins,
                 acme_account,
                 upgrade_lock,
                 encryption,

@@ -149,7 +149,7 @@ async fn tag(app: &App, name: &str, query: &Query) -> RouteResult {
 
 async fn distribution(app: App, Name(rest): Name, Auth(auth): Auth) -> RouteResult {
     let Some(name) = rest.strip_suffix("/json") else { return Err(ApiError::not_found("page not found")) };
-    Ok(respond::ok(&app.backend.distribution(name, auth).await?))
+    Ok(respond::ok(&super::registry_login::distribution(&app, name, &auth).await?))
 }
 
 #[cfg(test)]

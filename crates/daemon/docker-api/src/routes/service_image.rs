@@ -27,7 +27,7 @@ pub(super) async fn pin(
     }
     let only_tasks_have_credentials = auth.is_anonymous()
         && view.template(service.template_id()).is_some_and(|spec| spec.registry_auth.is_some());
-    let error = match app.backend.distribution(&tag, auth).await {
+    let error = match super::registry_login::distribution(app, &tag, &auth).await {
         Ok(found) => {
             new.task.container.image = format!("{tag}@{}", found.descriptor.digest);
             return None;

@@ -85,3 +85,19 @@ async fn cluster_has_at_most_1000_users() {
     assert!(error.to_string().contains("there are 1000 users"), "{error}");
     assert_eq!(cluster.view().cluster().unwrap().users.len(), 1000);
 }
+
+#[tokio::test]
+async fn deployer_neither_changes_a_login_nor_takes_the_port_of_its_registry() {
+    let cluster = Cluster::new().await;
+    let user = deployer(&cluster).await;
+    let (registry, auth) = ("localhost:5001", RegistryAuth("secret".into()));
+    let [bank, shop] = ["bank", "shop"].map(|stack| control::Grants::from([Some(stack.to_owned())]));
+    cluster.control.log_in_to_registry(registry, &bank, "ci".into(), auth.clone()).await.unwrap();
+
+    let login = user.log_in_to_registry(registry, &shop, "ci".into(), auth).await.unwrap_err();
+    let logout = user.log_out_of_registry(registry, &bank).await.unwrap_err();
+    let port = user.create_service(spec("web stack=shop publish=5001:80")).await.unwrap_err();
+
+    assert_eq!([login.kind, logout.kind], [port.kind; 2]);
+    assert!(port.message.contains("credentials of the cluster"), "{port}");
+}

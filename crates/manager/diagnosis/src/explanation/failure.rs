@@ -18,8 +18,13 @@ pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {
         ),
         EndCause::ImageUnavailable => format!(
             "correct the name with {}, or make that image available to {node}; a private registry needs \
-                 --with-registry-auth",
+             `drover registry login` or --with-registry-auth",
             update("--image IMAGE")
+        ),
+        EndCause::CredentialsRefused => format!(
+            "renew the credentials with `drover registry login`, or those of the service with {}; if they are valid, \
+             check the name of the image and their access to it",
+            update("--with-registry-auth")
         ),
         EndCause::NotExecutable => {
             format!("name a program of the image with {} or --entrypoint", update("--args COMMAND"))

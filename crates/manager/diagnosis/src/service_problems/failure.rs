@@ -47,6 +47,9 @@ impl<'a> Failure<'a> {
             }
             (EndCause::Unhealthy, _) => "its health check failed".to_owned(),
             (EndCause::ImageUnavailable, _) => "its image cannot be pulled".to_owned(),
+            (EndCause::CredentialsRefused, _) => {
+                "the registry of its image refuses the credentials".to_owned()
+            }
             (EndCause::NotExecutable, _) => "its program cannot be executed".to_owned(),
             (EndCause::UnknownUser, _) => "its user or group does not exist in the image".to_owned(),
             (EndCause::MissingBindSource, _) => "the source of a bind mount does not exist".to_owned(),
@@ -98,6 +101,9 @@ impl<'a> Failure<'a> {
             .on_node(node),
             None if self.cause == EndCause::HostPortInUse => {
                 Remedy::new(advice, "clients of the other program lose it")
+            }
+            None if self.cause == EndCause::CredentialsRefused => {
+                Remedy::new(advice, "the granted services can pull all that the credentials can read")
             }
             None => Remedy::new(advice, REPLACES_TASKS),
         }
@@ -177,7 +183,7 @@ pub(crate) fn kind_of(cause: EndCause) -> &'static str {
         }
         EndCause::OutOfMemory => kind::OUT_OF_MEMORY,
         EndCause::Unhealthy => kind::UNHEALTHY,
-        EndCause::ImageUnavailable => kind::IMAGE_UNAVAILABLE,
+        EndCause::ImageUnavailable | EndCause::CredentialsRefused => kind::IMAGE_UNAVAILABLE,
         EndCause::NotExecutable
         | EndCause::UnknownUser
         | EndCause::MissingBindSource

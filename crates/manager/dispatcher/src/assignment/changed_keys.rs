@@ -64,6 +64,9 @@ impl ChangedKeys {
         let mut collector =
             Collector { interest, before, after, index, keys, has_secrets: false, changed_volumes };
         differences.iter().for_each(|difference| collector.add(difference));
+        if before.view.registry_logins() != after.view.registry_logins() {
+            after.view.services().for_each(|service| collector.add_templates(service.id));
+        }
         collector.finish()
     }
 
@@ -157,7 +160,21 @@ impl<'a> Collector<'a> {
         self.keys.networks.extend(self.after.attached_networks(node));
     }
 
+    /// Adds the templates of a service whose logins may differ.
+    fn add_templates(&mut self, service: ServiceId) {
+        for task in self.after.view.tasks_of_service(service).filter(|task| is_active(task)) {
+            if let Some(node) = task.node {
+                self.keys.of_node(node).insert(ItemKey::TaskTemplate(task.template_id()));
+            }
+        }
+    }
+
     fn add_service(&mut self, service: &Service) {
+        let [old_stack, new_stack] = [self.before, self.after]
+            .map(|side| side.view.service(service.id).map(|it| it.requested_spec().stack()));
+        if old_stack != new_stack && !self.before.view.registry_logins().is_empty() {
+            self.add_templates(service.id);
+        }
         let keys = &mut self.keys;
         keys.proxies.extend(ingress_ports(service).map(|port| ItemKey::Port(port.published, port.protocol)));
         keys.proxies.insert(ItemKey::Policy(service.id));

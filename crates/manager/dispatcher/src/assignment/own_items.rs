@@ -4,7 +4,7 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Attachment, NetworkId, NodeId, SecretId, Task, TaskTemplateId};
+use model::{Attachment, NetworkId, NodeId, SecretId, Task, TaskTemplate, TaskTemplateId};
 use store::View;
 use wire::assignment::{AssignedNetwork, AssignedNode, AssignmentItem, ItemKey};
 
@@ -51,9 +51,8 @@ impl<'a> OwnItems<'a> {
             }
             ItemKey::TaskTemplate(id) => view
                 .template(id)
-                .filter(|_| self.used_templates.borrow().contains(&id) || self.uses_template(id))
-                .cloned()
-                .map(AssignmentItem::TaskTemplate),
+                .filter(|_| self.used_templates.borrow().contains(&id) || self.uses_template(id, is_assigned))
+                .map(|template| AssignmentItem::TaskTemplate(self.with_logins(template))),
             ItemKey::Network(id) => self.network(id),
             ItemKey::Node(id) => view.node(id).filter(|_| id == self.node).map(|node| {
                 AssignmentItem::Node(AssignedNode {
@@ -108,9 +107,25 @@ impl<'a> OwnItems<'a> {
         }))
     }
 
-    fn uses_template(&self, id: TaskTemplateId) -> bool {
+    /// Adds the granted logins for the registries of a template, until its tasks on the node have ended.
+    fn with_logins(&self, template: &Arc<TaskTemplate>) -> Arc<TaskTemplate> {
         let view = &self.snapshot.view;
-        let is_user = |task: &Task| task.template_id() == id && self.has_task(task);
+        // The labels of the template may name a former stack.
+        let granted = view.registry_logins().iter().filter(|login| {
+            view.service(template.id.service)
+                .is_some_and(|service| login.is_granted_to(service.requested_spec().stack()))
+                && template.task.images().any(|image| login.is_for(image))
+        });
+        let registry_logins: Vec<_> = granted.cloned().collect();
+        if registry_logins.is_empty() || !self.uses_template(template.id, is_active) {
+            return Arc::clone(template);
+        }
+        Arc::new(TaskTemplate { registry_logins, ..TaskTemplate::clone(template) })
+    }
+
+    fn uses_template(&self, id: TaskTemplateId, counts: fn(&Task) -> bool) -> bool {
+        let view = &self.snapshot.view;
+        let is_user = |task: &Task| task.template_id() == id && task.node == Some(self.node) && counts(task);
         let mut of_service = view.tasks_of_service(id.service);
         // Such a task is in both lists, so the search can end with the shorter one.
         of_service.by_ref().take(SERVICE_SCAN_MAX).any(|task| is_user(task))

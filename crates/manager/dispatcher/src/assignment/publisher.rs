@@ -43,8 +43,8 @@ pub(crate) struct Update {
 }
 
 type Updates = BTreeMap<NodeId, Update>;
-/// The task templates of one snapshot that were encoded so far.
-type EncodedTemplates = BTreeMap<ItemKey, Bytes>;
+/// The task templates of one snapshot that were encoded so far, and whether with logins, which only some nodes get.
+type EncodedTemplates = BTreeMap<(ItemKey, bool), Bytes>;
 
 impl Publisher {
     pub fn view(&self) -> &View {
@@ -217,8 +217,14 @@ impl Update {
         self.affects_networks |= items.affects_networks();
         self.has_stopping_tasks |= items.has_stopping_tasks();
         for item in items.put.extract_if(.., |item| matches!(item, AssignmentItem::TaskTemplate(_))) {
-            self.parts
-                .push(templates.entry(item.key()).or_insert_with(|| encode_items(&[item], &[])).clone());
+            let has_logins =
+                matches!(&item, AssignmentItem::TaskTemplate(it) if !it.registry_logins.is_empty());
+            self.parts.push(
+                templates
+                    .entry((item.key(), has_logins))
+                    .or_insert_with(|| encode_items(&[item], &[]))
+                    .clone(),
+            );
         }
         self.parts.extend(Some(encode_items(&items.put, &items.removed)).filter(|part| !part.is_empty()));
     }

@@ -1,4 +1,5 @@
 mod properties;
+mod registry_logins;
 
 use std::net::{IpAddr, Ipv4Addr};
 

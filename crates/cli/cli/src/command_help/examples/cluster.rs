@@ -148,6 +148,24 @@ pub(super) const EXAMPLES: &[Examples] = &[
     },
     Examples { commands: &["user rm"], lines: &[("Revoke the access of ci", "drover user rm ci")] },
     Examples {
+        commands: &["registry login"],
+        lines: &[
+            (
+                "Let the stack shop pull from ghcr.io",
+                "drover registry login --username ci --stack shop ghcr.io",
+            ),
+            ("Renew the password", "drover registry login --username ci --password-stdin ghcr.io"),
+        ],
+    },
+    Examples {
+        commands: &["registry logout"],
+        lines: &[("Remove the login of the stack shop", "drover registry logout --stack shop ghcr.io")],
+    },
+    Examples {
+        commands: &["registry ls"],
+        lines: &[("Show which stacks have a login", "drover registry ls")],
+    },
+    Examples {
         commands: &["upgrade"],
         lines: &[(
             "Check the cluster and the new binary, and replace nothing",

@@ -1,0 +1,39 @@
+//! Pulls the image of a task with the first credentials that its registry accepts.
+
+use engine_json::RegistryAuth;
+use image::{Auth, Error, Image, ImageStore, ProgressReporter, Reference};
+
+/// Converts credentials for the registry client, without anonymous and unreadable ones.
+pub(crate) fn decode(credentials: &[&model::RegistryAuth]) -> Vec<Auth> {
+    let decoded = credentials.iter().filter_map(|auth| RegistryAuth::from_header(&auth.0).ok());
+    let convert = |auth: RegistryAuth| Auth {
+        username: auth.username,
+        password: auth.password,
+        identity_token: auth.identitytoken,
+        registry_token: auth.registrytoken,
+    };
+    decoded.filter(|auth| !auth.is_anonymous()).map(convert).collect()
+}
+
+pub(crate) async fn with_credentials(
+    images: &ImageStore,
+    name: &Reference,
+    credentials: &[Auth],
+) -> Result<Image, Error> {
+    if name.digest().is_none() {
+        // A refused pull of a tag would succeed with an earlier image, so the registry is asked first.
+        return images.pull_for_task(name, images.credentials_for_tag(name, credentials).await).await;
+    }
+    let progress = ProgressReporter::none();
+    let mut result = images.pull(name, credentials.first(), None, &progress).await;
+    for auth in credentials.iter().skip(1) {
+        if result.as_ref().is_err_and(Error::may_depend_on_credentials) {
+            let next = images.pull(name, Some(auth), None, &progress).await;
+            // That the image is missing says more than the refusal of other credentials.
+            if !next.as_ref().is_err_and(Error::is_refusal) {
+                result = next;
+            }
+        }
+    }
+    result
+}

@@ -1,0 +1,128 @@
+//! The registry credentials of the cluster, against a registry whose password changes.
+
+use std::fs;
+
+use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, Service, eventually};
+
+const REGISTRY: &str = "m1:5001";
+const PASSWORD: &str = "correct-horse-battery";
+const SHOP: &str = "--label com.docker.stack.namespace=shop --restart-delay 1s";
+
+#[test]
+fn renewed_login_reaches_the_next_pull_of_granted_services() {
+    let lab = Lab::start_with("registry-login", 1, 0, &["--insecure-registry", REGISTRY]);
+    let _registry = serve(&lab);
+    push_images(&lab);
+    let create = |name: &'static str, flags: &str| {
+        let command =
+            format!("drover service create --detach --name {name} {flags} {REGISTRY}/{name}:1 sleep 999");
+        sh(&lab, &command).success();
+        Service::named(&lab, "m1", name)
+    };
+    let expired = create("expired", &format!("{SHOP} --replicas 0 --with-registry-auth"));
+    sh(&lab, &format!("drover logout {REGISTRY}")).success();
+
+    log_in(&lab, 0, "--stack shop").fails_with(&["unauthorized"]);
+    log_in(&lab, 1, "").fails_with(&["--stack or --all-services"]);
+    log_in(&lab, 1, "--stack shop").prints(&["Login Succeeded", "shop"]);
+    let web = create("web", SHOP);
+    let other = create("other", "--label com.docker.stack.namespace=blog --restart-condition none");
+    let (tasks, _) = web.wait_until_running(1);
+    lab.drover("m1", "service inspect web").prints(&["web:1@sha256:"]);
+    other.wait_for_error("denied");
+    only_granted_users_resolve_tags(&lab);
+
+    set_password(&lab, 2);
+    lab.drover("m1", "service scale --detach expired=1").success();
+    eventually(60, "the problem names the renewal", || {
+        let text = lab.drover("m1", "service why expired").stdout;
+        if text.contains("renew the credentials") { Ok(()) } else { Err(text) }
+    });
+    log_in(&lab, 2, "").success();
+    expired.wait_until_running(1);
+
+    // An outdated login does not hide the valid credentials of a service.
+    set_password(&lab, 3);
+    sh(&lab, &format!("drover login -u ci -p {PASSWORD}3 {REGISTRY}")).success();
+    create("pinned", &format!("{SHOP} --with-registry-auth")).wait_until_running(1);
+    create("tag", &format!("{SHOP} --with-registry-auth --no-resolve-image")).wait_until_running(1);
+    lab.drover("m1", "service inspect pinned").prints(&["pinned:1@sha256:"]);
+
+    password_is_nowhere_in_plain_text(&lab);
+    lab.drover("m1", &format!("registry logout --stack shop {REGISTRY}")).success();
+    assert_eq!(lab.drover("m1", "registry ls -q").success(), "");
+    assert_eq!(web.wait_until_running(1).0.first().unwrap().id, tasks.first().unwrap().id);
+}
+
+fn only_granted_users_resolve_tags(lab: &Lab) {
+    let get = |user: &str, path: &str| {
+        let files = format!("--cacert {user}/ca.pem --cert {user}/cert.pem --key {user}/key.pem");
+        sh(lab, &format!("curl -sS --noproxy '*' {files} https://{}:2376{path}", lab.address("m1")))
+    };
+    for (stack, expected) in [("shop", "sha256:"), ("blog", "denied")] {
+        sh(lab, &format!("drover user create {stack} --role deploy --stack {stack}")).success();
+        get(stack, &format!("/distribution/{REGISTRY}/other:1/json")).prints(&[expected]);
+        get(stack, "/drover/registry/logins").prints(&["needs the role"]);
+    }
+}
+
+fn password_is_nowhere_in_plain_text(lab: &Lab) {
+    // Base64 has three alignments.
+    let encoded = [0, 1, 2].map(|at| format!("-e $(printf {} | base64)", &PASSWORD[at..at + 15])).join(" ");
+    let commands =
+        "drover registry ls --format json && drover audit && drover info && drover service inspect web";
+    sh(lab, &format!("({commands}) > responses && cat responses")).prints(&["registry login"]);
+
+    let search = format!("grep -rlF -e {PASSWORD} {encoded} . ../daemon.log ../responses");
+    assert_eq!(lab.traverse_data_root("m1", &search), "");
+}
+
+fn sh(lab: &Lab, line: &str) -> CommandOutput {
+    lab.sh(
+        "m1",
+        &format!("cd {} && export DOCKER_CONFIG=$PWD/client && {line}", lab.host_dir("m1").display()),
+    )
+}
+
+fn log_in(lab: &Lab, generation: u8, flags: &str) -> CommandOutput {
+    let command = format!("drover registry login -u ci --password-stdin {flags} {REGISTRY}");
+    sh(lab, &format!("echo {PASSWORD}{generation} | {command}"))
+}
+
+/// The registry reads the file again when its time has changed.
+fn set_password(lab: &Lab, generation: u8) {
+    sh(lab, &format!("htpasswd -Bbc next ci {PASSWORD}{generation} && mv next htpasswd")).success();
+}
+
+fn serve(lab: &Lab) -> BackgroundProcess {
+    set_password(lab, 1);
+    let dir = lab.host_dir("m1").display().to_string();
+    let text = format!(
+        "version: 0.1\nlog: {{level: error}}\nstorage: {{filesystem: {{rootdirectory: {dir}/registry}}}}\n\
+         auth: {{htpasswd: {{realm: own, path: {dir}/htpasswd}}}}\nhttp: {{addr: '0.0.0.0:5001'}}\n"
+    );
+    let config = format!("{dir}/registry.yml");
+    fs::write(&config, text).unwrap();
+    let registry = BackgroundProcess::start(lab.command_on("m1", &["docker-registry", "serve", &config]));
+    let probe = format!("curl -sS --noproxy '*' http://{REGISTRY}/v2/");
+    eventually(60, "the registry answers", || lab.sh("m1", &probe).into_result());
+    registry
+}
+
+/// Gives each service an image that only the registry has.
+fn push_images(lab: &Lab) {
+    Client { lab, host: "m1", program: "drover" }.load("busybox");
+    sh(
+        lab,
+        &format!("drover create --name base busybox true && drover login -u ci -p {PASSWORD}1 {REGISTRY}"),
+    )
+    .success();
+    for name in ["web", "expired", "other", "pinned", "tag"] {
+        let image = format!("{REGISTRY}/{name}:1");
+        sh(
+            lab,
+            &format!("drover commit -m {name} base {image} && drover push {image} && drover rmi {image}"),
+        )
+        .success();
+    }
+}
