@@ -90,6 +90,49 @@ fn replica_that_answers_its_check_with_a_late_error_is_unhealthy() {
     web.wait_for_error("unhealthy container");
 }
 
+#[test]
+fn replicas_whose_checks_time_out_together_stop_one_after_the_other() {
+    let lab = start("timeouts");
+    // Without an init process, `sleep` ignores the stop signal.
+    let flags = "--no-resolve-image --replicas 2 --restart-delay 0s --stop-grace-period 1h --health-retries 1 \
+                 --health-interval 500ms --health-cmd 'if [ -e /slow ]; then sleep 4; false; fi'";
+    Service::create(&lab, "m1", "web", &format!("{flags} busybox sleep 999")).wait_until_running(2);
+    let containers = [1, 2].map(|slot| lab.drover("m1", &format!("ps -q -f name=web.{slot}")).success());
+    let wait_for = |expected: &str| {
+        let tasks = "$(drover service ps -q -f desired-state=running web)";
+        let script = format!("drover inspect --type task -f '{{{{.Status.Message}}}}' {tasks} | xargs");
+        eventually(60, expected, || {
+            lab.sh("m1", &script).into_result().and_then(|it| if it == expected { Ok(()) } else { Err(it) })
+        });
+    };
+
+    for (container, expected) in containers.iter().zip(["unhealthy started", "unhealthy unresponsive"]) {
+        lab.drover("m1", &format!("exec {container} touch /slow")).success();
+        wait_for(expected);
+    }
+
+    lab.drover("m1", &format!("kill {}", containers[0])).success();
+    wait_for("started unhealthy");
+}
+
+#[test]
+fn busy_connection_does_not_hold_the_only_replica_until_the_drain_timeout() {
+    let lab = start("busy-pool");
+    // On a busy machine, the client pauses for longer than the default.
+    let flags = "--no-resolve-image --init --network back --label drover.drain.idle_timeout=600ms";
+    let db = Service::create(&lab, "m1", "db", &format!("{flags} busybox nc -ll -p 7 -e cat"));
+    let queries =
+        "for i in $(seq 600); do while echo; do sleep 0.05; done | nc db 7 >/answers; sleep 0.1; done";
+    lab.drover("m1", &format!("exec -d client sh -c '{queries}'")).success();
+    eventually(60, "the server answers", || lab.drover("m1", "exec client test -s /answers").into_result());
+
+    lab.drover("m1", "service update --detach --force db").success();
+
+    db.wait_until("it has stopped", |tasks| tasks.iter().any(|task| task.state.starts_with("Shutdown")));
+    let log = std::fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
+    assert!(!log.contains("requests in flight"), "{log}");
+}
+
 fn start(name: &str) -> Lab {
     let lab = Lab::start(name, 1, 0);
     lab.load_on_all_hosts(&image_archive("busybox"));
