@@ -175,7 +175,9 @@ fn has_valid_size(change: &Change) -> bool {
 fn status_change(view: &View, key: &TaskKey, node: NodeId, status: &TaskStatus) -> Option<Change> {
     let task = view.task_by_key(key)?;
     let is_owner = task.node == Some(node) || mutant::is_active("foreign-status-stored");
-    if !is_owner || status.state < task.status.state || *status == task.status {
+    // The node has yet to receive the verdict of the orchestrator.
+    let is_outdated = task.is_unhealthy() && status.check_failure == Some(model::CheckFailure::Unresponsive);
+    if !is_owner || is_outdated || status.state < task.status.state || *status == task.status {
         return None;
     }
     let mut task = (**task).clone();

@@ -86,7 +86,7 @@ fn task_to_stop<'a>(
     }
     let trusted_at = new.meta.updated_at.plus(rollout::monitor(&rollout::config_of(service)));
     let has_taken_over = new.endpoint_phase() == EndpointPhase::Serving
-        && !new.is_overloaded()
+        && new.status.check_failure.is_none()
         && trusted_at <= env.now
         && !env.is_stale(new, trusted_at);
     (has_taken_over || mutant::is_active("overloaded-stopped-first")).then_some(old)

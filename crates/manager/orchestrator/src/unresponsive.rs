@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
-use model::{CheckFailure, Service, Task, TaskState, UpdateState};
+use model::{CheckFailure, EndCause, Task, TaskState};
 
+use crate::rollout;
 use crate::service_plan::{POLL_INTERVAL, ServicePlan};
 use crate::slots::Slot;
 
@@ -21,10 +22,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     tasks.sort_by_key(|task| (task.meta.created_at, task.slot));
     let mut budget = disruption_budget(service_plan);
     for task in tasks {
-        if budget > 0
-            || is_monitored(&service_plan.service, &task)
-            || mutant::is_active("unresponsive-all-stopped")
-        {
+        if budget > 0 || is_monitored(service_plan, &task) || mutant::is_active("unresponsive-all-stopped") {
             budget = budget.saturating_sub(1);
             let ServicePlan { slots, draft, .. } = service_plan;
             slots.edit(draft, &task, |task| task.status.check_failure = Some(CheckFailure::Unhealthy));
@@ -34,23 +32,30 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
 }
 
-/// Returns the number of further slots that may be without a ready task. Those that wait for room do not count.
+/// Returns the number of further slots that may be without a ready task.
 fn disruption_budget(service_plan: &ServicePlan<'_, '_>) -> usize {
     let slots = service_plan.slots.iter().map(|(_, slot)| slot);
     let (ready, unready): (Vec<&Slot>, Vec<_>) = slots
-        .filter(|slot| has_place(slot))
+        .filter(|slot| may_become_ready(slot))
         .partition(|slot| slot.desired_tasks().any(|task| task.is_ready()));
     usize::midpoint(ready.len(), unready.len()).max(1).saturating_sub(unready.len())
 }
 
-/// Returns `true` if the slot has a task on a node, or one that replaces such a task.
-fn has_place(slot: &Slot) -> bool {
-    slot.desired_tasks().any(|task| task.is_live())
-        && slot.tasks().iter().any(|task| task.status.state >= TaskState::Assigned && task.node.is_some())
+/// Returns `true` unless the slot waits for room or is in a crash loop. A replica that hangs would wait for it in vain.
+fn may_become_ready(slot: &Slot) -> bool {
+    let is_crash = |old: &Arc<Task>| {
+        old.has_failed() && (old.running_since.is_none() || old.end_cause() != Some(EndCause::Unhealthy))
+    };
+    let has_had_node = slot.tasks().iter().any(|task| task.node.is_some());
+    slot.desired_tasks().filter(|task| has_had_node && task.is_live() && !task.is_unschedulable()).any(
+        |task| task.status.state == TaskState::Running || !slot.before(task.id).first().is_some_and(is_crash),
+    )
 }
 
-/// Returns `true` for a new task of an update, which must learn of the failure before it replaces further replicas.
-fn is_monitored(service: &Service, task: &Task) -> bool {
+/// Returns `true` in the monitoring period of an update's task. Its failure must stop the update.
+fn is_monitored(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
+    let ServicePlan { service, env, .. } = service_plan;
     task.spec_version == service.spec_version
-        && service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating)
+        && service.has_update_in_progress()
+        && env.now < rollout::running_since(task).plus(rollout::monitor(&rollout::config_of(service)))
 }

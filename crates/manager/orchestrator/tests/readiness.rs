@@ -454,12 +454,13 @@ fn at_most_half_of_the_unresponsive_replicas_stop_at_a_time_and_so_does_the_only
                 "web.1 check=unresponsive, web.2 check=unresponsive, web.3 check=unresponsive",
                 "1v1? 2v1 3v1 4v1. 5v1.",
             ),
-            ("web.1 failed", "1v1. 2v1 3v1 4v1. 5v1."),
+            ("web.1 failed cause=unhealthy", "1v1. 2v1 3v1 4v1. 5v1."),
             ("web.1 @a starting, web.2 check=passing", "1v1. 2v1 3v1 4v1. 5v1."),
             ("web.1 running", "1v1 2v1 3v1? 4v1. 5v1."),
         ],
     );
     runs(ONE, &[("web.1 check=unresponsive", "1v1?")]);
+    runs(TWO, &[("web.2 failed", "1v1 2v1."), ("web.1 check=unresponsive", "1v1? 2v1.")]);
 }
 
 #[test]

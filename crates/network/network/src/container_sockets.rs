@@ -114,6 +114,7 @@ fn is_internal(socket: &TcpSocket) -> bool {
 fn is_reused(socket: &TcpSocket, rule: DrainedWhen) -> bool {
     let age = Duration::from_millis(socket.last_sent_ms.max(socket.last_received_ms).into());
     matches!(rule, DrainedWhen::IdleOrReused { within, .. } if age < within)
+        && socket.state == SocketState::Connected
         && socket.has_sent_data
         && socket.has_received_data
 }

@@ -130,6 +130,8 @@ impl Runner {
             None => return,
         };
         let runtime = self.runtime.clone();
+        // Credentials may have changed during the wait.
+        let assignment = self.assignments.borrow().clone();
         let preparation = runtime.prepare(&assignment);
         tokio::pin!(preparation);
         let result = tokio::select! {
