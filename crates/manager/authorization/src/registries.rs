@@ -35,9 +35,8 @@ pub(crate) fn of_other_stacks(scope: Scope<'_>) -> Vec<Registry> {
             add(registry, format!("an image of the service {}", service.spec.name));
         }
     }
-    // Whoever answers there also gets the password.
-    for login in scope.view.registry_logins().iter().filter(|it| !scope.user.may_change(it.stack.as_deref()))
-    {
+    // Whoever answers there also gets the password, which not even the users of its stacks may know.
+    for login in scope.view.registry_logins() {
         add(&login.registry, "with credentials of the cluster".to_owned());
     }
     if scope.is_restricted() {

@@ -92,10 +92,10 @@ async fn deployer_neither_changes_a_login_nor_takes_the_port_of_its_registry() {
     let user = deployer(&cluster).await;
     let (registry, auth) = ("localhost:5001", RegistryAuth("secret".into()));
     let [bank, shop] = ["bank", "shop"].map(|stack| control::Grants::from([Some(stack.to_owned())]));
-    cluster.control.log_in_to_registry(registry, &bank, "ci".into(), auth.clone()).await.unwrap();
+    cluster.control.log_in_to_registry(registry, &shop, "ci".into(), auth.clone()).await.unwrap();
 
-    let login = user.log_in_to_registry(registry, &shop, "ci".into(), auth).await.unwrap_err();
-    let logout = user.log_out_of_registry(registry, &bank).await.unwrap_err();
+    let login = user.log_in_to_registry(registry, &bank, "ci".into(), auth).await.unwrap_err();
+    let logout = user.log_out_of_registry(registry, &shop).await.unwrap_err();
     let port = user.create_service(spec("web stack=shop publish=5001:80")).await.unwrap_err();
 
     assert_eq!([login.kind, logout.kind], [port.kind; 2]);
