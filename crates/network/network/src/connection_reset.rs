@@ -21,6 +21,7 @@ use crate::path_probe::{ATTEMPTS, PING_BYTES, in_parallel, measure_inside};
 /// The time that peers have to take what an ended container has written. Its replacement may be waiting.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const OPEN_ACTION: &str = "open a socket to list connections";
 
 /// The reason to consider an endpoint gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,7 +149,14 @@ fn live_nodes(affected: &[&AffectedConnections]) -> Result<BTreeSet<IpAddr>, Err
 /// have then not seen their end.
 pub(crate) fn flush_or_reset(path: &Path) -> Result<(), Error> {
     let Some(namespace) = NamespaceHandle::open(path)? else { return Ok(()) };
-    let (socket, deadline) = (open_socket(&namespace)?, Instant::now() + FLUSH_TIMEOUT);
+    let (socket, count) = run_inside(&namespace, OPEN_ACTION, || {
+        Ok((Socket::open(Protocol::SockDiag).map_err(Error::kernel(OPEN_ACTION))?, tcp_socket_count()))
+    })?;
+    // Listing connections scans the table of the whole host. The DNS server may still listen.
+    if count.is_some_and(|count| count == 0 || tcp::listeners(&socket).is_ok_and(|it| it.len() == count)) {
+        return Ok(());
+    }
+    let deadline = Instant::now() + FLUSH_TIMEOUT;
     // A lone FIN has been sent, but the peer may delay its acknowledgement.
     let has_data =
         |connection: &Connection| connection.unacknowledged_bytes > u32::from(!connection.can_send);
@@ -162,8 +170,18 @@ pub(crate) fn flush_or_reset(path: &Path) -> Result<(), Error> {
 }
 
 fn open_socket(namespace: &NamespaceHandle) -> Result<Socket, Error> {
-    const ACTION: &str = "open a socket to list connections";
-    run_inside(namespace, ACTION, || Socket::open(Protocol::SockDiag).map_err(Error::kernel(ACTION)))
+    run_inside(namespace, OPEN_ACTION, || {
+        Socket::open(Protocol::SockDiag).map_err(Error::kernel(OPEN_ACTION))
+    })
+}
+
+/// Returns the number of TCP listeners and connections, orphans included, in the namespace of this thread.
+fn tcp_socket_count() -> Option<usize> {
+    let count = |file: &str, prefix: &str| {
+        let text = std::fs::read_to_string(Path::new("/proc/thread-self/net").join(file)).ok()?;
+        text.split_once(prefix)?.1.split_whitespace().next()?.parse::<usize>().ok()
+    };
+    Some(count("sockstat", "TCP: inuse")? + count("sockstat6", "TCP6: inuse")?)
 }
 
 /// Lists the connections except those over the loopback.
