@@ -43,6 +43,7 @@ test_two_proxies_connect_with_the_same_client_address_and_port() {
 test_slow_download_ends_when_its_replica_is_gone() {
     local address status=0
     trap 'drover lab down' EXIT
+    touch /etc/hosts
     drover lab up --managers 1 --workers 0
     address=$(drover lab ps --format '{{.Address}}')
     on m1 drover swarm update --dispatcher-heartbeat 60s
