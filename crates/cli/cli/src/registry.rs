@@ -13,9 +13,9 @@ use crate::login;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Store credentials with which services pull their images, or renew them
-    Login(Grant),
+    Login(LoginArguments),
     /// Remove credentials from the cluster
-    Logout(Logout),
+    Logout(LogoutArguments),
     /// List the logins of the cluster, without passwords
     #[command(visible_alias = "list")]
     Ls {
@@ -30,7 +30,7 @@ pub enum Command {
 
 /// Arguments of `registry login`.
 #[derive(Debug, Args)]
-pub struct Grant {
+pub struct LoginArguments {
     #[command(flatten)]
     credentials: login::Login,
     /// Grant them to a stack, such as `shop*`; repeatable [default: renew the logins of this user name]
@@ -43,7 +43,7 @@ pub struct Grant {
 
 /// Arguments of `registry logout`.
 #[derive(Debug, Args)]
-pub struct Logout {
+pub struct LogoutArguments {
     /// The registry, such as `docker.io`
     #[arg(value_name = "SERVER")]
     server: String,
@@ -59,7 +59,7 @@ impl Command {
     /// Runs the command.
     pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
-            Self::Login(Grant { credentials, stacks, all_services }) => {
+            Self::Login(LoginArguments { credentials, stacks, all_services }) => {
                 let password = login::password(context, &credentials).await?;
                 let RegistryAuth { username, password, serveraddress, .. } =
                     login::complete(context, credentials, password).await?;
@@ -69,7 +69,7 @@ impl Command {
                 context.console.write_line("Login Succeeded")?;
                 print(context, &written, None)
             }
-            Self::Logout(Logout { server, stacks, all_services }) => {
+            Self::Logout(LogoutArguments { server, stacks, all_services }) => {
                 let route = route(&server, "logout")?.with_flag("all_services", all_services);
                 context
                     .engine
