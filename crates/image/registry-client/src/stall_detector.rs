@@ -74,11 +74,12 @@ mod tests {
 
     #[tokio::test]
     async fn slow_stream_is_detected_and_pauses_are_tolerated() {
-        for (bytes, expected) in [(1, Err(Stalled)), (100_000, Ok(()))] {
+        // A window that ends together with a chunk has no verdict, which is frequent on a loaded machine.
+        for (bytes, chunks, expected) in [(1, 2000, Err(Stalled)), (100_000, 20, Ok(()))] {
             let mut detector = StallDetector::new(TIMEOUT);
             let mut outcome = Ok(());
 
-            for _ in 0..20 {
+            for _ in 0..chunks {
                 outcome = detector.wait(tokio::time::sleep(Duration::from_millis(10))).await;
                 detector.record(bytes);
                 if outcome.is_err() {

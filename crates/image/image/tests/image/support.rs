@@ -6,7 +6,7 @@ pub mod static_registry;
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use image::{Config, Digest, ImageStore};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 /// An image store in a temporary directory.
 pub struct TestStore {
@@ -211,8 +212,11 @@ impl Registry {
     pub fn start(mode: RegistryMode<'_>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let address = format!("127.0.0.1:{port}");
+        // Keeps the port from other tests. The registry can bind it too, since this socket does not listen.
+        let reservation = TcpSocket::new_v4().unwrap();
+        reservation.set_reuseaddr(true).unwrap();
+        reservation.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        let address = reservation.local_addr().unwrap().to_string();
         let mut config = json!({
             "version": 0.1, "log": {"level": "error"},
             "storage": {"filesystem": {"rootdirectory": path.join("data")}},

@@ -15,6 +15,8 @@ pub(super) fn shell(script: &str) -> Process {
 pub fn exec_runs_inside_the_container(host: &TestHost) {
     let env = ["WHO=container", "KEPT=yes"].map(String::from).to_vec();
     host.run(&Spec { env, cwd: "/tmp".into(), ..host.script("home", "sleep 100") });
+    let comm = format!("/proc/{}/comm", host.pid("home"));
+    wait_until(|| fs::read_to_string(&comm).unwrap() == "sleep\n");
     let script = "pwd; echo $WHO $KEPT $PATH $HOSTNAME; cat /proc/1/comm; id -u; exit 3";
 
     let (code, output) =

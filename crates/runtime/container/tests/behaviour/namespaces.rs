@@ -46,6 +46,7 @@ pub fn pid_and_ipc_namespaces_of_another_container_are_joined(host: &TestHost) {
     });
     host.wait_for_log("first", "noted");
     let pid = host.pid("first");
+    wait_until(|| fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap().starts_with("sleep"));
     let path = |kind: &str| format!("/proc/{pid}/ns/{kind}").into();
     let script = "cat /dev/shm/note; ls -d /proc/1; cat /proc/1/cmdline | busybox tr '\\0' ' '; busybox readlink /proc/self/ns/ipc";
 

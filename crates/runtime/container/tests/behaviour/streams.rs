@@ -93,7 +93,7 @@ pub fn terminal_echoes_input_sends_signals_and_has_a_size(host: &TestHost) {
         open_stdin: true,
         stdin_once: true,
         console: Some(TerminalSize { rows: 11, columns: 22 }),
-        ..host.shell("term", "stty size; read line; stty size; echo got $line; trap 'exit 130' INT; while :; do sleep 0.02; done")
+        ..host.shell("term", "stty size; read line; stty size; trap 'exit 130' INT; echo got $line; while :; do sleep 0.02; done")
     };
     host.define(&spec);
     let mut stream = host.attach("term");

@@ -29,7 +29,9 @@ fn exec(host: &TestHost, name: &str, script: &str) {
 
 pub fn health_follows_the_check(host: &TestHost) {
     let mut receiver = host.engine().events().subscribe(None);
-    host.run("box", "exec sleep 1000", check("echo looked; test -e /tmp/well", json!({})));
+    // Failures count only after the first success, however late the test looks at the status.
+    let start_period = json!({ "StartPeriod": 600_000 * MS, "StartInterval": 50 * MS });
+    host.run("box", "exec sleep 1000", check("echo looked; test -e /tmp/well", start_period));
     let mut health_updates = host.engine().watch_health("box").unwrap();
 
     assert_eq!(status(host, "box"), "starting");

@@ -68,20 +68,22 @@ pub fn restarting_containers_can_be_stopped_and_removed(host: &TestHost) {
     host.wait_until("both have failed often", || {
         ["stopped", "removed"].iter().all(|name| {
             let inspect = host.inspect(name);
-            inspect.restart_count >= 5 && inspect.state.status == "restarting"
+            let state = inspect.state;
+            inspect.restart_count >= 5 && state.status == "restarting" && state.running && state.restarting
         })
     });
-    let state = host.inspect("removed").state;
-    assert!(state.running == state.restarting, "{state:?}");
 
     let waiting = host.engine().wait("stopped", WaitCondition::NotRunning).unwrap();
     host.stop("stopped");
     assert_eq!(host.block_on(waiting), 1);
-    let error = host.block_on(host.engine().remove("removed", RemoveOptions::default())).unwrap_err();
+    // The backoff may have ended by now, and the container runs for a moment.
+    host.wait_until("its removal is refused because it restarts", || {
+        let error = host.block_on(host.engine().remove("removed", RemoveOptions::default())).unwrap_err();
+        error.message().contains("container is restarting")
+    });
     host.remove("removed");
 
     assert_eq!(host.inspect("stopped").state.status, "exited");
-    assert!(error.message().contains("container is restarting"), "{error}");
     assert!(host.engine().wait("removed", WaitCondition::Removed).is_err());
 }
 

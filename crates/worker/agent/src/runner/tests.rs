@@ -174,7 +174,7 @@ async fn stopping_with_endpoint() -> Scenario {
     scenario
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn container_stops_after_all_nodes_remove_its_endpoint_and_requests_drain() {
     let mut scenario = stopping_with_endpoint().await;
     scenario.fake.script(|script| script.is_busy = true);
