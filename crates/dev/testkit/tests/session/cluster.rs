@@ -98,7 +98,8 @@ impl Cluster {
     pub async fn bootstrap_with_tick(clock: fn() -> Timestamp, tick: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let manager = TestManager::start(node_id("m1"), clock, config(&address, tick)).await;
+        let manager =
+            TestManager::start(node_id("m1"), clock, Config { tick, ..raft_config(&address) }).await;
         let (proposer, tls) = (manager.control.proposer().clone(), manager.tls.clone());
         let managers = watch::channel(ManagerAddresses::new()).0;
         let (dispatcher, dispatching) =
@@ -109,8 +110,8 @@ impl Cluster {
         Self { dispatcher, managers, address, _background_tasks: background_tasks, manager }
     }
 
-    /// Starts a second manager, and waits until it is a voter.
-    pub async fn follower(&self, name: &str, tick: Duration) -> Follower {
+    /// Starts a second manager with the timing in `config`, and waits until it is a voter.
+    pub async fn follower(&self, name: &str, config: Config) -> Follower {
         let tls = self.add_node(name, Role::Manager).await;
         let dir = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -118,7 +119,8 @@ impl Cluster {
             dir: dir.path().join("raft"),
             raft_id: 2,
             node_id: node_id(name).to_string(),
-            ..config(&listener.local_addr().unwrap().to_string(), tick)
+            address: listener.local_addr().unwrap().to_string(),
+            ..config
         };
         let entry_bytes_max = config.entry_bytes_max;
         let start = Start::Join { via: vec![self.address.clone()] };
@@ -262,10 +264,6 @@ pub async fn start_agent(
     let (managers, assigned_managers) = (agent.managers(), agent.assigned_managers());
     let running = tokio::spawn(agent.run(connection, stopped));
     Worker { host, connections, managers, assigned_managers, stop, running, dir }
-}
-
-fn config(address: &str, tick: Duration) -> Config {
-    Config { tick, leader_timeout: Duration::from_secs(2), ..raft_config(address) }
 }
 
 async fn serve_raft(listener: TcpListener, tls: Tls, proposer: Proposer) {

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use consensus::Config;
 use control::{Error, ErrorKind};
 use model::{SecretData, SecretKind, SecretSpec};
 
@@ -22,7 +23,8 @@ async fn retry_while_unavailable<T>(mut attempt: impl AsyncFnMut() -> Result<T, 
 async fn follower_reads_see_acknowledged_writes_and_fail_without_a_quorum() {
     let tick = Duration::from_millis(100);
     let cluster = Cluster::bootstrap_with_tick(now, tick).await;
-    let follower = cluster.follower("m2", tick).await;
+    let config = Config { tick, leader_timeout: Duration::from_secs(2), ..Config::default() };
+    let follower = cluster.follower("m2", config).await;
 
     for number in 0..50 {
         let name = format!("config{number}");

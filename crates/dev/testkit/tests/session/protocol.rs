@@ -66,6 +66,22 @@ impl RawSession {
         }
     }
 
+    /// Waits for the assignment that includes this log index. An agent acknowledges only what it has received.
+    async fn wait_for_assignment(&mut self, log_index: u64) {
+        while self.next_assignment().await.log_index < log_index {}
+    }
+
+    /// Waits for the first assignment, and for both writes of the node that follow a hello in any order: its state, and
+    /// its description with its address.
+    async fn wait_until_registered(&mut self, cluster: &Cluster, name: &str) {
+        self.next_assignment().await;
+        wait_until("the node is ready and described", || {
+            let node = cluster.node(name);
+            node.status.state == model::NodeState::Ready && node.description.is_some()
+        })
+        .await;
+    }
+
     /// Returns the status with which the manager ends the session.
     async fn wait_end(&mut self) -> Status {
         loop {
@@ -97,6 +113,11 @@ impl RawSession {
         self.send(Up::Statuses(pb::StatusReports { sequence: 1, reports })).await;
         while !matches!(self.receive().await.unwrap(), Down::Stored(stored) if stored.sequence == 1) {}
     }
+}
+
+/// A clock with which nodes stay ready, although a [`RawSession`] sends no periodic heartbeats.
+fn stopped_clock() -> Timestamp {
+    Timestamp::from_seconds(1_000_000)
 }
 
 fn status(state: TaskState) -> TaskStatus {
@@ -279,7 +300,7 @@ async fn stalled_node_delays_no_other_and_catches_up_with_a_complete_set() {
         let padding = "x".repeat(if round < 60 { 100_000 } else { 0 });
         network.spec.labels.insert("round".into(), format!("{round}{padding}"));
         log_index = cluster.control.proposer().propose(vec![Change::Put(network.into())]).await.unwrap();
-        while other.next_assignment().await.log_index < log_index {}
+        other.wait_for_assignment(log_index).await;
     }
 
     let mut last = stalled.next_assignment().await;
@@ -342,7 +363,7 @@ async fn manager_whose_log_has_stopped_ends_its_sessions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_log_index() {
-    let cluster = Cluster::bootstrap().await;
+    let cluster = Cluster::bootstrap_with_clock(stopped_clock).await;
     let (server, other) = (cluster.serve().await, cluster.serve().await);
     let managers = [(node_id("m1"), server.address.clone()), (node_id("m2"), other.address.clone())];
     cluster.managers.send_replace(managers.into());
@@ -350,13 +371,8 @@ async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_log_index() 
     cluster.propose_notation("web : 1→w1 running").await;
     let mut owner_session = RawSession::open(&server, &one).await.unwrap();
     let mut other_session = RawSession::open(&other, &two).await.unwrap();
-    for session in [&owner_session, &other_session] {
-        session.send(Up::Heartbeat(pb::Heartbeat::default())).await;
-    }
-    wait_until("both nodes are ready", || {
-        ["w1", "w2"].iter().all(|name| cluster.node(name).status.state == model::NodeState::Ready)
-    })
-    .await;
+    owner_session.wait_until_registered(&cluster, "w1").await;
+    other_session.wait_until_registered(&cluster, "w2").await;
 
     // A changed address, which all nodes have to apply, in the same log entry.
     let mut task = (*cluster.tasks()[0]).clone();
@@ -365,6 +381,8 @@ async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_log_index() 
     node.status.address = Some("192.0.2.77".parse().unwrap());
     cluster.put(vec![Change::Put(task.into()), Change::Put(node.into())]).await;
     let log_index = cluster.view().index();
+    owner_session.wait_for_assignment(log_index).await;
+    other_session.wait_for_assignment(log_index).await;
 
     owner_session.send(Up::Applied(pb::Applied { log_index })).await;
     assert_eq!(
@@ -383,19 +401,14 @@ async fn node_may_stop_a_task_once_all_ready_nodes_have_applied_the_log_index() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn later_stop_does_not_delay_an_earlier_one() {
-    let cluster = Cluster::bootstrap().await;
+    let cluster = Cluster::bootstrap_with_clock(stopped_clock).await;
     let server = cluster.serve().await;
     let (one, two) = (cluster.add_worker_node("w1").await, cluster.add_worker_node("w2").await);
     cluster.propose_notation("web : 1→w1 running, 2→w1 running").await;
     let mut owner_session = RawSession::open(&server, &one).await.unwrap();
-    let other_session = RawSession::open(&server, &two).await.unwrap();
-    for session in [&owner_session, &other_session] {
-        session.send(Up::Heartbeat(pb::Heartbeat::default())).await;
-    }
-    wait_until("both nodes are ready", || {
-        ["w1", "w2"].iter().all(|name| cluster.node(name).status.state == model::NodeState::Ready)
-    })
-    .await;
+    let mut other_session = RawSession::open(&server, &two).await.unwrap();
+    owner_session.wait_until_registered(&cluster, "w1").await;
+    other_session.wait_until_registered(&cluster, "w2").await;
     let mut log_indexes = Vec::new();
     for (at, task) in cluster.tasks().into_iter().enumerate() {
         let mut task = (*task).clone();
@@ -405,9 +418,8 @@ async fn later_stop_does_not_delay_an_earlier_one() {
         cluster.put(vec![Change::Put(task.into()), Change::Put(node.into())]).await;
         log_indexes.push(cluster.view().index());
         // The manager sends each change in its own message.
-        while !matches!(owner_session.receive().await.unwrap(), Down::Assignment(told) if told.log_index >= log_indexes[at])
-        {
-        }
+        owner_session.wait_for_assignment(log_indexes[at]).await;
+        other_session.wait_for_assignment(log_indexes[at]).await;
     }
 
     owner_session.send(Up::Applied(pb::Applied { log_index: log_indexes[1] })).await;

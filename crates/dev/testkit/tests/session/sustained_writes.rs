@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus::UpdateError;
+use consensus::{Config, UpdateError};
 use control::{Control, Error, ErrorKind};
 use futures_util::future::join_all;
 use model::{Meta, Secret, SecretData, SecretId, SecretKind, SecretSpec};
@@ -33,7 +33,7 @@ fn has_config(view: &View, name: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_leader_refuses_duplicates_and_watchers_get_the_last_write() {
     let cluster = Cluster::bootstrap_with_tick(now, TICK).await;
-    let follower = cluster.follower("m2", TICK).await;
+    let follower = cluster.follower("m2", Config { tick: TICK, ..Config::default() }).await;
     let watchers = [&cluster.control, &follower.control].map(|control| {
         let mut views = control.proposer().views();
         tokio::spawn(async move { views.wait_for(|view| has_config(view, "last")).await.map(drop) })
@@ -52,7 +52,7 @@ async fn busy_leader_refuses_duplicates_and_watchers_get_the_last_write() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decision_of_a_busy_leader_is_repeated_if_another_one_has_led_meanwhile() {
     let cluster = Cluster::bootstrap_with_tick(now, TICK).await;
-    let follower = cluster.follower("m2", TICK).await;
+    let follower = cluster.follower("m2", Config { tick: TICK, ..Config::default() }).await;
     let write_through_follower = async |name: &str| {
         lead(&follower.control, &cluster.control).await;
         create(&follower.control, name).await.unwrap();
