@@ -39,9 +39,13 @@ impl Cluster {
     }
 
     async fn set(&self, setting: &str, value: &str) {
-        let mut cluster = (**self.manager.view().cluster().unwrap()).clone();
-        cluster.spec.labels.insert(format!("drover.acme.{setting}"), value.into());
-        self.manager.put(vec![Change::Put(cluster.into())]).await;
+        // The controller stores its account in the same object.
+        let updated = self.manager.control.proposer().update(|view| {
+            let mut cluster = (**view.cluster().unwrap()).clone();
+            cluster.spec.labels.insert(format!("drover.acme.{setting}"), value.into());
+            Ok::<_, consensus::UpdateError>(vec![Change::Put(cluster.into())])
+        });
+        updated.await.unwrap();
     }
 
     async fn route(&self, host: &str) {
