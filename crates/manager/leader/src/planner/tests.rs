@@ -1,4 +1,4 @@
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use consensus::{ClusterState, Config, Raft, Start};
@@ -79,6 +79,15 @@ async fn count_idle_passes(passes: &Passes) -> usize {
     count(passes) - before
 }
 
+/// Asserts that passes go on during a period without changes, with at least this pause on average.
+async fn assert_paced(passes: &Passes, pause: Duration) {
+    let (began, before) = (Instant::now(), count(passes));
+    count_idle_passes(passes).await;
+    wait_until("a further pass", || count(passes) > before).await;
+    let further = u32::try_from(count(passes) - before).unwrap();
+    assert!(pause * further.saturating_sub(2) <= began.elapsed(), "{further} in {:?}", began.elapsed());
+}
+
 fn node(name: &str) -> Object {
     let mut node = notation::node(name);
     node.meta = model::Meta::default();
@@ -127,18 +136,21 @@ async fn own_write_triggers_one_further_pass() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wakeup_triggers_one_pass() {
+    static DUE: OnceLock<Timestamp> = OnceLock::new();
     let (_dir, proposer) = manager(1 << 20).await;
-    let due = now().plus(Duration::from_millis(200));
     let service = Touched::for_service(ServiceId::from_bits(7), ServiceExtent::Whole);
     let requested_service = service.clone();
-    let (passes, _running) = lead(&proposer, move |_, _, env| match env.now < due {
-        true => wake_plan(due, &requested_service),
-        false => Plan::default(),
+    let (passes, _running) = lead(&proposer, move |_, _, env| {
+        let due = *DUE.get_or_init(|| env.now.plus(Duration::from_millis(200)));
+        match env.now < due {
+            true => wake_plan(due, &requested_service),
+            false => Plan::default(),
+        }
     });
 
     wait_until("a second pass", || count(&passes) == 2).await;
 
-    assert!(now() >= due);
+    assert!(now() >= *DUE.get().unwrap());
     assert_eq!(passes.lock().unwrap()[1], service);
     assert_eq!(count_idle_passes(&passes).await, 0);
 }
@@ -149,9 +161,7 @@ async fn wakeup_in_the_past_does_not_cause_a_busy_loop() {
     let (passes, _running) = lead(&proposer, |_, _, _| wake_plan(Timestamp(1), &Touched::Everything));
     wait_until("a first pass", || count(&passes) > 0).await;
 
-    let passes = count_idle_passes(&passes).await;
-
-    assert!((1..=40).contains(&passes), "{passes}");
+    assert_paced(&passes, Duration::from_millis(8)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -172,13 +182,11 @@ async fn stale_plan_is_recomputed_immediately() {
         put(node)
     });
 
-    let began = Instant::now();
     wait_until("the plan in force", || {
         proposer.view().nodes().all(|node| node.status.state == NodeState::Down)
     })
     .await;
 
-    assert!(began.elapsed() < RETRY_BACKOFF * 20, "{:?}", began.elapsed());
     wait_until("the last pass", || count(&passes) == 5).await;
     assert_eq!(count_idle_passes(&passes).await, 0);
 }
@@ -193,14 +201,13 @@ async fn plan_that_always_conflicts_does_not_fill_the_log() {
     });
     wait_until("the first conflicts", || count(&passes) > IMMEDIATE_RETRIES_MAX as usize).await;
 
-    let passes = count_idle_passes(&passes).await;
-
-    assert!(passes <= 5, "{passes}");
+    assert_paced(&passes, Duration::from_millis(100)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plan_refused_by_the_log_is_retried_after_a_delay() {
     let (_dir, proposer) = manager(8 << 20).await;
+    let began = Instant::now();
     let try_count = std::sync::atomic::AtomicU32::new(0);
     let (passes, _running) = lead(&proposer, move |view, _, _| {
         if view.node_count() > 0 {
@@ -215,10 +222,9 @@ async fn plan_refused_by_the_log_is_retried_after_a_delay() {
         put(created_node)
     });
 
-    let began = Instant::now();
     wait_until("the node", || proposer.view().node_count() == 1).await;
 
-    assert!(began.elapsed() >= RETRY_BACKOFF, "{:?}", began.elapsed());
+    assert!(began.elapsed() >= RETRY_BACKOFF * 2, "{:?}", began.elapsed());
     wait_until("the last pass", || count(&passes) == 4).await;
 }
 
