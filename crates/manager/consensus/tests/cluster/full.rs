@@ -106,7 +106,9 @@ async fn manager_stops_although_a_write_waits_for_space() {
     };
     let _disk = Tmpfs::mount(&hosts.dir(1), "4m");
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
-    manager.write("before").await;
+    manager.wait_until(|status| status.is_leader()).await;
+    let _may_time_out = manager.raft.propose(b"before".to_vec()).await;
+    manager.wait_until_holds("before").await;
     let has_spare = || {
         let spare = fs::metadata(hosts.dir(1).join("log.spare"));
         spare.is_ok_and(|file| file.len() == SEGMENT_BYTES as u64)

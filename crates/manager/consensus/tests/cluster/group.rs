@@ -54,7 +54,7 @@ async fn removed_leader_transfers_leadership_and_learns_of_its_removal() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_manager_cannot_rejoin_with_its_raft_id() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let mut managers = hosts.three().await;
     managers[&1].raft.remove_member(3).await.unwrap();
     managers.remove(&3).unwrap().crash().await;
@@ -106,7 +106,7 @@ async fn removed_manager_is_refused_after_restarts_of_the_others() {
 /// Its messages are refused while the status of the one it talks to changes all the time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn messages_from_a_removed_manager_do_not_disrupt_the_group() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let mut managers = hosts.three().await;
     managers[&1].raft.remove_member(3).await.unwrap();
     managers.remove(&3).unwrap().crash().await;
@@ -135,7 +135,7 @@ async fn messages_from_a_removed_manager_do_not_disrupt_the_group() {
 /// A demoted node has a manager's certificate until that expires.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_that_is_no_member_deposes_no_leader() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let managers = hosts.three().await;
     let tls = hosts.tls("node-9", identity::Role::Manager);
 

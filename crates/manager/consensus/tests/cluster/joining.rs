@@ -51,7 +51,7 @@ async fn join_that_cannot_be_committed_now_is_not_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn manager_leaves_through_any_other() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let managers = hosts.three().await;
     let tls = hosts.tls("node-3", identity::Role::Manager);
 

@@ -31,7 +31,7 @@ async fn single_manager_accepts_writes_and_returns_the_outcome() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn joined_managers_become_voters_and_all_accept_writes() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let managers = hosts.three().await;
 
     for (raft_id, manager) in &managers {
@@ -97,12 +97,14 @@ async fn graceful_shutdown_transfers_leadership_without_an_election_timeout() {
     let mut hosts = Hosts::new();
     let mut managers = hosts.three().await;
     let leader = leader_of(&managers);
+    let term = managers[&leader].raft.status().borrow().term;
 
     managers.remove(&leader).unwrap().stop().await;
 
+    // The manager that is not the successor may learn of it later.
+    assert!(managers.values().any(|manager| manager.raft.status().borrow().term > term));
     let survivor = managers.values().next().unwrap();
-    let status = survivor.wait_until(|status| status.leader.is_some()).await;
-    assert_ne!(status.leader.unwrap().raft_id, leader);
+    survivor.wait_until(|status| status.leader.as_ref().is_some_and(|next| next.raft_id != leader)).await;
     survivor.write("after").await;
 }
 
@@ -140,7 +142,7 @@ async fn entries_that_are_empty_or_too_large_are_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_proposals_get_their_own_outcomes() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let managers = hosts.three().await;
     let mut writers = tokio::task::JoinSet::new();
 

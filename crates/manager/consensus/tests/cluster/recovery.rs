@@ -295,7 +295,7 @@ async fn managers_removed_by_force_learn_it_and_their_logs_are_archived() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn outdated_directory_copy_is_reported_with_the_remedy() {
-    let mut hosts = Hosts::new();
+    let mut hosts = Hosts::without_election_timeout();
     let mut managers = hosts.three().await;
     let stopped_id = leader_of(&managers) % 3 + 1;
     managers.remove(&stopped_id).unwrap().crash().await;

@@ -83,6 +83,13 @@ impl Hosts {
         Self { _temporary: Some(temporary), ..Self::at(path.to_str().unwrap()) }
     }
 
+    /// Creates hosts whose leader stays when its thread stalls, for tests that need no election.
+    pub fn without_election_timeout() -> Self {
+        let mut hosts = Self::new();
+        hosts.configure = |config| (config.election_ticks, config.election_ticks_max) = (100_000, 100_001);
+        hosts
+    }
+
     /// Uses a directory that outlives this process.
     pub fn at(path: &str) -> Self {
         Self {
