@@ -13,6 +13,9 @@ use std::time::{Duration, Instant};
 use lab::{DaemonCommand, Direction, Error, HostState, KillTarget, Lab, LabSpec, Progress};
 
 const PORT: u16 = 7000;
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The time limit of a response that is not expected.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 const HELPER_VARIABLE: &str = "LAB_TEST_HELPER";
 
 /// A lab in its own directory, which is removed when the test ends, even after a panic.
@@ -58,7 +61,11 @@ impl TestLab {
 
     /// Returns the response of the daemon of `host` to a client on `client`, or an empty string if it is unreachable.
     fn response_to(&self, client: &str, host: &str) -> String {
-        let argv = helper_argv(&format!("ask {}:{PORT}", self.address(host)));
+        self.run_client("ask", client, host)
+    }
+
+    fn run_client(&self, verb: &str, client: &str, host: &str) -> String {
+        let argv = helper_argv(&format!("{verb} {}:{PORT}", self.address(host)));
         let output = self.lab.output(client, &argv).unwrap();
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         text.lines().find_map(|line| line.strip_prefix("answer ")).unwrap_or_default().to_owned()
@@ -87,7 +94,10 @@ fn helper_process() {
     let (verb, rest) = argument.split_once(' ').unwrap_or((&argument, ""));
     match verb {
         "listen" => serve_hostname(),
-        "ask" => println!("\nanswer {}", read_response(rest.parse().unwrap()).unwrap_or_default()),
+        "ask" | "probe" => {
+            let timeout = if verb == "ask" { TIMEOUT } else { PROBE_TIMEOUT };
+            println!("\nanswer {}", read_response(rest.parse().unwrap(), timeout).unwrap_or_default());
+        }
         "receive" => receive_datagrams(Path::new(rest)),
         "send" => drop(UdpSocket::bind("0.0.0.0:0").unwrap().send_to(b"word", rest).unwrap()),
         other => panic!("unknown part {other}"),
@@ -123,9 +133,9 @@ fn serve_hostname() {
     }
 }
 
-fn read_response(address: SocketAddr) -> std::io::Result<String> {
+fn read_response(address: SocketAddr, timeout: Duration) -> std::io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&address, Duration::from_millis(500))?;
-    stream.set_read_timeout(Some(Duration::from_millis(500)))?;
+    stream.set_read_timeout(Some(timeout))?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
     Ok(response)
@@ -142,7 +152,7 @@ fn receive_datagrams(file: &Path) {
 }
 
 fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(15);
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = poll() {
             return value;
@@ -219,7 +229,7 @@ fn hosts_have_names_addresses_and_reach_each_other() {
             assert_eq!(test_lab.response_to(client, host), *host);
         }
     }
-    let from_the_machine = read_response(SocketAddr::from((test_lab.address("w1"), PORT))).unwrap();
+    let from_the_machine = read_response(SocketAddr::from((test_lab.address("w1"), PORT)), TIMEOUT).unwrap();
     assert_eq!(from_the_machine, "w1");
     assert!(test_lab.lab.status().unwrap().iter().all(|status| status.state == HostState::Running));
 }
@@ -368,7 +378,7 @@ fn paused_host_keeps_its_connections_and_answers_nothing() {
     test_lab.lab.pause("w1").unwrap();
 
     assert_eq!(test_lab.state("w1"), HostState::Paused);
-    assert_eq!(test_lab.response_to("m1", "w1"), "");
+    assert_eq!(test_lab.run_client("probe", "m1", "w1"), "");
     assert!(is_running(pid));
     assert!(matches!(test_lab.lab.output("w1", &["true"]), Err(Error::HostPaused(_))));
     test_lab.lab.resume("w1").unwrap();
@@ -408,7 +418,7 @@ fn partition_in_one_direction_does_not_affect_the_other() {
     let files = ["m1", "m2"].map(|name| test_lab.lab.host(name).unwrap().data_dir().join("received"));
     for (name, file) in ["m1", "m2"].iter().zip(&files) {
         test_lab.lab.spawn(name, &helper(&format!("receive {}", file.display()))).unwrap();
-        eventually("the daemon to listen", || file.exists().then_some(()));
+        eventually("the daemon to listen", || fs::read(file).ok().filter(|bytes| !bytes.is_empty()));
     }
     let send = |from: &str, to: &str| {
         let argv = helper_argv(&format!("send {}:{PORT}", test_lab.address(to)));
