@@ -66,9 +66,7 @@ impl Host {
                 });
             }
         });
-        let free = TcpListener::bind("0.0.0.0:0").unwrap();
-        let port = free.local_addr().unwrap().port();
-        Self { dir: tempfile::tempdir().unwrap(), server, port }
+        Self { dir: tempfile::tempdir().unwrap(), server, port: free_port() }
     }
 
     fn handle(&self, build: &str) -> Dataplane {
@@ -127,6 +125,18 @@ impl Drop for Host {
     }
 }
 
+/// Returns another free port at each call. It is below the ephemeral ports, which any socket may get at any time.
+fn free_port() -> u16 {
+    static CALLS: AtomicUsize = AtomicUsize::new(0);
+    loop {
+        let index = std::process::id() as usize * 613 + CALLS.fetch_add(1, Ordering::Relaxed);
+        let port = 16_000 + (index % 4_000) as u16;
+        if TcpListener::bind(("0.0.0.0", port)).is_ok() {
+            return port;
+        }
+    }
+}
+
 fn echoes(stream: &mut TcpStream) -> bool {
     let mut received = [0; 5];
     stream.write_all(b"hello").is_ok() && stream.read_exact(&mut received).is_ok() && &received == b"hello"
@@ -172,6 +182,7 @@ fn counters(host: &Host) {
     host.publish(&host.handle("a"), "net");
     let mut client = host.connect().unwrap();
     assert!(echoes(&mut client));
+    eventually("the sent bytes are counted", || host.handle("b").counters().unwrap()[0].bytes_out >= 5);
 
     let [counters] = host.handle("b").counters().unwrap().try_into().unwrap();
 

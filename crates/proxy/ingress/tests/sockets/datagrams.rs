@@ -24,7 +24,12 @@ fn namer(name: &'static str) -> SocketAddr {
 
 /// Returns an address without a listener.
 fn closed_address() -> SocketAddr {
-    UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let address = socket.local_addr().unwrap();
+    // Connected to itself, it refuses all other senders, and no other socket gets the port.
+    socket.connect(address).unwrap();
+    std::mem::forget(socket);
+    address
 }
 
 fn client(port: u16) -> UdpSocket {
@@ -56,19 +61,20 @@ fn each_client_has_its_own_flow_with_backend_affinity() {
     let ingress = start();
     let backends = [namer("a"), namer("b"), namer("c")];
     let port = publish(&ingress, |port| datagrams(port, &backends));
-    let clients: Vec<_> = (0..30).map(|_| client(port)).collect();
+    let clients: Vec<_> = (0..90).map(|_| client(port)).collect();
 
     let first: Vec<_> = clients.iter().map(|client| ask(client, "x")).collect();
     let second: Vec<_> = clients.iter().map(|client| ask(client, "x")).collect();
 
     assert_eq!(first, second);
     let ports: BTreeSet<_> = first.iter().map(|answer| split_answer(answer).1).collect();
-    assert_eq!(ports.len(), 30, "one port per client: {first:?}");
+    assert_eq!(ports.len(), 90, "one port per client: {first:?}");
     for name in ["a", "b", "c"] {
         let count = first.iter().filter(|answer| split_answer(answer).0 == name).count();
-        assert!((8..=12).contains(&count), "{first:?}");
+        // The power of two choices leaves this range once in ten million runs.
+        assert!((25..=33).contains(&count), "{first:?}");
     }
-    assert_eq!(counters(&ingress, port).active, 30);
+    assert_eq!(counters(&ingress, port).active, 90);
 }
 
 #[test]
@@ -173,7 +179,12 @@ fn flows_are_bounded_and_end_when_idle() {
         Config { threads: 1, flows_max: 10, flow_idle: Duration::from_millis(300), ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
     let backends = [namer("a")];
-    let port = publish(&ingress, |port| datagrams(port, &backends));
+    let port = publish(&ingress, |port| {
+        // No flow may expire while it waits for its reply.
+        let mut table = datagrams(port, &backends);
+        table.ports.get_mut(&port).unwrap().udp_timeouts.idle = Some(10 * DEADLINE);
+        table
+    });
 
     // All sockets stay open, as the kernel might reuse the port of a closed one.
     let clients: Vec<_> = (0..100).map(|_| client(port)).collect();
@@ -183,6 +194,7 @@ fn flows_are_bounded_and_end_when_idle() {
     }
 
     assert_eq!(counters(&ingress, port).total, 100);
+    ingress.apply(datagrams(port, &backends));
     eventually("no flow", || counters(&ingress, port).active == 0);
     eventually("an idle backend", || counters(&ingress, port).backends[0].active == 0);
 }

@@ -16,7 +16,8 @@ use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http2::SendRequest;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use ingress::{AppProtocol, Config, Ingress, Table};
+use ingress::{AppProtocol, Config, Ingress, Table, Timeouts};
+use tokio::sync::Notify;
 
 fn table(port: u16, backends: &[SocketAddr]) -> Table {
     support::table(port, AppProtocol::Http, backends)
@@ -275,10 +276,13 @@ fn request_header_above_the_limit_gets_431() {
 
 #[test]
 fn draining_backend_finishes_its_requests_and_gets_no_new_request() {
+    static ARRIVED: Notify = Notify::const_new();
+    static RELEASED: Notify = Notify::const_new();
     let ingress = start();
     let (old, _) = serve(true, |request: Request<Incoming>| async move {
         if request.uri().path() == "/slow" {
-            tokio::time::sleep(Duration::from_millis(400)).await;
+            ARRIVED.notify_one();
+            RELEASED.notified().await;
         }
         Response::new(Full::from("old"))
     });
@@ -289,9 +293,7 @@ fn draining_backend_finishes_its_requests_and_gets_no_new_request() {
         assert_eq!(ask(&mut sender, get("/")).await.2, "old");
         let mut other = sender.clone();
         let slow = tokio::spawn(async move { ask(&mut other, get("/slow")).await.2 });
-        while ingress.in_flight(&task(old)) == 0 {
-            tokio::task::yield_now().await;
-        }
+        tokio::time::timeout(DEADLINE, ARRIVED.notified()).await.unwrap();
 
         ingress.apply(table(port, &[echo_request(true, "new")]));
 
@@ -299,6 +301,7 @@ fn draining_backend_finishes_its_requests_and_gets_no_new_request() {
             assert!(ask(&mut sender, get("/")).await.2.starts_with("new "));
         }
         assert_eq!(ingress.in_flight(&task(old)), 1);
+        RELEASED.notify_one();
         assert_eq!(ingress.drained(&task(old), DEADLINE).await, 0);
         assert_eq!(slow.await.unwrap(), "old");
     });
@@ -309,11 +312,19 @@ fn idle_connection_is_closed_gracefully() {
     let short = Duration::from_millis(200);
     let config = Config { idle_timeout: short, head_timeout: short, ..Config::default() };
     let ingress = Ingress::start(config).unwrap();
-    let port = publish(&ingress, &[echo_request(false, "a")]);
+    let backends = [echo_request(false, "a")];
+    // The short timeouts apply only after the last request.
+    let port = support::publish(&ingress, |port| {
+        let mut table = table(port, &backends);
+        table.ports.get_mut(&port).unwrap().tcp_timeouts =
+            Timeouts { header: Some(DEADLINE), idle: Some(DEADLINE), ..Timeouts::default() };
+        table
+    });
 
     wait(async {
         let mut client = client(port).await;
         assert_eq!(ask(&mut client, get("/")).await.0, StatusCode::OK);
+        ingress.apply(table(port, &backends));
         assert_eq!(ask(&mut client, get("/")).await.0, StatusCode::OK);
     });
     eventually("no connection", || counters(&ingress, port).active == 0);
@@ -374,8 +385,10 @@ fn garbage_after_the_preface_closes_only_that_connection() {
 
 #[test]
 fn shutdown_lets_requests_finish() {
+    static ARRIVED: Notify = Notify::const_new();
     let ingress = start();
     let (slow, _) = serve(false, |_| async {
+        ARRIVED.notify_one();
         tokio::time::sleep(Duration::from_millis(300)).await;
         Response::new(Full::from("late"))
     });
@@ -385,11 +398,14 @@ fn shutdown_lets_requests_finish() {
         let mut client = client(port).await;
         let mut other = client.clone();
         let request = tokio::spawn(async move { ask(&mut other, get("/")).await.2 });
-        while ingress.in_flight(&task(slow)) == 0 {
-            tokio::task::yield_now().await;
-        }
+        tokio::time::timeout(DEADLINE, ARRIVED.notified()).await.unwrap();
         ingress.shutdown(DEADLINE).await;
         assert_eq!(request.await.unwrap(), "late");
-        assert!(client.ready().await.is_err());
+        let closed = async {
+            while client.ready().await.is_ok() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(DEADLINE, closed).await.unwrap();
     });
 }

@@ -1,7 +1,7 @@
 //! The proxy in front of Debian's nginx, as an independent implementation of HTTP and the PROXY protocol.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
@@ -22,7 +22,7 @@ impl Nginx {
     pub fn start(name: &str, listen: &str, server: &str) -> Nginx {
         let dir = std::env::temp_dir().join(format!("ingress-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let address = SocketAddr::from(([127, 0, 0, 1], support::free_port()));
         let temporary: String = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
             .map(|kind| format!("{kind}_temp_path {}/{kind}; ", dir.display()))
             .concat();

@@ -89,7 +89,8 @@ fn refusing_backend_is_replaced_and_avoided() {
 
 #[test]
 fn backend_that_is_about_to_listen_is_retried() {
-    let ingress = start();
+    let ingress =
+        Ingress::start(Config { threads: 2, refused_timeout: DEADLINE, ..Config::default() }).unwrap();
     let address = refusing();
     let port = publish_bytes(&ingress, &[address, refusing()]);
 
@@ -369,8 +370,8 @@ fn thousands_of_connections_are_open_at_once() {
     std::thread::spawn(move || {
         let mut connections = Vec::new();
         for mut stream in listener.incoming().flatten() {
-            stream.write_all(b"a\n").unwrap();
             seen.fetch_add(1, Ordering::Relaxed);
+            stream.write_all(b"a\n").unwrap();
             connections.push(stream);
         }
     });

@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use ingress::{AppProtocol, Backend, Config, Ingress, PortCounters, PublishedPort, Table, TcpPort};
@@ -18,9 +19,16 @@ pub fn wait<F: Future>(future: F) -> F::Output {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// Returns a port that is free at this moment. Tests run in parallel, so that another may take it.
+/// Returns another free port at each call. It is below the ephemeral ports, which any socket may get at any time.
 pub fn free_port() -> u16 {
-    TcpListener::bind("[::]:0").unwrap().local_addr().unwrap().port()
+    static CALLS: AtomicUsize = AtomicUsize::new(0);
+    loop {
+        let index = std::process::id() as usize * 613 + CALLS.fetch_add(1, Ordering::Relaxed);
+        let port = 12_000 + (index % 4_000) as u16;
+        if TcpListener::bind(("::", port)).is_ok() {
+            return port;
+        }
+    }
 }
 
 /// Returns the task id of a backend.
