@@ -6,7 +6,7 @@ mod support;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use dns::{Config, Server, Upstream, Zone};
 use hickory_proto::op::ResponseCode;
@@ -15,9 +15,11 @@ use hickory_proto::rr::RecordType;
 use support::{Behaviour, Container, MockUpstream, back, question};
 
 const QUICK: Duration = Duration::from_millis(300);
+/// Longer than any client waits: an answer proves that the server has not waited for this timeout.
+const LONG: Duration = Duration::from_secs(100);
 
 fn server() -> Server {
-    Server::new(Config { attempt_timeout: QUICK, total_timeout: 5 * QUICK, ..Config::default() })
+    Server::new(Config { attempt_timeout: LONG, total_timeout: LONG, ..Config::default() })
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,33 +108,31 @@ async fn long_responses_are_truncated_over_udp_and_complete_over_tcp() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn external_names_are_forwarded_upstream() {
-    for (behaviours, code, queries_max) in [
-        (vec![Behaviour::Answers], ResponseCode::NoError, QUICK),
-        (vec![Behaviour::Silent, Behaviour::Answers], ResponseCode::NoError, 3 * QUICK),
-        (vec![Behaviour::Closed, Behaviour::Answers], ResponseCode::NoError, QUICK),
-        (vec![Behaviour::Fails, Behaviour::Answers], ResponseCode::NoError, QUICK),
-        (vec![Behaviour::Lies, Behaviour::Answers], ResponseCode::NoError, 3 * QUICK),
-        (vec![Behaviour::Forgets], ResponseCode::NoError, 3 * QUICK),
-        (vec![Behaviour::KnowsNothing, Behaviour::Answers], ResponseCode::NXDomain, QUICK),
-        (vec![Behaviour::Fails], ResponseCode::ServFail, QUICK),
-        (vec![Behaviour::Silent], ResponseCode::ServFail, 5 * QUICK),
-        (vec![Behaviour::Silent, Behaviour::Silent, Behaviour::Silent], ResponseCode::ServFail, 8 * QUICK),
-        (vec![], ResponseCode::ServFail, QUICK),
+    for (behaviours, code, attempt_timeout, total_timeout) in [
+        (vec![Behaviour::Answers], ResponseCode::NoError, LONG, LONG),
+        (vec![Behaviour::Silent, Behaviour::Answers], ResponseCode::NoError, QUICK, LONG),
+        (vec![Behaviour::Closed, Behaviour::Answers], ResponseCode::NoError, QUICK, LONG),
+        (vec![Behaviour::Fails, Behaviour::Answers], ResponseCode::NoError, LONG, LONG),
+        (vec![Behaviour::Lies, Behaviour::Answers], ResponseCode::NoError, QUICK, LONG),
+        (vec![Behaviour::Forgets], ResponseCode::NoError, 3 * QUICK, LONG),
+        (vec![Behaviour::KnowsNothing, Behaviour::Answers], ResponseCode::NXDomain, LONG, LONG),
+        (vec![Behaviour::Fails], ResponseCode::ServFail, LONG, LONG),
+        (vec![Behaviour::Silent], ResponseCode::ServFail, QUICK, LONG),
+        (vec![Behaviour::Silent, Behaviour::Silent, Behaviour::Silent], ResponseCode::ServFail, LONG, QUICK),
+        (vec![], ResponseCode::ServFail, LONG, LONG),
     ] {
         let upstream_servers: Vec<MockUpstream> =
             behaviours.iter().map(|behaviour| MockUpstream::start(*behaviour)).collect();
-        let server = server();
+        let server = Server::new(Config { attempt_timeout, total_timeout, ..Config::default() });
         let upstream = Upstream::Servers(
             upstream_servers.iter().map(|upstream_server| upstream_server.address).collect(),
         );
         let container = Container::serve(&server, "c1", &[], upstream);
 
         for ask in [Container::ask_udp, Container::ask_tcp] {
-            let start = Instant::now();
             let answer = ask(&container, "example.com", RecordType::A).unwrap();
 
             assert_eq!(answer.code(), code, "{behaviours:?}");
-            assert!(start.elapsed() < queries_max + 4 * QUICK, "{behaviours:?} took {:?}", start.elapsed());
         }
     }
 }
@@ -153,7 +153,7 @@ async fn truncated_upstream_response_is_retried_over_tcp() {
 #[tokio::test(flavor = "multi_thread")]
 async fn truncated_answer_is_passed_on_if_its_server_is_silent_over_tcp() {
     let upstream_server = MockUpstream::start(Behaviour::CutsOffWithoutTcp);
-    let server = server();
+    let server = Server::new(Config { attempt_timeout: 3 * QUICK, ..Config::default() });
     let container = Container::serve(&server, "c1", &[], Upstream::Servers(vec![upstream_server.address]));
 
     let answer = container.ask_udp("example.com", RecordType::A).unwrap();
@@ -175,7 +175,7 @@ async fn host_nameservers_are_read_from_resolv_conf() {
 #[tokio::test(flavor = "multi_thread")]
 async fn local_names_resolve_while_queries_to_unresponsive_upstreams_accumulate() {
     let upstream_server = MockUpstream::start(Behaviour::Silent);
-    let server = Server::new(Config::default());
+    let server = server();
     server.put_zone("n1", back(1));
     let container =
         Container::serve(&server, "c1", &["n1"], Upstream::Servers(vec![upstream_server.address]));
@@ -186,7 +186,6 @@ async fn local_names_resolve_while_queries_to_unresponsive_upstreams_accumulate(
 
     let mut refused = 0;
     let mut buffer = [0; 512];
-    flood.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
     while refused < 72 && flood.recv(&mut buffer).is_ok() {
         refused += 1;
     }
