@@ -115,24 +115,6 @@ fn replicas_whose_checks_time_out_together_stop_one_after_the_other() {
     wait_for("started unhealthy");
 }
 
-#[test]
-fn busy_connection_does_not_hold_the_only_replica_until_the_drain_timeout() {
-    let lab = start("busy-pool");
-    // On a busy machine, the client pauses for longer than the default.
-    let flags = "--no-resolve-image --init --network back --label drover.drain.idle_timeout=600ms";
-    let db = Service::create(&lab, "m1", "db", &format!("{flags} busybox nc -ll -p 7 -e cat"));
-    let queries =
-        "for i in $(seq 600); do while echo; do sleep 0.05; done | nc db 7 >/answers; sleep 0.1; done";
-    lab.drover("m1", &format!("exec -d client sh -c '{queries}'")).success();
-    eventually(60, "the server answers", || lab.drover("m1", "exec client test -s /answers").into_result());
-
-    lab.drover("m1", "service update --detach --force db").success();
-
-    db.wait_until("it has stopped", |tasks| tasks.iter().any(|task| task.state.starts_with("Shutdown")));
-    let log = std::fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
-    assert!(!log.contains("requests in flight"), "{log}");
-}
-
 fn start(name: &str) -> Lab {
     let lab = Lab::start(name, 1, 0);
     lab.load_on_all_hosts(&image_archive("busybox"));

@@ -27,8 +27,14 @@ pub enum DrainedWhen {
     /// Its last request has a response, and no data has followed for this time. TCP does not tell this from a response
     /// that pauses.
     IdleFor(Duration),
-    /// It is idle, or has both sent and received data `within` this time, so that earlier requests have their responses.
-    IdleOrReused { idle_timeout: Duration, within: Duration },
+}
+
+/// The connections of clients, by the inodes of their sockets. The inode is 0 if no process has the socket.
+#[derive(Debug, Default)]
+pub struct Activity {
+    pub busy: Vec<u64>,
+    /// Only sockets that have an inode.
+    pub idle: BTreeSet<u64>,
 }
 
 /// The TCP sockets of a container. Keeps the container's network namespace alive.
@@ -54,19 +60,28 @@ impl ContainerSockets {
 
     /// Returns the number of connections with a request in flight. `rule` gets the client's address and the local port.
     pub async fn in_flight(&self, rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> Result<usize, Error> {
-        let Some(socket) = self.socket.clone() else { return Ok(0) };
+        Ok(self.activity(rule).await?.busy.len())
+    }
+
+    /// Returns the connections with a request in flight, and those without one.
+    pub async fn activity(&self, rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> Result<Activity, Error> {
+        let Some(socket) = self.socket.clone() else { return Ok(Activity::default()) };
         let result = tokio::task::spawn_blocking(move || tcp::sockets(&socket)).await;
         let sockets = result.map_err(|_| Error::Thread { action: "list a container's connections" })?;
         let sockets = sockets.map_err(Error::kernel("list a container's connections"))?;
         let rule = |socket: &TcpSocket| rule(socket.peer_address, socket.local_port);
-        let (busy, others): (Vec<&TcpSocket>, Vec<_>) = inbound(&sockets)
-            .filter(|socket| !is_reused(socket, rule(socket)))
-            .partition(|socket| is_busy(socket, rule(socket)));
-        let undecided = others.into_iter().filter(|socket| has_equal_timestamps(socket));
+        let (busy, others): (Vec<&TcpSocket>, Vec<_>) =
+            inbound(&sockets).partition(|socket| is_busy(socket, rule(socket)));
+        let undecided = others.iter().filter(|socket| has_equal_timestamps(socket));
         let (undecided, namespace) = (undecided.map(|socket| socket.inode).collect(), self.namespace_inode);
         let unanswered =
             tokio::task::spawn_blocking(move || quickack::enabled_sockets(namespace, &undecided)).await;
-        Ok(busy.len() + unanswered.map_err(|_| Error::Thread { action: "read a container's sockets" })?.len())
+        let unanswered = unanswered.map_err(|_| Error::Thread { action: "read a container's sockets" })?;
+        let others = others.iter().map(|socket| socket.inode);
+        Ok(Activity {
+            idle: others.filter(|inode| *inode != 0 && !unanswered.contains(inode)).collect(),
+            busy: busy.iter().map(|socket| socket.inode).chain(unanswered).collect(),
+        })
     }
 
     /// Returns the established connections of clients. Blocks while the kernel scans those of the host.
@@ -111,24 +126,13 @@ fn is_internal(socket: &TcpSocket) -> bool {
     socket.local_address.is_loopback() || socket.peer_address == socket.local_address
 }
 
-fn is_reused(socket: &TcpSocket, rule: DrainedWhen) -> bool {
-    let age = Duration::from_millis(socket.last_sent_ms.max(socket.last_received_ms).into());
-    matches!(rule, DrainedWhen::IdleOrReused { within, .. } if age < within)
-        && socket.state == SocketState::Connected
-        && socket.has_sent_data
-        && socket.has_received_data
-}
-
 fn is_busy(socket: &TcpSocket, rule: DrainedWhen) -> bool {
     match (socket.state, rule) {
         (SocketState::Listening, _) => false,
         (SocketState::Connected, DrainedWhen::Closed) => {
             socket.has_received_data || socket.has_sent_data || !is_idle(socket, FIRST_REQUEST_TIMEOUT)
         }
-        (
-            SocketState::Connected,
-            DrainedWhen::IdleFor(timeout) | DrainedWhen::IdleOrReused { idle_timeout: timeout, .. },
-        ) => !is_idle(socket, timeout),
+        (SocketState::Connected, DrainedWhen::IdleFor(timeout)) => !is_idle(socket, timeout),
         (SocketState::Closing, _) => socket.send_queue_bytes > 1,
     }
 }
@@ -195,19 +199,5 @@ mod tests {
             assert_eq!([DrainedWhen::Closed, idle_for(200)].map(count), expected, "{name}");
         }
         assert_eq!([9_000, 9_001].map(|ms| is_busy(&used, idle_for(ms))), [false, true]);
-
-        let rule = DrainedWhen::IdleOrReused { idle_timeout: Duration::ZERO, within: Duration::from_secs(1) };
-        for (name, last_received_ms, last_sent_ms, expected) in [
-            ("busy pool", 5, 20, true),
-            ("long query", 3_000, 4_000, false),
-            ("download", 3_000, 5, false),
-            ("upload", 5, 3_000, false),
-        ] {
-            assert_eq!(
-                is_reused(&TcpSocket { last_received_ms, last_sent_ms, ..used }, rule),
-                expected,
-                "{name}"
-            );
-        }
     }
 }

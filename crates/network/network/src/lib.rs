@@ -61,7 +61,7 @@ pub use connection_reset::{Loss, Losses};
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use container_sockets::responses::{ResponseMonitor, Responses};
-pub use container_sockets::{ContainerSockets, DrainedWhen};
+pub use container_sockets::{Activity, ContainerSockets, DrainedWhen};
 pub use drift::Subject;
 pub use error::Error;
 pub use host_port::HostPort;

@@ -25,7 +25,7 @@ pub enum DrainScope {
     Active {
         /// The time without data after which a connection is idle.
         idle_timeout: Duration,
-        /// The time from which further requests on a connection are not awaited. A busy pool is never idle.
+        /// The time from which a connection that has been idle during the drain is no longer awaited.
         request_deadline: Option<Duration>,
         /// The service has a route or an HTTP port, which the ingress proxy serves.
         has_http_ingress: bool,

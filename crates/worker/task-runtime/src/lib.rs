@@ -12,6 +12,7 @@
 pub mod clock;
 mod container_spec;
 mod dns_server;
+mod drain_progress;
 pub mod embedded_image;
 mod end_cause;
 mod evidence;

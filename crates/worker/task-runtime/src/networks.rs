@@ -18,6 +18,7 @@ use problem::node_report::Reporter;
 use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
+use crate::drain_progress::DrainProgress;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
 use crate::lost_endpoints::LostEndpoints;
 use crate::network_monitor::{NetworkMonitor, ProbeTargets};
@@ -247,13 +248,11 @@ impl Networks {
         let idle = async {
             let connections = self.network.container_sockets(id).await?;
             let (mut idle_checks, mut pause) = (0, CHECK_INTERVAL);
+            let mut progress = DrainProgress::default();
             while idle_checks < IDLE_CHECKS {
                 tokio::time::sleep(if idle_checks == 0 { pause } else { CHECK_INTERVAL }).await;
-                if connections
-                    .in_flight(|client, port| drained_when(scope, start.elapsed(), client, port))
-                    .await?
-                    == 0
-                {
+                let activity = connections.activity(|client, port| drained_when(scope, client, port)).await?;
+                if progress.is_drained(scope, start.elapsed(), activity) {
                     idle_checks += 1;
                 } else {
                     idle_checks = 0;
@@ -486,9 +485,8 @@ impl Networks {
 }
 
 /// Returns the state in which the connection of a client to a port of a stopping task is drained.
-fn drained_when(scope: &DrainScope, elapsed: Duration, client: IpAddr, port: u16) -> DrainedWhen {
-    let DrainScope::Active { idle_timeout, request_deadline, has_http_ingress, balanced_ports } = scope
-    else {
+fn drained_when(scope: &DrainScope, client: IpAddr, port: u16) -> DrainedWhen {
+    let DrainScope::Active { idle_timeout, has_http_ingress, balanced_ports, .. } = scope else {
         return DrainedWhen::Closed;
     };
     let proxies = Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX);
@@ -497,10 +495,7 @@ fn drained_when(scope: &DrainScope, elapsed: Duration, client: IpAddr, port: u16
     if *has_http_ingress && is_ingress_proxy || balanced_ports.contains(&port) {
         return DrainedWhen::Closed;
     }
-    match request_deadline.and_then(|deadline| elapsed.checked_sub(deadline)) {
-        Some(within) => DrainedWhen::IdleOrReused { idle_timeout: *idle_timeout, within },
-        None => DrainedWhen::IdleFor(*idle_timeout),
-    }
+    DrainedWhen::IdleFor(*idle_timeout)
 }
 
 fn named_services(state: &NetworkState) -> BTreeSet<(NetworkId, ServiceId)> {

@@ -98,11 +98,8 @@ fn request_that_follows_a_response_at_once_is_in_flight_and_a_fast_response_is_n
         eventually("the idle timeout has passed", || {
             u128::from(sockets.established().unwrap()[0].last_received_ms) > 2 * IDLE_TIMEOUT.as_millis()
         });
-        assert_eq!(in_flight(), 1);
-        for (within, expected) in [(IDLE_TIMEOUT, 1), (Duration::MAX, 0)] {
-            let rule = DrainedWhen::IdleOrReused { idle_timeout: IDLE_TIMEOUT, within };
-            assert_eq!(wait(sockets.in_flight(|_, _| rule)).unwrap(), expected);
-        }
+        let activity = wait(sockets.activity(|_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT))).unwrap();
+        assert_eq!((activity.busy.len(), activity.idle.len()), (1, 0));
         respond();
     }
     process.wait().unwrap();
