@@ -67,6 +67,7 @@ pub struct TcpSocket {
     pub local_address: IpAddr,
     pub local_port: u16,
     pub peer_address: IpAddr,
+    pub peer_port: u16,
     /// Set if a listening socket has the option `IPV6_V6ONLY`.
     pub is_ipv6_only: bool,
     /// The bytes in the receive queue that the process has not read.
@@ -176,6 +177,7 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
         local_address: address_at(payload, LOCAL_ADDRESS_AT)?,
         local_port: u16::from_be(u16_at(payload, 4)?),
         peer_address: address_at(payload, PEER_ADDRESS_AT)?,
+        peer_port: u16::from_be(u16_at(payload, 6)?),
         is_ipv6_only: Attributes::after(SOCKET_BYTES, payload)
             .any(|(kind, value)| kind == IPV6_ONLY && value == [1]),
         receive_queue_bytes: u32_at(payload, 56)?.saturating_sub(end),

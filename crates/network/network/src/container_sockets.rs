@@ -1,6 +1,7 @@
 //! The TCP sockets of a container, as reported by the kernel: its listening ports for readiness, and the connections of
 //! its clients for draining and autoscaling.
 
+mod datagrams;
 pub(crate) mod responses;
 
 use std::collections::BTreeSet;
@@ -165,6 +166,7 @@ mod tests {
             local_address: [10, 0, 0, 2].into(),
             local_port: 80,
             peer_address: [10, 0, 0, 3].into(),
+            peer_port: 50_000,
             is_ipv6_only: false,
             receive_queue_bytes: 0,
             send_queue_bytes: 0,

@@ -23,6 +23,7 @@ mod container_filter;
 mod container_sockets;
 mod controller;
 mod data_path;
+mod descriptors;
 mod drift;
 mod error;
 mod firewall;

@@ -18,6 +18,7 @@ mod path_probe;
 mod port;
 mod reconcile;
 mod resolver;
+mod responses;
 mod return_path;
 mod settings;
 mod support;

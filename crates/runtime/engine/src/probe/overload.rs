@@ -27,6 +27,7 @@ impl OverloadDetector {
         &mut self,
         network: &Network,
         container: &str,
+        pid: i32,
         timeout: Duration,
         probe: impl Future<Output = ProbeResult>,
     ) -> Outcome {
@@ -36,7 +37,7 @@ impl OverloadDetector {
         let open = async {
             if self.monitor.is_none() {
                 tokio::time::sleep(slow / 2).await;
-                let monitor = network.response_monitor(container).await.inspect_err(warn);
+                let monitor = network.response_monitor(pid).await.inspect_err(warn);
                 self.monitor = monitor.ok().flatten().map(|monitor| (monitor, start));
             }
             let Some((monitor, _)) = &mut self.monitor else { return std::future::pending().await };
