@@ -61,8 +61,10 @@ fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
     if !tasks().any(|task| task.has_extended_drain()) {
         return;
     }
-    let has_waiting_replica = tasks()
-        .any(|task| task.is_live() && task.status.state < TaskState::Starting && !task.status.err.is_empty());
+    let has_waiting_replica = !is_scaled_up_by_load(view, service)
+        && tasks().any(|task| {
+            task.is_live() && task.status.state < TaskState::Starting && !task.status.err.is_empty()
+        });
     let is_stopped = service.spec.replicas() == Some(0) && service.current_scaling_decision().is_none();
     let ends_all = has_waiting_replica || is_stopped || service.spec.autoscale_bounds().is_none();
     let contested = contested_nodes(view, service);
@@ -87,6 +89,12 @@ fn end_extended_drains(service_plan: &mut ServicePlan<'_, '_>) {
     }
 }
 
+/// Returns `true` if the waiting replicas of a service that serves are those of the autoscaler, which cuts no request.
+fn is_scaled_up_by_load(view: &View, service: &Service) -> bool {
+    service.current_scaling_decision().is_some_and(|decision| decision.to > decision.from)
+        && view.tasks_of_service(service.id).any(|task| task.is_live() && task.is_ready())
+}
+
 /// Returns the nodes on which a task of this service may hold what a waiting task of any service lacks.
 fn contested_nodes(view: &View, service: &Service) -> BTreeSet<NodeId> {
     let waiting = view.pending_tasks().filter(|task| task.is_unschedulable());
@@ -94,7 +102,7 @@ fn contested_nodes(view: &View, service: &Service) -> BTreeSet<NodeId> {
         waiting.map(|task| (task.service, task.status.state)).collect();
     let mut nodes = BTreeSet::new();
     for (id, state) in waiting {
-        let Some(other) = view.service(id) else { continue };
+        let Some(other) = view.service(id).filter(|it| !is_scaled_up_by_load(view, it)) else { continue };
         let both = |has: fn(&ServiceSpec) -> bool| has(&service.spec) && has(&other.spec);
         if state == TaskState::New {
             let mut networks = service.spec.task.networks.iter();

@@ -76,3 +76,26 @@ fn extended_drain_ends_once_it_is_in_the_way() {
         assert!(extended_drains(&cluster).is_empty(), "after the removal of {service}");
     }
 }
+
+#[test]
+fn replica_that_the_autoscaler_adds_waits_for_an_extended_drain() {
+    let options = "x1 cpu=1 drover.autoscale=1..9";
+    for (name, others) in [
+        ("web", ", 3 pending err=full".to_owned()),
+        ("api", format!(" | api {options} : 1→a running, 3 pending err=full")),
+    ] {
+        let mut cluster =
+            TestCluster::parse(&format!("node a cpu=3 | web {options} : 1→a running, 2→a running{others}"));
+        let mut task = Task::clone(cluster.view.tasks().find(|task| task.slot == 2).unwrap());
+        task.request_stop(TaskState::Remove, StopCause::Autoscaler);
+        cluster.view.apply_unchecked(&Change::Put(task.into()));
+        let mut service = Service::clone(cluster.view.service_by_name(name).unwrap());
+        service.autoscale(2, String::new(), [].into(), NOW);
+        service.scaling_decisions[0].based_on = Version(service.spec_based_on.0 + 1);
+        cluster.view.apply_unchecked(&Change::Put(service.into()));
+
+        cluster.run_stage(orchestrator::plan);
+
+        assert_eq!(extended_drains(&cluster), [2], "{name}");
+    }
+}
