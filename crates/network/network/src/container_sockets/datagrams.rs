@@ -148,7 +148,9 @@ mod tests {
     proptest! {
         #[test]
         fn only_packets_without_their_ports_are_skipped(packet in prop::collection::vec(any::<u8>(), 0..=HEADER_BYTES)) {
-            prop_assert!(if parse(&packet).is_some() { packet.len() >= 20 } else { packet.len() < HEADER_BYTES });
+            let lengths = if parse(&packet).is_some() { 20..HEADER_BYTES + 1 } else { 0..HEADER_BYTES };
+
+            prop_assert!(lengths.contains(&packet.len()));
         }
 
         #[test]
