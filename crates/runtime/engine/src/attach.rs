@@ -1,5 +1,7 @@
 //! Attaching clients to the standard streams of containers (`docker attach`).
 
+use std::time::SystemTime;
+
 use container::{Streams, TerminalSize};
 use tokio::net::UnixStream;
 
@@ -49,7 +51,9 @@ impl Engine {
         self.publish_event(&entry, Action::Attach, []);
         if options.logs && (options.stdout || options.stderr) {
             let AttachOptions { stdout, stderr, .. } = *options;
-            let logs_options = LogsOptions { stdout, stderr, ..LogsOptions::default() };
+            // The log is read later, and the stream has the output from now on.
+            let until = options.stream.then(|| SystemTime::now().into());
+            let logs_options = LogsOptions { stdout, stderr, until, ..LogsOptions::default() };
             session = session.with_logs(self.logs(&entry.id, &logs_options)?);
         }
         let engine = self.clone();

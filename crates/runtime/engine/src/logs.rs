@@ -35,6 +35,7 @@ pub struct Logs {
     lines: mpsc::Receiver<LogLine>,
     format: LineFormat,
     until: Option<SystemTime>,
+    is_following: bool,
 }
 
 /// The format of log lines.
@@ -82,8 +83,9 @@ impl Engine {
             timestamps: options.timestamps,
             details: options.details.then(|| LogConfig::format_details(&attributes.collect())),
         };
+        let is_following = query.follow;
         let lines = self.containers().logs(&entry.id, query)?;
-        Ok(Logs { lines, format: line_format, until: options.until.map(SystemTime::from) })
+        Ok(Logs { lines, format: line_format, until: options.until.map(SystemTime::from), is_following })
     }
 }
 
@@ -98,6 +100,7 @@ impl Logs {
     pub async fn next(&mut self) -> Option<Vec<u8>> {
         let line = match self.until {
             None => self.lines.recv().await?,
+            Some(until) if !self.is_following => self.lines.recv().await.filter(|line| line.at <= until)?,
             Some(until) => {
                 // Existing lines are read first, even if `until` is long past.
                 let line = match self.lines.try_recv() {
@@ -172,7 +175,8 @@ mod tests {
     async fn lines_after_the_until_time_are_omitted() {
         let (sender, lines) = mpsc::channel(4);
         let line_format = LineFormat { is_raw: true, timestamps: false, details: None };
-        let mut logs = Logs { lines, format: line_format, until: Some(line(LogStream::Stdout).at) };
+        let mut logs =
+            Logs { lines, format: line_format, until: Some(line(LogStream::Stdout).at), is_following: true };
         sender.send(line(LogStream::Stdout)).await.unwrap();
         let late = line(LogStream::Stdout);
         sender.send(LogLine { at: late.at + Duration::from_nanos(1), ..late }).await.unwrap();
