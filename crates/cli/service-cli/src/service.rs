@@ -136,12 +136,21 @@ enum UpdateKind {
     Rollback,
 }
 
+/// The side that resolves the tags of an update.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Resolver {
+    /// The daemon stores the images as they are sent.
+    Client,
+    Daemon,
+}
+
 /// Submits a service's spec, and prints the daemon's warnings.
 async fn submit_update(
     context: &mut Context,
     service: &Service,
     spec: &ServiceSpec,
     kind: UpdateKind,
+    resolver: Resolver,
 ) -> Result<()> {
     let route = Route::new(format!("/services/{}/update", service.id))
         .with("version", service.version.index.to_string());
@@ -152,6 +161,7 @@ async fn submit_update(
         }
         UpdateKind::Rollback => route.with("registryAuthFrom", "previous-spec").with("rollback", "previous"),
     };
+    let route = if resolver == Resolver::Client { route.with("resolveImage", "false") } else { route };
     let response: ServiceUpdated = context.engine.post(route, spec).await?;
     response.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
     Ok(())

@@ -10,8 +10,8 @@ use flags::service::UpdateFlags;
 
 use super::create::network_id;
 use super::{
-    ConvergeOptions, RegistryOptions, UpdateKind, converge, environment_variable, fetch_existing, image,
-    mounted_image, rollback, secret, submit_update,
+    ConvergeOptions, RegistryOptions, Resolver, UpdateKind, converge, environment_variable, fetch_existing,
+    image, mounted_image, rollback, secret, submit_update,
 };
 
 /// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
@@ -73,6 +73,9 @@ async fn changed_spec(context: &Context, service: &Service, change: &UpdateFlags
 async fn update(context: &mut Context, service: &Service, arguments: &Arguments) -> Result<()> {
     let mut spec = changed_spec(context, service, &arguments.change).await?;
     secret::resolve(context, &mut spec).await?;
+    let is_forced = spec.task_template.force_update != service.spec.task_template.force_update;
+    let is_literal = arguments.registry.no_resolve_image
+        || (arguments.change.has_image() && image::image_of(&spec).contains('@'));
     let mut unresolved_image = None;
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
         unresolved_image = image::pin_digest(context, &mut spec).await?;
@@ -87,7 +90,13 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     }
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
-    submit_update(context, service, &spec, kind).await?;
+    // New names are resolved here, since the daemon may not get the user's credentials.
+    let resolver = if is_forced && !is_literal && unresolved_image.is_none() {
+        Resolver::Daemon
+    } else {
+        Resolver::Client
+    };
+    submit_update(context, service, &spec, kind, resolver).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     Ok(())
 }

@@ -104,7 +104,7 @@ async fn changed_secret_gets_a_new_version() {
 
     assert_eq!(outcome.out, "Creating secret shop_key.2\nUpdating service shop_web (id: s1)\n");
     let (route, spec) = write_requests(&outcome)[2];
-    assert_eq!(route, "POST /services/s1/update?version=7&registryAuthFrom=spec");
+    assert_eq!(route, "POST /services/s1/update?version=7&registryAuthFrom=spec&resolveImage=false");
     assert_eq!(spec["TaskTemplate"]["ContainerSpec"]["Secrets"][0]["SecretName"], json!("shop_key.2"));
     assert_eq!(spec["Mode"]["Replicated"]["Replicas"], json!(5), "a scale by hand stays");
 }
