@@ -228,6 +228,23 @@ pub struct ImageHistory {
     pub tags: Option<Vec<String>>,
 }
 
+/// The image that a tag of the cluster means on one platform.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ClusterTag {
+    /// The short form, such as `shop:1`.
+    pub name: String,
+    /// Such as `linux/amd64`.
+    pub platform: String,
+    /// The id of the image.
+    pub image: String,
+    /// The name of the node that has set the tag, or its id if it was removed.
+    pub node: String,
+    pub tagged_at: Time,
+    /// The names of the nodes that have the image, among those that answer.
+    pub holders: Vec<String>,
+}
+
 /// The digest and the platforms of an image in a registry.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

@@ -78,7 +78,7 @@ pub use explanation::{Explanation, Finding, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
 pub use host_ip::{move_host_ips_to_labels, parse_host_ip};
 pub use image::{
-    DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,
+    ClusterTag, DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,
     ImageManifest, ImageSummary, ImagesPruned, ManifestImage, ManifestSize, OciPlatform, RootFs,
     UnpackedSize,
 };

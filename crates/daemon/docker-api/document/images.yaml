@@ -164,6 +164,28 @@ paths:
           description: The digest and the platforms.
           content: {application/json: {schema: {$ref: '#/components/schemas/Distribution'}}}
 
+  /drover/tags:
+    get:
+      operationId: listClusterTags
+      summary: List the tags of the cluster, with the nodes that have their images
+      x-drover-extension: true
+      parameters:
+        - {name: filters, in: query, schema: {type: string}, description: 'A JSON object with the key `reference`.'}
+      responses:
+        '200':
+          description: One entry for each tag and platform.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ClusterTag'}}}}
+
+  /drover/tags/{name}:
+    delete:
+      operationId: removeClusterTag
+      summary: Remove a tag of the cluster, but no tag or image of a node
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The tag that was removed.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DeletedImage'}}}}
+
   /drover/registry/logins:
     get:
       operationId: listRegistryLogins
@@ -198,6 +220,18 @@ paths:
 
 components:
   schemas:
+    ClusterTag:
+      type: object
+      description: The image that a tag of the cluster means on one platform.
+      required: [Name, Platform, Image, Node, TaggedAt, Holders]
+      properties:
+        Name: {type: string}
+        Platform: {type: string}
+        Image: {type: string, description: The id of the image.}
+        Node: {type: string, description: 'The name of the node that has set the tag, or its id if it was removed.'}
+        TaggedAt: {type: string, format: date-time}
+        Holders: {type: array, items: {type: string}, description: 'The names of the nodes that have the image, among those that answer.'}
+
     RegistryLoginRequest:
       type: object
       description: A request to store credentials. Without a grant, it renews the logins that have this registry and user name.

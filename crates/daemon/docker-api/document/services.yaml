@@ -55,6 +55,10 @@ paths:
           in: query
           schema: {type: string}
           description: '`previous` restores the previous spec instead.'
+        - name: resolveImage
+          in: query
+          schema: {type: boolean}
+          description: 'An extension of Drover. `false` stores images as they are sent. Otherwise a pinned image stays pinned, and a forced update takes a rebuilt image.'
         - {$ref: '#/components/parameters/registryAuth'}
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ServiceSpec'}}}}
       responses:

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, parse_filters};
-use engine_json::{ImageSummary, Time};
+use engine_json::{ClusterTag, ImageSummary, Time};
 use format::{Listing, duration, short_id, size};
 use image_reference::Reference;
 use serde_json::{Value, json};
@@ -19,6 +19,9 @@ pub struct Arguments {
     /// Show all images, including intermediate images
     #[arg(short, long)]
     all: bool,
+    /// List the tags of the cluster, with the nodes that have their images
+    #[arg(long, conflicts_with_all = ["all", "digests"])]
+    cluster: bool,
     /// Show digests
     #[arg(long)]
     digests: bool,
@@ -41,6 +44,11 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     if let Some(reference) = &arguments.reference {
         filters.add("reference", reference);
     }
+    if arguments.cluster {
+        let tags: Vec<ClusterTag> =
+            context.engine.get(Route::new("/drover/tags").with_filters(&filters)).await?;
+        return print_cluster_tags(context, &tags, &arguments);
+    }
     let route = Route::new("/images/json").with_filters(&filters);
     let route = if arguments.all { route.with("all", "1") } else { route };
     let images: Vec<ImageSummary> = context.engine.get(route).await?;
@@ -54,6 +62,37 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let listing = Listing { columns: columns(arguments.digests), extra: EXTRA, rows };
     let output = listing.render(arguments.format.as_deref())?;
     Ok(context.console.write(&output)?)
+}
+
+fn print_cluster_tags(context: &mut Context, tags: &[ClusterTag], arguments: &Arguments) -> Result<()> {
+    let now = context.console.now();
+    let rows = tags.iter().map(|tag| {
+        let (repository, name) = tag.name.rsplit_once(':').unwrap_or((tag.name.as_str(), NONE));
+        json!({
+            "Repository": repository,
+            "Tag": name,
+            "Platform": tag.platform,
+            "ID": if arguments.no_trunc { tag.image.as_str() } else { short_id(&tag.image) },
+            "TaggedSince": format!("{} ago", duration::human(now.since(tag.tagged_at))),
+            "Node": tag.node,
+            "Holders": if tag.holders.is_empty() { NONE.to_owned() } else { tag.holders.join(",") },
+        })
+    });
+    let listing = Listing {
+        columns: &[
+            ("Repository", "REPOSITORY"),
+            ("Tag", "TAG"),
+            ("Platform", "PLATFORM"),
+            ("ID", "IMAGE ID"),
+            ("TaggedSince", "TAGGED"),
+            ("Node", "NODE"),
+            ("Holders", "HOLDERS"),
+        ],
+        extra: &[],
+        rows: rows.collect(),
+    };
+    let template = arguments.format.as_deref().or(arguments.quiet.then_some("{{.ID}}"));
+    Ok(context.console.write(&listing.render(template)?)?)
 }
 
 const EXTRA: &[(&str, &str)] = &[

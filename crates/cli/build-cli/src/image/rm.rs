@@ -11,6 +11,9 @@ pub struct Arguments {
     /// Names or ids of images
     #[arg(value_name = "IMAGE", required = true)]
     images: Vec<String>,
+    /// Remove tags of the cluster; nodes keep their own tags and images
+    #[arg(long, conflicts_with_all = ["force", "no_prune", "platform"])]
+    cluster: bool,
     /// Force the removal of an image that has several tags or is used by a stopped container
     #[arg(short, long)]
     force: bool,
@@ -24,7 +27,8 @@ pub struct Arguments {
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     for_each_name(context, &arguments.images, async |context, image| {
-        let mut route = Route::new(format!("/images/{}", percent_encode_path(image)));
+        let collection = if arguments.cluster { "/drover/tags" } else { "/images" };
+        let mut route = Route::new(format!("{collection}/{}", percent_encode_path(image)));
         if arguments.force {
             route = route.with("force", "1");
         }
