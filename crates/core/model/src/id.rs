@@ -122,6 +122,10 @@ id!(
     ManifestReferenceId
 );
 id!(
+    /// The id of a tag of the cluster, derived from its name.
+    ImageTagId
+);
+id!(
     /// The id of a certificate, derived from its host.
     CertificateId
 );
@@ -132,6 +136,10 @@ id!(
 id!(
     /// The id of a volume binding, derived from the name of the volume.
     VolumeBindingId
+);
+id!(
+    /// The id of a kept image, derived from its name.
+    KeptImageId
 );
 id!(
     /// The id of the cluster.

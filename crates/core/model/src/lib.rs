@@ -20,7 +20,9 @@ mod endpoint;
 mod endpoint_phase;
 mod extension;
 mod id;
+mod image_tag;
 mod invalid;
+mod kept_image;
 mod manifest_reference;
 mod meta;
 mod middleware_binding;
@@ -44,6 +46,7 @@ mod schedule;
 mod secret;
 mod service;
 mod status_text;
+mod tag_resolution;
 mod task;
 mod task_end;
 mod task_place;
@@ -94,10 +97,12 @@ pub use extension::task::{TaskExtensions, TemplateLabels};
 pub use extension::traffic::TrafficPolicy;
 pub use format_version::FormatVersion;
 pub use id::{
-    AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, NotAnId, SecretId,
-    ServiceId, TaskId, VolumeBindingId, VolumeId,
+    AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
+    NotAnId, SecretId, ServiceId, TaskId, VolumeBindingId, VolumeId,
 };
+pub use image_tag::{ImageTag, TagChange, TagTarget};
 pub use invalid::Invalid;
+pub use kept_image::{KeeperState, KeptImage, ResolvedImage};
 pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReferenceKind};
 pub use meta::{Labels, Meta, Timestamp, Version};
 pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
@@ -122,6 +127,7 @@ pub use scaling::ScalingDecision;
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
 pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
 pub use status_text::StatusText;
+pub use tag_resolution::{TagCandidate, TagLookup, TagSource, TagUse};
 pub use task::{ContainerStatus, Task, TaskAddress, TaskStatus};
 pub use task_end::{EndCause, StopCause, StopRequest};
 pub use task_state::TaskState;

@@ -166,8 +166,10 @@ impl View {
             | Object::TaskTemplate(_)
             | Object::Task(_)
             | Object::ManifestReference(_)
+            | Object::ImageTag(_)
             | Object::Certificate(_)
             | Object::Revision(_)
+            | Object::KeptImage(_)
             | Object::VolumeBinding(_) => {
                 return Ok(());
             }
@@ -252,6 +254,7 @@ impl View {
             Object::TaskTemplate(spec) => {
                 let before = self.specs.insert(spec.id, Arc::clone(&spec));
                 self.indexes.update_template(before.as_deref(), Some(&spec));
+                self.kept_images.update_template(before.as_deref(), Some(&spec));
             }
             Object::Task(task) => {
                 let after = IndexedTask::of(&task);
@@ -267,13 +270,18 @@ impl View {
                 let before = self.secrets.insert(secret.id, Arc::clone(&secret));
                 self.indexes.update_secret(before.as_deref(), Some(&secret));
             }
-            Object::Revision(revision) => self.revisions.insert(revision),
+            Object::Revision(revision) => {
+                self.kept_images.update_revision(self.revisions.table.get(&revision.id), Some(&revision));
+                self.revisions.insert(revision);
+            }
+            Object::KeptImage(image) => self.kept_images.insert(image),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
             Object::VolumeBinding(binding) => {
                 self.volume_bindings.insert(binding.id, binding);
             }
+            Object::ImageTag(tag) => drop(self.image_tags.insert(tag.id, tag)),
             Object::ManifestReference(reference) => {
                 self.indexes.add_manifest_reference(&reference);
                 self.manifest_references.insert(reference.id, reference);
@@ -298,6 +306,7 @@ impl View {
             Key::TaskTemplate(id) => {
                 let before = self.specs.remove(&id);
                 self.indexes.update_template(before.as_deref(), None);
+                self.kept_images.update_template(before.as_deref(), None);
             }
             Key::Task(id) => {
                 let before = self.tasks.remove(id);
@@ -312,13 +321,18 @@ impl View {
                 let before = self.secrets.remove(&id);
                 self.indexes.update_secret(before.as_deref(), None);
             }
-            Key::Revision(id) => self.revisions.remove(id),
+            Key::Revision(id) => {
+                self.kept_images.update_revision(self.revisions.table.get(&id), None);
+                self.revisions.remove(id);
+            }
+            Key::KeptImage(id) => self.kept_images.remove(id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
             }
             Key::VolumeBinding(id) => {
                 self.volume_bindings.remove(&id);
             }
+            Key::ImageTag(id) => drop(self.image_tags.remove(&id)),
             Key::ManifestReference(id) => {
                 if let Some(before) = self.manifest_references.remove(&id) {
                     self.indexes.remove_manifest_reference(&before);

@@ -46,11 +46,13 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.services.differences(&after.services), &mut found);
     collect(before.revisions.table.differences(&after.revisions.table), &mut found);
     collect(before.specs.differences(&after.specs), &mut found);
+    collect(before.kept_images.table.differences(&after.kept_images.table), &mut found);
     // A plan that is split writes bindings before the tasks that rely on them.
     collect(before.volume_bindings.differences(&after.volume_bindings), &mut found);
     collect(before.tasks.differences(&after.tasks), &mut found);
     collect(before.networks.differences(&after.networks), &mut found);
     collect(before.secrets.differences(&after.secrets), &mut found);
+    collect(before.image_tags.differences(&after.image_tags), &mut found);
     collect(before.manifest_references.differences(&after.manifest_references), &mut found);
     collect(before.certificates.differences(&after.certificates), &mut found);
     found

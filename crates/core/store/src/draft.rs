@@ -80,8 +80,10 @@ impl Draft {
                 | Key::Service(_)
                 | Key::Node(_)
                 | Key::ManifestReference(_)
+                | Key::ImageTag(_)
                 | Key::Certificate(_)
                 | Key::Revision(_)
+                | Key::KeptImage(_)
                 | Key::VolumeBinding(_),
                 _,
             ) => 0,

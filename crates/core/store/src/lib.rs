@@ -20,6 +20,7 @@ mod draft;
 mod env;
 mod format;
 mod index;
+mod kept_images;
 mod load;
 mod node_index;
 mod object;
@@ -45,6 +46,7 @@ pub use diff::{Difference, changed_services, differences, named_object_differenc
 pub use draft::Draft;
 pub use env::Env;
 pub use format::FormatStatus;
+pub use kept_images::ImageNeed;
 pub use object::{Key, Object};
 pub use plan::Plan;
 pub use priority::Priority;

@@ -4,9 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use model::{
-    Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Meta, Network,
-    NetworkId, Node, NodeId, Revision, RevisionId, Secret, SecretId, Service, ServiceId, Task, TaskId,
-    TaskTemplate, TaskTemplateId, VolumeBinding, VolumeBindingId,
+    Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId, KeptImage, KeptImageId,
+    ManifestReference, ManifestReferenceId, Meta, Network, NetworkId, Node, NodeId, Revision, RevisionId,
+    Secret, SecretId, Service, ServiceId, Task, TaskId, TaskTemplate, TaskTemplateId, VolumeBinding,
+    VolumeBindingId,
 };
 
 /// An object of the cluster. All views that contain it share the allocation.
@@ -25,6 +26,7 @@ pub enum Object {
     ManifestReference(Arc<ManifestReference>),
     Certificate(Arc<Certificate>),
     Revision(Arc<Revision>),
+    KeptImage(Arc<KeptImage>),
     VolumeBinding(Arc<VolumeBinding>),
 }
 
@@ -44,6 +46,7 @@ pub enum Key {
     ManifestReference(ManifestReferenceId),
     Certificate(CertificateId),
     Revision(RevisionId),
+    KeptImage(KeptImageId),
     VolumeBinding(VolumeBindingId),
 }
 
@@ -61,6 +64,7 @@ impl Object {
             Self::ManifestReference(reference) => Key::ManifestReference(reference.id),
             Self::Certificate(certificate) => Key::Certificate(certificate.id),
             Self::Revision(revision) => Key::Revision(revision.id),
+            Self::KeptImage(image) => Key::KeptImage(image.id),
             Self::VolumeBinding(binding) => Key::VolumeBinding(binding.id),
         }
     }
@@ -78,6 +82,7 @@ impl Object {
             Self::ManifestReference(reference) => reference.meta,
             Self::Certificate(certificate) => certificate.meta,
             Self::Revision(revision) => revision.meta,
+            Self::KeptImage(image) => image.meta,
             Self::VolumeBinding(binding) => binding.meta,
         }
     }
@@ -99,6 +104,7 @@ impl Object {
             Self::ManifestReference(reference) => Arc::make_mut(reference).meta = meta,
             Self::Certificate(certificate) => Arc::make_mut(certificate).meta = meta,
             Self::Revision(revision) => Arc::make_mut(revision).meta = meta,
+            Self::KeptImage(image) => Arc::make_mut(image).meta = meta,
             Self::VolumeBinding(binding) => Arc::make_mut(binding).meta = meta,
         }
         self
@@ -119,6 +125,7 @@ impl Key {
             Self::ManifestReference(_) => "manifest reference",
             Self::Certificate(_) => "certificate",
             Self::Revision(_) => "revision",
+            Self::KeptImage(_) => "kept image",
             Self::VolumeBinding(_) => "volume binding",
         }
     }
@@ -138,6 +145,7 @@ impl fmt::Display for Key {
             Self::ManifestReference(id) => write!(f, "{id}"),
             Self::Certificate(id) => write!(f, "{id}"),
             Self::Revision(id) => write!(f, "{} of service {}", id.number, id.service),
+            Self::KeptImage(id) => write!(f, "{id}"),
             Self::VolumeBinding(id) => write!(f, "{id}"),
         }
     }
@@ -170,6 +178,7 @@ from!(
     ManifestReference,
     Certificate,
     Revision,
+    KeptImage,
     VolumeBinding
 );
 
@@ -194,5 +203,6 @@ key_from!(
     ManifestReference(ManifestReferenceId),
     Certificate(CertificateId),
     Revision(RevisionId),
+    KeptImage(KeptImageId),
     VolumeBinding(VolumeBindingId)
 );

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{NodeId, ServiceId, Task, TaskState};
 
-use crate::{Object, View, differences};
+use crate::{Key, Object, View, differences};
 
 /// The objects that changed since the last pass (dirty set). A stage may plan only these and must produce the same
 /// plan as if it had planned everything.
@@ -20,7 +20,7 @@ pub enum Touched {
         nodes: BTreeSet<NodeId>,
         /// Set if any network was written.
         networks: bool,
-        /// Set if the spec of the cluster changed.
+        /// Set if the spec or the format of the cluster changed.
         cluster: bool,
     },
 }
@@ -71,9 +71,17 @@ impl Touched {
     pub fn between(before: &View, after: &View) -> Self {
         let mut touched = Self::empty();
         for difference in differences(before, after) {
+            if let Key::KeptImage(id) = difference.key() {
+                // Their updates may wait for the image.
+                let users = after.services_with_image(id).filter_map(|id| after.service(id));
+                for service in users.filter(|service| service.update_status.is_some() || service.is_blocked())
+                {
+                    touched.merge(Self::for_service(service.id, ServiceExtent::Whole));
+                }
+            }
             let (before, after) = difference.sides();
             // Each new network and each removal of a node writes the cluster object, but concerns no other service.
-            if matches!((before, after), (Some(Object::Cluster(old)), Some(Object::Cluster(new))) if old.spec == new.spec)
+            if matches!((before, after), (Some(Object::Cluster(old)), Some(Object::Cluster(new))) if old.spec == new.spec && old.format == new.format)
             {
                 continue;
             }
@@ -100,6 +108,9 @@ impl Touched {
             Object::TaskTemplate(spec) => {
                 services.insert(spec.id.service, ServiceExtent::Whole);
             }
+            Object::KeptImage(image) => {
+                services.insert(image.service, ServiceExtent::Whole);
+            }
             Object::Task(task) => add_task(services, task),
             Object::Network(_) => *networks = true,
             // No stage depends on secrets or configs; `dispatcher` sends them to the nodes whose tasks use them.
@@ -107,6 +118,7 @@ impl Touched {
             // visits.
             Object::Secret(_)
             | Object::ManifestReference(_)
+            | Object::ImageTag(_)
             | Object::Certificate(_)
             | Object::Revision(_)
             | Object::VolumeBinding(_) => {}
@@ -195,7 +207,7 @@ impl Touched {
         }
     }
 
-    /// Returns `true` if the spec of the cluster changed.
+    /// Returns `true` if the spec or the format of the cluster changed.
     pub fn has_cluster(&self) -> bool {
         match self {
             Self::Everything => true,
@@ -285,15 +297,16 @@ mod tests {
                         Object::Service(service) => touched.has_service(service.id),
                         Object::TaskTemplate(spec) => touched.has_service(spec.id.service),
                         Object::Task(task) => touched.has_service(task.service),
+                        Object::KeptImage(image) => touched.has_service(image.service),
                         Object::Network(_) => touched.has_networks(),
-                        Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_)| Object::Revision(_) | Object::VolumeBinding(_) => true,
+                        Object::Secret(_) | Object::ManifestReference(_) | Object::ImageTag(_) | Object::Certificate(_)| Object::Revision(_) | Object::VolumeBinding(_) => true,
                     };
                     prop_assert!(covered);
                 }
             }
             let decided_by = |view: &View| {
                 let is_decisive =
-                    |object: &Object| !matches!(object, Object::Cluster(_) | Object::Secret(_) | Object::ManifestReference(_) | Object::Certificate(_)| Object::Revision(_));
+                    |object: &Object| !matches!(object, Object::Cluster(_) | Object::Secret(_) | Object::ManifestReference(_) | Object::ImageTag(_) | Object::Certificate(_)| Object::Revision(_));
                 (cluster_spec(view), view.objects().filter(is_decisive).collect::<Vec<_>>())
             };
             prop_assert_eq!(touched.is_empty(), decided_by(&before) == decided_by(&after));

@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use image_reference::RepositoryName;
 use model::{
-    Certificate, CertificateId, Cluster, ClusterId, ManifestReference, ManifestReferenceId, Network,
-    NetworkId, Node, NodeId, NodeState, Secret, SecretId, SecretKind, Service, ServiceId, SpecVersion, Task,
-    TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
+    Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId, ManifestReference,
+    ManifestReferenceId, Network, NetworkId, Node, NodeId, NodeState, Secret, SecretId, SecretKind, Service,
+    ServiceId, SpecVersion, Task, TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding,
+    VolumeBindingId,
 };
 
 use crate::index::Indexes;
+use crate::kept_images::KeptImages;
 use crate::revisions::Revisions;
 use crate::secrets::Secrets;
 use crate::table::Table;
@@ -27,9 +29,11 @@ pub struct View {
     pub(crate) tasks: Tasks,
     pub(crate) networks: Table<NetworkId, Network>,
     pub(crate) secrets: Secrets,
+    pub(crate) image_tags: Table<ImageTagId, ImageTag>,
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
+    pub(crate) kept_images: KeptImages,
     pub(crate) revisions: Revisions,
     pub(crate) indexes: Indexes,
 }
@@ -44,8 +48,10 @@ thread_safe::declare!(View {
     networks,
     secrets,
     manifest_references,
+    image_tags,
     certificates,
     volume_bindings,
+    kept_images,
     revisions,
     indexes
 });
@@ -162,6 +168,7 @@ impl View {
             Key::Task(id) => self.tasks.get(id).map(|object| Object::Task(Arc::clone(object))),
             Key::Network(id) => self.networks.get(&id).map(|object| Object::Network(Arc::clone(object))),
             Key::Secret(id) => self.secrets.get(&id).map(|object| Object::Secret(Arc::clone(object))),
+            Key::KeptImage(id) => self.kept_image_by_id(id).cloned().map(Object::KeptImage),
             Key::Revision(id) => self.revision(id).cloned().map(Object::Revision),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
@@ -169,6 +176,7 @@ impl View {
             Key::VolumeBinding(id) => {
                 self.volume_bindings.get(&id).map(|object| Object::VolumeBinding(Arc::clone(object)))
             }
+            Key::ImageTag(id) => self.image_tags.get(&id).cloned().map(Object::ImageTag),
             Key::ManifestReference(id) => {
                 self.manifest_references.get(&id).map(|object| Object::ManifestReference(Arc::clone(object)))
             }
@@ -178,6 +186,12 @@ impl View {
     /// Returns all nodes, ordered by id.
     pub fn nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes.rows()
+    }
+
+    /// Returns all nodes, beginning at this id and wrapping around.
+    pub fn nodes_from(&self, first: NodeId) -> impl Iterator<Item = &Arc<Node>> {
+        let earlier = self.nodes().take_while(move |node| node.id < first);
+        self.nodes.range(first..=NodeId::from_bits(u128::MAX)).chain(earlier)
     }
 
     /// Returns the name of a node for messages, which tells a former entry from the host that has joined again.
@@ -264,6 +278,8 @@ impl View {
             .chain(networks)
             .chain(secrets)
             .chain(references)
+            .chain(self.image_tags().cloned().map(Object::ImageTag))
+            .chain(self.kept_images().cloned().map(Object::KeptImage))
             .chain(self.revisions().cloned().map(Object::Revision))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
@@ -385,13 +401,19 @@ impl View {
             networks,
             secrets,
             manifest_references,
+            image_tags,
             certificates,
             volume_bindings,
+            kept_images,
             revisions,
             indexes: _,
         } = self;
         let tasks_and_specs = services.len() + revisions.table.len() + specs.len() + tasks.len();
-        let files = secrets.len() + manifest_references.len() + certificates.len();
+        let files = secrets.len()
+            + manifest_references.len()
+            + image_tags.len()
+            + certificates.len()
+            + kept_images.table.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs
     }
 
@@ -403,6 +425,27 @@ impl View {
     /// Returns the number of services.
     pub fn service_count(&self) -> usize {
         self.services.len()
+    }
+
+    /// Returns `true` if tags are looked up in the log, and no longer among the nodes.
+    pub fn has_image_tags(&self) -> bool {
+        self.format() >= model::FormatVersion::V5
+            && self.cluster().is_some_and(|cluster| cluster.has_image_tags)
+    }
+
+    /// Returns the tag of the cluster with this complete reference.
+    pub fn image_tag(&self, name: &str) -> Option<&Arc<ImageTag>> {
+        self.image_tags.get(&ImageTagId::of_name(name))
+    }
+
+    /// Returns the tags of the cluster.
+    pub fn image_tags(&self) -> impl Iterator<Item = &Arc<ImageTag>> {
+        self.image_tags.rows()
+    }
+
+    /// Returns the number of tags of the cluster.
+    pub fn image_tag_count(&self) -> usize {
+        self.image_tags.len()
     }
 
     /// Returns the number of manifests and tags in the image registry.

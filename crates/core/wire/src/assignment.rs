@@ -8,9 +8,9 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::{
-    Attachment, CertificateId, ForwardingMode, Labels, NetworkId, NodeId, PortSpec, PortTimeouts, Protocol,
-    RouteLabels, Secret, SecretData, SecretId, ServiceId, Subnet, Task, TaskId, TaskTemplate, TaskTemplateId,
-    Timestamp, TrafficPolicy,
+    Attachment, CertificateId, ForwardingMode, KeeperState, KeptImageId, Labels, NetworkId, NodeId, PortSpec,
+    PortTimeouts, Protocol, RegistryAuth, RouteLabels, Secret, SecretData, SecretId, ServiceId, Subnet, Task,
+    TaskId, TaskTemplate, TaskTemplateId, Timestamp, TrafficPolicy, Version,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -54,6 +54,8 @@ pub enum AssignmentItem {
     Certificate(Arc<AssignedCertificate>),
     /// The load balancing policy of a service, unless it is the default one.
     Policy(AssignedPolicy),
+    /// An image that the node has to keep.
+    Image(Arc<AssignedImage>),
 }
 
 /// The key of an [`AssignmentItem`].
@@ -70,6 +72,7 @@ pub enum ItemKey {
     Routes(ServiceId),
     Certificate(CertificateId),
     Policy(ServiceId),
+    Image(KeptImageId),
 }
 
 /// A network that a node participates in.
@@ -174,6 +177,30 @@ pub struct AssignedPolicy {
     pub scales_from_zero: bool,
 }
 
+/// An image that a node has to keep.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AssignedImage {
+    pub id: KeptImageId,
+    pub name: String,
+    /// The last resolution of the name for the node's architecture.
+    pub resolved: Option<image_reference::Digest>,
+    pub requested_at: Version,
+    /// The state that managers have stored for the node.
+    pub state: KeeperState,
+    /// In the order of their use; empty while the image is held.
+    pub credentials: Vec<RegistryAuth>,
+}
+
+/// The state of an [`AssignedImage`], as its node reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeeperReport {
+    pub image: KeptImageId,
+    pub requested_at: Version,
+    pub state: KeeperState,
+    /// Set if the node knows the image from a registry outside of the cluster.
+    pub is_in_registry: bool,
+}
+
 /// The properties of a cluster node that other nodes need.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AssignedNode {
@@ -272,6 +299,7 @@ impl AssignmentItem {
             Self::Port(port) => ItemKey::Port(port.published, port.protocol),
             Self::Service(service) => ItemKey::Service(service.network, service.service),
             Self::Secret(secret) => ItemKey::Secret(secret.id),
+            Self::Image(image) => ItemKey::Image(image.id),
             Self::Policy(policy) => ItemKey::Policy(policy.service),
             Self::Routes(routes) => ItemKey::Routes(routes.service),
             Self::Certificate(certificate) => ItemKey::Certificate(CertificateId::of_host(&certificate.host)),
@@ -299,10 +327,10 @@ impl Assignment {
     }
 
     /// Returns `true` if the message can change a node's networks, DNS names or published ports. This is the case for
-    /// complete sets, and for any items except tasks, specs and secrets.
+    /// complete sets, and for any items except tasks, specs, secrets and images.
     pub fn affects_networks(&self) -> bool {
         let concerns = |key: ItemKey| match key {
-            ItemKey::Task(_) | ItemKey::TaskTemplate(_) | ItemKey::Secret(_) => false,
+            ItemKey::Task(_) | ItemKey::TaskTemplate(_) | ItemKey::Secret(_) | ItemKey::Image(_) => false,
             ItemKey::Network(_)
             | ItemKey::Endpoint(..)
             | ItemKey::Node(_)

@@ -31,6 +31,8 @@ mod encryption;
 mod endpoint;
 mod enums;
 mod id;
+mod image_tag;
+mod kept_image;
 mod manifest_reference;
 mod meta;
 mod mount;

@@ -1,6 +1,6 @@
 //! The encoding of an agent's journal: an append-only log of its assignments and the statuses of its tasks. The first
-//! entry is a complete snapshot, each further one a difference. Secrets, configs, credentials and routes, which
-//! have keys, are never written to disk: managers send them again.
+//! entry is a complete snapshot, each further one a difference. Secrets, configs, credentials, images to keep, and routes,
+//! which have keys, are never written to disk: managers send them again.
 
 use imbl::ordmap::{DiffItem, OrdMap};
 use model::{FormatVersion, TaskId, TaskStatus};
@@ -26,7 +26,12 @@ pub fn encode_entry(
     let may_be_written = |(old_item, new_item): &(Option<&AssignmentItem>, Option<&AssignmentItem>)| {
         !matches!(
             new_item.or(*old_item),
-            Some(AssignmentItem::Secret(_) | AssignmentItem::Routes(_) | AssignmentItem::Certificate(_))
+            Some(
+                AssignmentItem::Secret(_)
+                    | AssignmentItem::Routes(_)
+                    | AssignmentItem::Certificate(_)
+                    | AssignmentItem::Image(_)
+            )
         )
     };
     for (old_item, new_item) in differences(written.0, latest.0).filter(may_be_written) {
@@ -134,7 +139,7 @@ mod tests {
     }
 
     fn has_secrets(key: ItemKey) -> bool {
-        matches!(key, ItemKey::Secret(_) | ItemKey::Routes(_) | ItemKey::Certificate(_))
+        matches!(key, ItemKey::Secret(_) | ItemKey::Routes(_) | ItemKey::Certificate(_) | ItemKey::Image(_))
     }
 
     /// Returns a state without the items that are not written to disk.

@@ -66,7 +66,9 @@ impl Names<'_> {
                 format!("revision {} of {}", revision.id.number, revision.spec.name)
             }
             Object::Certificate(certificate) => format!("certificate {}", certificate.host),
+            Object::KeptImage(image) => format!("image {}", image.name),
             Object::VolumeBinding(binding) => volume::describe(binding),
+            Object::ImageTag(tag) => format!("tag {}", tag.name),
             Object::ManifestReference(reference) => format!("manifest {}", reference.digest),
         }
     }

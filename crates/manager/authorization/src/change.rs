@@ -30,8 +30,10 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         | Object::Node(_)
         | Object::Task(_)
         | Object::ManifestReference(_)
+        | Object::ImageTag(_)
         | Object::Certificate(_)
         | Object::Revision(_)
+        | Object::KeptImage(_)
         | Object::VolumeBinding(_) => refuse_kind(object),
     }
 }
@@ -55,7 +57,9 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
         | Object::Node(_)
         | Object::Task(_)
         | Object::ManifestReference(_)
+        | Object::ImageTag(_)
         | Object::Certificate(_)
+        | Object::KeptImage(_)
         | Object::VolumeBinding(_) => refuse_kind(object),
     }
 }

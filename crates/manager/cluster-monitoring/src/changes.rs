@@ -43,8 +43,10 @@ pub(crate) fn event_of<'a>(differences: impl Iterator<Item = &'a Difference>, ti
             | Object::Network(_)
             | Object::Secret(_)
             | Object::ManifestReference(_)
+            | Object::ImageTag(_)
             | Object::Certificate(_)
             | Object::Revision(_)
+            | Object::KeptImage(_)
             | Object::VolumeBinding(_) => {}
         }
     }
@@ -62,8 +64,10 @@ fn id(object: &Object) -> Option<String> {
         | Object::Network(_)
         | Object::Secret(_)
         | Object::ManifestReference(_)
+        | Object::ImageTag(_)
         | Object::Certificate(_)
         | Object::Revision(_)
+        | Object::KeptImage(_)
         | Object::VolumeBinding(_) => None,
     }
 }

@@ -34,8 +34,10 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::TaskTemplate(_)
         | Object::Cluster(_)
         | Object::ManifestReference(_)
+        | Object::ImageTag(_)
         | Object::Certificate(_)
         | Object::Revision(_)
+        | Object::KeptImage(_)
         | Object::VolumeBinding(_) => return None,
     };
     // Clients react to `update` by reading the spec again, and would do so for each run.

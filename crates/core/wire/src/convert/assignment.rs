@@ -61,6 +61,7 @@ impl From<ItemKey> for pb::ItemKey {
                 Kind::Service(pb::ServiceKey { network: Some(network.into()), service: Some(service.into()) })
             }
             ItemKey::Secret(id) => Kind::Secret(id.into()),
+            ItemKey::Image(id) => Kind::Image(id.into()),
             ItemKey::Policy(id) => Kind::Policy(id.into()),
             ItemKey::Routes(id) => Kind::Routes(id.into()),
             ItemKey::Certificate(id) => Kind::Certificate(id.into()),
@@ -93,6 +94,7 @@ impl TryFrom<pb::ItemKey> for ItemKey {
                 convert_required(service, "service.service")?,
             ),
             Kind::Secret(id) => Self::Secret(id.into()),
+            Kind::Image(id) => Self::Image(id.into()),
             Kind::Policy(id) => Self::Policy(id.into()),
             Kind::Routes(id) => Self::Routes(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
@@ -113,6 +115,7 @@ impl From<&AssignmentItem> for pb::Item {
             AssignmentItem::Port(port) => Kind::Port(port.into()),
             AssignmentItem::Service(service) => Kind::Service(service.into()),
             AssignmentItem::Secret(secret) => Kind::Secret((&**secret).into()),
+            AssignmentItem::Image(image) => Kind::Image((&**image).into()),
             AssignmentItem::Policy(policy) => Kind::Policy(policy.into()),
             AssignmentItem::Routes(routes) => Kind::Routes((&**routes).into()),
             AssignmentItem::Certificate(certificate) => Kind::Certificate((&**certificate).into()),
@@ -136,6 +139,7 @@ impl TryFrom<pb::Item> for AssignmentItem {
             Kind::Port(port) | Kind::RestrictedPort(port) => Self::Port(convert_message(port, "port")?),
             Kind::Service(service) => Self::Service(convert_message(service, "service")?),
             Kind::Secret(secret) => Self::Secret(Arc::new(convert_message(secret, "secret")?)),
+            Kind::Image(image) => Self::Image(Arc::new(convert_message(image, "image")?)),
             Kind::Policy(policy) => Self::Policy(convert_message(policy, "policy")?),
             Kind::Routes(routes) => Self::Routes(Arc::new(convert_message(routes, "routes")?)),
             Kind::Certificate(certificate) => Self::Certificate(Arc::new(certificate.into())),

@@ -1,8 +1,8 @@
 //! Conversion of ids and keys.
 
 use model::{
-    AttachmentId, CertificateId, ClusterId, ManifestReferenceId, NetworkId, NodeId, SecretId, ServiceId,
-    SpecVersion, TaskId, TaskTemplateId, VolumeBindingId, VolumeId,
+    AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
+    SecretId, ServiceId, SpecVersion, TaskId, TaskTemplateId, VolumeBindingId, VolumeId,
 };
 use store::Key;
 
@@ -31,7 +31,9 @@ id!(
     AttachmentId,
     CertificateId,
     ClusterId,
+    KeptImageId,
     ManifestReferenceId,
+    ImageTagId,
     NetworkId,
     NodeId,
     SecretId,
@@ -70,8 +72,10 @@ impl From<Key> for pb::Key {
             Key::Secret(id) => Kind::Secret(id.into()),
             Key::Revision(id) => Kind::Revision(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
+            Key::KeptImage(id) => Kind::KeptImage(id.into()),
             Key::VolumeBinding(id) => Kind::VolumeBinding(id.into()),
             Key::ManifestReference(id) => Kind::ManifestReference(id.into()),
+            Key::ImageTag(id) => Kind::ImageTag(id.into()),
         };
         Self { kind: Some(kind) }
     }
@@ -93,8 +97,10 @@ impl TryFrom<pb::Key> for Key {
             Kind::Secret(id) => Self::Secret(id.into()),
             Kind::Revision(id) => Self::Revision(convert_message(id, "revision")?),
             Kind::Certificate(id) => Self::Certificate(id.into()),
+            Kind::KeptImage(id) => Self::KeptImage(id.into()),
             Kind::VolumeBinding(id) => Self::VolumeBinding(id.into()),
             Kind::ManifestReference(id) => Self::ManifestReference(id.into()),
+            Kind::ImageTag(id) => Self::ImageTag(id.into()),
         })
     }
 }

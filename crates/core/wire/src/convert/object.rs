@@ -19,8 +19,10 @@ impl From<&Object> for pb::Object {
             Object::Secret(secret) => Kind::Secret(secret.as_ref().into()),
             Object::Revision(revision) => Kind::Revision(Box::new(revision.as_ref().into())),
             Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
+            Object::KeptImage(image) => Kind::KeptImage(image.as_ref().into()),
             Object::VolumeBinding(binding) => Kind::VolumeBinding(binding.as_ref().into()),
             Object::ManifestReference(reference) => Kind::ManifestReference(reference.as_ref().into()),
+            Object::ImageTag(tag) => Kind::ImageTag(tag.as_ref().into()),
         };
         Self { kind: Some(kind) }
     }
@@ -44,9 +46,11 @@ impl TryFrom<pb::Object> for Object {
             Kind::Certificate(certificate) => {
                 convert_message::<_, model::Certificate>(certificate, "certificate")?.into()
             }
+            Kind::KeptImage(image) => convert_message::<_, model::KeptImage>(image, "kept_image")?.into(),
             Kind::VolumeBinding(binding) => {
                 convert_message::<_, model::VolumeBinding>(binding, "volume_binding")?.into()
             }
+            Kind::ImageTag(tag) => convert_message::<_, model::ImageTag>(tag, "image_tag")?.into(),
             Kind::ManifestReference(reference) => {
                 convert_message::<_, model::ManifestReference>(reference, "manifest_reference")?.into()
             }

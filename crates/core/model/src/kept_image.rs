@@ -1,0 +1,160 @@
+//! The images of services, and the nodes that keep copies of them.
+
+use std::collections::BTreeMap;
+
+use image_reference::{Digest, Reference};
+
+use crate::id::bits_of_name;
+use crate::{EndCause, KeptImageId, Meta, NodeId, ServiceId, Version};
+
+/// The repository that every daemon installs itself.
+const EMBEDDED_REPOSITORY: &str = "docker.io/drover/whoami";
+
+/// An image that services need. Written by: `scheduler`, unless a field names another writer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeptImage {
+    pub id: KeptImageId,
+    pub meta: Meta,
+    /// The complete reference, with a digest if the specs have one.
+    pub name: String,
+    /// One of the services that need the image. Keepers are chosen by its placement, and get its credentials.
+    pub service: ServiceId,
+    /// The last resolutions of a name without a digest, by canonical architecture. Written by: `control`.
+    pub resolved: BTreeMap<String, ResolvedImage>,
+    /// A log index that rises whenever keepers have to fetch again. Reports on an earlier request are ignored.
+    pub requested_at: Version,
+    /// The states are written by: `dispatcher`.
+    pub keepers: BTreeMap<NodeId, KeeperState>,
+    /// The names of the nodes that last held the image; empty if none ever did. Written by: `dispatcher` and `control`.
+    pub last_holders: Vec<String>,
+    /// Set if a keeper knows the image from a registry outside of the cluster. Written by: `dispatcher`.
+    pub is_in_registry: bool,
+}
+
+/// The image that a tag meant when a node resolved it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ResolvedImage {
+    /// The id of the image, or the digest of its manifest.
+    pub image: Digest,
+    /// The log index that the node had read before, which orders resolutions.
+    pub based_on: Version,
+}
+
+/// The state of the copy on one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum KeeperState {
+    Wanted,
+    Held,
+    /// The last attempt has failed as a task would. The node keeps trying.
+    Failed {
+        message: String,
+        cause: EndCause,
+    },
+}
+
+impl KeeperState {
+    /// Returns `true` if the last attempt has failed.
+    pub fn is_failed(&self) -> bool {
+        matches!(self, Self::Failed { .. })
+    }
+
+    /// Returns `true` if the states differ at most in their messages, which can change with each attempt.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        if let (Self::Failed { cause, .. }, Self::Failed { cause: other, .. }) = (self, other) {
+            return cause == other;
+        }
+        self == other
+    }
+}
+
+impl KeptImageId {
+    /// Returns the id for an image as a spec names it, or `None` if no copies are made of it.
+    pub fn of_image(image: &str) -> Option<Self> {
+        Some(Self::from_bits(bits_of_name(&complete_name(image)?)))
+    }
+}
+
+impl KeptImage {
+    /// The number of nodes that keep an image.
+    pub const COPIES: usize = 2;
+
+    /// Creates the object for an image as a spec names it, without keepers; `None` if no copies are made of it.
+    pub fn new(image: &str, service: ServiceId) -> Option<Self> {
+        Some(Self {
+            id: KeptImageId::of_image(image)?,
+            meta: Meta::default(),
+            name: complete_name(image)?,
+            service,
+            resolved: BTreeMap::new(),
+            requested_at: Version(0),
+            keepers: BTreeMap::new(),
+            last_holders: Vec::new(),
+            is_in_registry: false,
+        })
+    }
+
+    /// Returns the keepers that have reported the image, including those that are down.
+    pub fn holders(&self) -> impl Iterator<Item = NodeId> {
+        self.keepers.iter().filter(|(_, state)| **state == KeeperState::Held).map(|(node, _)| *node)
+    }
+
+    /// Lets the keepers that have failed try again.
+    pub fn retry_failed(&mut self) {
+        if self.keepers.values().any(KeeperState::is_failed) {
+            self.requested_at.0 += 1;
+            let failed = self.keepers.values_mut().filter(|state| state.is_failed());
+            failed.for_each(|state| *state = KeeperState::Wanted);
+        }
+    }
+
+    /// Records what the node named `holder` has resolved and fetched, and lets the keepers fetch it. Returns `false`
+    /// without a change if the image is the recorded one, or a later resolution is recorded.
+    pub fn record_resolution(&mut self, architecture: &str, resolved: ResolvedImage, holder: String) -> bool {
+        let last = self.resolved.get(architecture);
+        if last.is_some_and(|last| last.image == resolved.image || last.based_on > resolved.based_on) {
+            return false;
+        }
+        self.resolved.insert(architecture.to_owned(), resolved);
+        self.requested_at.0 += 1;
+        self.keepers.values_mut().for_each(|state| *state = KeeperState::Wanted);
+        self.last_holders = vec![holder];
+        self.is_in_registry = false;
+        true
+    }
+}
+
+/// Returns `None` for ids, the embedded image, and text that is no reference, such as a source with placeholders.
+fn complete_name(image: &str) -> Option<String> {
+    let is_hex = image.len() >= format::SHORT_ID_LENGTH && image.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let reference: Reference = image.parse().ok()?;
+    let is_copied = !is_hex && !image.starts_with("sha256:") && reference.name() != EMBEDDED_REPOSITORY;
+    is_copied.then(|| reference.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_that_nodes_can_fetch_are_kept() {
+        for image in ["drover/whoami", "0123456789ab", "sha256:0123", "files:{{.Task.Slot}}", ""] {
+            assert_eq!(KeptImageId::of_image(image), None, "{image}");
+        }
+        assert_eq!(complete_name("db").as_deref(), Some("docker.io/library/db:latest"));
+    }
+
+    #[test]
+    fn only_a_later_resolution_to_another_image_is_recorded() {
+        let mut kept = KeptImage::new("shop:1", ServiceId::from_bits(1)).unwrap();
+
+        for (image, index, is_recorded) in
+            [(b"a", 5, true), (b"a", 6, false), (b"b", 4, false), (b"b", 7, true)]
+        {
+            kept.keepers.insert(NodeId::from_bits(1), KeeperState::Held);
+            let resolved = ResolvedImage { image: Digest::of(image), based_on: Version(index) };
+
+            assert_eq!(kept.record_resolution("amd64", resolved, "w1".into()), is_recorded);
+            assert_eq!(kept.holders().next().is_none(), is_recorded);
+        }
+    }
+}

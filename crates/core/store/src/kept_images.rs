@@ -1,0 +1,172 @@
+//! The images that services need, and the table of their keepers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use model::{KeeperState, KeptImage, KeptImageId, NodeId, Revision, ServiceId, TaskSpec, TaskTemplate};
+
+use crate::View;
+use crate::table::{RowDifference, Set, Table};
+
+/// The reason why a service needs an image, weakest first. Pruning keeps the image for each of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ImageNeed {
+    /// A revision has it, and an outside registry or no keeper. It is not copied, and may give way on a full disk.
+    History,
+    /// A revision has it, and it exists only in the cluster.
+    Revision,
+    /// A task that has not ended uses it.
+    Task,
+    /// A rollback would return to it.
+    Rollback,
+    /// The running or the requested spec has it.
+    Spec,
+}
+
+/// An object of a service that names an image, by its number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Referrer {
+    Template(u32),
+    Revision(u32),
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct KeptImages {
+    pub(crate) table: Table<KeptImageId, KeptImage>,
+    by_keeper: Set<(NodeId, KeptImageId)>,
+    by_service: Set<(ServiceId, KeptImageId)>,
+    referrers: Set<(KeptImageId, ServiceId, Referrer)>,
+}
+
+impl KeptImages {
+    pub(crate) fn insert(&mut self, image: Arc<KeptImage>) {
+        self.remove(image.id);
+        image.keepers.keys().for_each(|node| self.by_keeper.insert((*node, image.id)));
+        self.by_service.insert((image.service, image.id));
+        self.table.insert(image.id, image);
+    }
+
+    pub(crate) fn remove(&mut self, id: KeptImageId) {
+        let Some(image) = self.table.remove(&id) else { return };
+        image.keepers.keys().for_each(|node| _ = self.by_keeper.remove(&(*node, id)));
+        self.by_service.remove(&(image.service, id));
+    }
+
+    pub(crate) fn update_template(&mut self, before: Option<&TaskTemplate>, after: Option<&TaskTemplate>) {
+        let Some(id) = before.or(after).map(|template| template.id) else { return };
+        let sides = [before, after].map(|side| side.map(|template| &template.task));
+        self.update_referrer(id.service, Referrer::Template(id.version.0), sides);
+    }
+
+    pub(crate) fn update_revision(&mut self, before: Option<&Arc<Revision>>, after: Option<&Arc<Revision>>) {
+        let Some(id) = before.or(after).map(|revision| revision.id) else { return };
+        let sides = [before, after].map(|side| side.map(|revision| &revision.spec.task));
+        self.update_referrer(id.service, Referrer::Revision(id.number), sides);
+    }
+
+    fn update_referrer(&mut self, service: ServiceId, referrer: Referrer, sides: [Option<&TaskSpec>; 2]) {
+        let [before, after] =
+            sides.map(|side| side.into_iter().flat_map(TaskSpec::images).filter_map(KeptImageId::of_image));
+        before.for_each(|id| _ = self.referrers.remove(&(id, service, referrer)));
+        after.for_each(|id| self.referrers.insert((id, service, referrer)));
+    }
+}
+
+fn all_of<K: Copy>(key: K) -> RangeInclusive<(K, KeptImageId)> {
+    (key, KeptImageId::from_bits(0))..=(key, KeptImageId::from_bits(u128::MAX))
+}
+
+impl View {
+    /// Returns the images that a service needs, as its specs name them, even if it was removed. Copying, pruning,
+    /// garbage collection and the retention of the registry have no other input.
+    pub fn needed_images(&self, id: ServiceId) -> BTreeMap<&str, ImageNeed> {
+        let keeps_earlier = !mutant::is_active("rollback-target-not-kept");
+        let service = self.service(id);
+        // Stronger reasons overwrite weaker ones.
+        let mut needed = BTreeMap::new();
+        for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.task.images()) {
+            needed.entry(image).or_insert_with(|| match keeps_earlier && self.is_only_in_cluster(image) {
+                true => ImageNeed::Revision,
+                false => ImageNeed::History,
+            });
+        }
+        let stored: BTreeSet<_> = service.into_iter().flat_map(|service| service.stored_versions()).collect();
+        for template in self.templates_of_service(id).filter(|it| !stored.contains(&it.id.version)) {
+            let mut tasks = self.tasks_of_service(id);
+            if tasks.any(|task| task.spec_version == template.id.version && !task.status.state.is_terminal())
+            {
+                needed.extend(template.task.images().map(|image| (image, ImageNeed::Task)));
+            }
+        }
+        if let Some(service) = service {
+            needed
+                .extend(service.images().filter(|_| keeps_earlier).map(|image| (image, ImageNeed::Rollback)));
+            let active = service.active_specs().flat_map(|spec| spec.task.images());
+            needed.extend(active.map(|image| (image, ImageNeed::Spec)));
+        }
+        needed
+    }
+
+    fn is_only_in_cluster(&self, image: &str) -> bool {
+        self.kept_image(image).is_some_and(|kept| {
+            let may_exist =
+                !kept.last_holders.is_empty() || !kept.keepers.values().all(KeeperState::is_failed);
+            may_exist && !kept.is_in_registry
+        })
+    }
+
+    /// Returns the object of an image as a spec names it.
+    pub fn kept_image(&self, image: &str) -> Option<&Arc<KeptImage>> {
+        self.kept_image_by_id(KeptImageId::of_image(image)?)
+    }
+
+    /// Returns the kept image with this id.
+    pub fn kept_image_by_id(&self, id: KeptImageId) -> Option<&Arc<KeptImage>> {
+        self.kept_images.table.get(&id)
+    }
+
+    /// Returns all kept images, ordered by id.
+    pub fn kept_images(&self) -> impl Iterator<Item = &Arc<KeptImage>> {
+        self.kept_images.table.rows()
+    }
+
+    /// Returns the kept images that an earlier view lacks.
+    pub fn kept_images_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Arc<KeptImage>> {
+        let differences = earlier.kept_images.table.differences(&self.kept_images.table);
+        differences.filter_map(|it| if let RowDifference::Added(image) = it { Some(image) } else { None })
+    }
+
+    /// Returns `true` if no kept image differs between the views.
+    pub fn has_same_kept_images(&self, other: &Self) -> bool {
+        self.kept_images.table == other.kept_images.table
+    }
+
+    /// Returns the images of which a node is a keeper, in any state.
+    pub fn images_kept_by(&self, node: NodeId) -> impl Iterator<Item = &Arc<KeptImage>> {
+        self.kept_images.by_keeper.range(all_of(node)).filter_map(|(_, id)| self.kept_image_by_id(*id))
+    }
+
+    /// Returns the images with this [`KeptImage::service`].
+    pub fn images_kept_for(&self, service: ServiceId) -> impl Iterator<Item = &Arc<KeptImage>> {
+        self.kept_images.by_service.range(all_of(service)).filter_map(|(_, id)| self.kept_image_by_id(*id))
+    }
+
+    /// Returns the services of which a template or a revision names an image, including removed ones.
+    pub fn services_with_image(&self, id: KeptImageId) -> impl Iterator<Item = ServiceId> {
+        let entries =
+            self.kept_images.referrers.starting_at((id, ServiceId::from_bits(0), Referrer::Template(0)));
+        let services = entries.take_while(move |entry| entry.0 == id).map(|entry| entry.1);
+        let mut last = None;
+        services.filter(move |service| last.replace(*service) != Some(*service))
+    }
+
+    /// Returns the template of a service that names an image and was written last.
+    pub fn template_with_image(&self, service: ServiceId, id: KeptImageId) -> Option<&Arc<TaskTemplate>> {
+        let templates = self.templates_of_service(service).filter(|template| {
+            let entry = (id, service, Referrer::Template(template.id.version.0));
+            self.kept_images.referrers.range(entry..=entry).next().is_some()
+        });
+        templates.max_by_key(|template| template.meta.version)
+    }
+}
