@@ -53,6 +53,9 @@ pub struct Cluster {
     pub encryption: Option<crate::Encryption>,
     /// The smallest path MTU that nodes have reported, to which all overlays adapt. Written by: `leader`.
     pub path_mtu: Option<u32>,
+    /// `true` if the log has the tags of images, which only nodes had in format 4. Written by: `content-tracker`; by
+    /// `control` in a new cluster.
+    pub has_image_tags: bool,
     /// The active format, which every node supports. It never falls. Written by: `control` in a new cluster, then `leader`.
     pub format: FormatVersion,
 }
@@ -302,6 +305,7 @@ mod tests {
             upgrade_lock: None,
             encryption: None,
             path_mtu: None,
+            has_image_tags: true,
             format: FormatVersion::CURRENT,
             users: BTreeMap::new(),
         }

@@ -32,6 +32,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         upgrade_lock: None,
         encryption: None,
         path_mtu: None,
+        has_image_tags: true,
         format: model::FormatVersion::CURRENT,
         users: Default::default(),
     }

@@ -303,6 +303,22 @@ fn digest() -> impl Strategy<Value = Digest> {
     any::<[u8; 4]>().prop_map(|content| Digest::of(&content))
 }
 
+fn image_tag() -> impl Strategy<Value = ImageTag> {
+    let target = (text(), digest(), vec(node_id(), 0..3), any::<i64>().prop_map(Timestamp), any::<bool>())
+        .prop_map(|(architecture, image, nodes, tagged_at, is_from_registry)| TagTarget {
+            architecture,
+            image,
+            nodes,
+            tagged_at,
+            is_from_registry,
+        });
+    (meta(), text(), vec(target, 0..3)).prop_map(|(meta, name, targets)| ImageTag {
+        meta,
+        targets,
+        ..ImageTag::new(&name)
+    })
+}
+
 fn manifest_reference() -> impl Strategy<Value = ManifestReference> {
     let hints = (any::<bool>(), maybe(digest()), text())
         .prop_map(|(is_replaced, image, pushed_to)| model::ManifestHints { is_replaced, image, pushed_to });
@@ -329,6 +345,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         task().prop_map(Object::from),
         network().prop_map(Object::from),
         secret().prop_map(Object::from),
+        image_tag().prop_map(Object::from),
         manifest_reference().prop_map(Object::from),
         routes::certificate().prop_map(Object::from),
         service::revision().prop_map(Object::from),
@@ -345,6 +362,7 @@ fn key() -> impl Strategy<Value = Key> {
         task_id().prop_map(Key::Task),
         network_id().prop_map(Key::Network),
         service::revision_id().prop_map(Key::Revision),
+        image_tag().prop_map(|tag| Key::ImageTag(tag.id)),
         secret_id().prop_map(Key::Secret),
         routes::certificate().prop_map(|certificate| Key::Certificate(certificate.id)),
         volume::binding().prop_map(|binding| Key::VolumeBinding(binding.id)),

@@ -151,6 +151,7 @@ fn default_cluster() -> Cluster {
         upgrade_lock: None,
         encryption: None,
         path_mtu: None,
+        has_image_tags: true,
         format: FormatVersion::CURRENT,
         users: Default::default(),
     }

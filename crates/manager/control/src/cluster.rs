@@ -79,6 +79,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         upgrade_lock: None,
         encryption,
         path_mtu: None,
+        has_image_tags: format >= FormatVersion::V5,
         format,
         users: Default::default(),
     };

@@ -33,6 +33,7 @@ impl From<&Cluster> for pb::Cluster {
             upgrade_lock,
             encryption,
             path_mtu,
+            has_image_tags,
             format,
         } = cluster;
         Self {
@@ -55,6 +56,7 @@ impl From<&Cluster> for pb::Cluster {
             upgrade_lock: to_optional_message(upgrade_lock),
             encryption: to_optional_message(encryption),
             path_mtu: *path_mtu,
+            has_image_tags: *has_image_tags,
             format: format.number(),
         }
     }
@@ -84,6 +86,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             upgrade_lock,
             encryption,
             path_mtu,
+            has_image_tags,
             format,
         } = cluster;
         Ok(Self {
@@ -106,6 +109,7 @@ impl TryFrom<pb::Cluster> for Cluster {
             upgrade_lock: upgrade_lock.map(Into::into),
             encryption: convert_optional(encryption, "encryption")?,
             path_mtu,
+            has_image_tags,
             format: FormatVersion::new(format).max(Self::FORMAT_MIN),
         })
     }

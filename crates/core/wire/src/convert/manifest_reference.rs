@@ -74,7 +74,7 @@ fn convert_name<N: FromStr<Err = InvalidName>>(text: &str, field: &'static str) 
     text.parse().map_err(|error: InvalidName| Error::field(field, error.to_string()))
 }
 
-fn convert_digest(bytes: &[u8], field: &'static str) -> Result<Digest, Error> {
+pub(super) fn convert_digest(bytes: &[u8], field: &'static str) -> Result<Digest, Error> {
     Digest::from_bytes(bytes)
         .ok_or_else(|| Error::field(field, format!("{} bytes are no digest", bytes.len())))
 }

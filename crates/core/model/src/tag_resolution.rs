@@ -1,0 +1,151 @@
+//! The choice between the registry of a tag, the tag of the cluster, the last resolution and the tag of a node.
+
+use image_reference::Digest;
+
+use crate::{TagTarget, Version};
+
+/// What the log says about a name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TagLookup {
+    /// Those of its [`ImageTag`](crate::ImageTag).
+    pub targets: Vec<TagTarget>,
+    /// The image that the name has last meant for services, on the architecture of the lookup.
+    pub resolved: Option<Digest>,
+    /// `true` if a service uses the name without a digest, so that resolutions are recorded.
+    pub is_kept: bool,
+    /// The names of the nodes that were last known to have the image.
+    pub holders: Vec<String>,
+    /// The index of the log.
+    pub version: Version,
+}
+
+/// An image that a name may mean.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TagCandidate {
+    /// The id of the image.
+    pub digest: Digest,
+    pub is_from_registry: bool,
+}
+
+/// The purpose for which a name is resolved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TagUse {
+    /// The digest for the spec of a service.
+    Pin,
+    /// A task, or the copy of a keeper.
+    Task,
+    /// The pull of a user.
+    Pull,
+}
+
+/// Where the image of a tag comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TagSource {
+    /// No registry is asked.
+    Nodes(TagCandidate),
+    /// The registry, or the fallback if that fails.
+    Registry { fallback: Option<TagCandidate> },
+}
+
+impl TagLookup {
+    /// Returns the image of the cluster's tag for an architecture, or else the one that was assigned last.
+    pub fn target(&self, architecture: &str) -> Option<&TagTarget> {
+        self.targets.iter().find(|target| target.architecture == architecture).or(self.targets.last())
+    }
+
+    /// Decides where a node of this architecture gets the image. `own` has the name on that node.
+    pub fn source(&self, purpose: TagUse, own: Option<TagCandidate>, architecture: &str) -> TagSource {
+        // All managers pin the same image, whatever their architecture.
+        let target = if purpose == TagUse::Pin { self.targets.last() } else { self.target(architecture) };
+        let tagged =
+            target.map(|it| TagCandidate { digest: it.image, is_from_registry: it.is_from_registry });
+        let resolved = self.resolved.filter(|_| !mutant::is_active("resolution-forgotten"));
+        // A command that moves the tag also moves the resolution, so one that differs is the later of the two.
+        let later = resolved.filter(|digest| tagged.is_none_or(|tagged| tagged.digest != *digest));
+        let latest = later.map(|digest| TagCandidate { digest, is_from_registry: true }).or(tagged).or(own);
+        let is_built = |image: &TagCandidate| !image.is_from_registry;
+        let hides_registry = own.as_ref().is_some_and(is_built) && tagged.as_ref().is_none_or(is_built);
+        let (image, skips_registry) = match purpose {
+            // An earlier pull does not replace the answer of the registry, where the tag may have moved.
+            TagUse::Pin => (tagged.or(own).filter(is_built), hides_registry),
+            TagUse::Task if hides_registry => (tagged.or(latest), true),
+            TagUse::Task => (latest, false),
+            // The pull of a name that the node has asks whether the tag has moved, which no earlier pull can answer.
+            TagUse::Pull if own.is_some() => (tagged.filter(is_built), false),
+            TagUse::Pull => (latest, false),
+        };
+        image.filter(|_| skips_registry).map_or(TagSource::Registry { fallback: image }, TagSource::Nodes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Timestamp;
+
+    /// Images in upper case are from the registry.
+    fn image(name: &str) -> Option<TagCandidate> {
+        let is_from_registry = name.contains(char::is_uppercase);
+        (!name.is_empty()).then(|| TagCandidate { digest: Digest::of(name.as_bytes()), is_from_registry })
+    }
+
+    fn target(architecture: &str, name: &str) -> Option<TagTarget> {
+        let TagCandidate { digest, is_from_registry } = image(name)?;
+        let architecture = architecture.to_owned();
+        Some(TagTarget {
+            architecture,
+            image: digest,
+            nodes: Vec::new(),
+            tagged_at: Timestamp(0),
+            is_from_registry,
+        })
+    }
+
+    /// `?` asks the registry first.
+    fn source(text: &str) -> TagSource {
+        match text.strip_prefix('?') {
+            Some(name) => TagSource::Registry { fallback: image(name) },
+            None => TagSource::Nodes(image(text).expect("the table names an image")),
+        }
+    }
+
+    #[test]
+    fn fallback_is_the_latest_meaning_of_a_name() {
+        for (own, tagged, resolved, expected) in [
+            ("", "", "", ["?", "?", "?"]),
+            ("a", "", "", ["a", "a", "?"]),
+            ("A", "", "", ["?", "?A", "?"]),
+            ("", "b", "", ["?b", "?b", "?b"]),
+            ("", "B", "", ["?", "?B", "?B"]),
+            ("a", "b", "", ["b", "b", "?b"]),
+            ("a", "B", "", ["?", "?B", "?"]),
+            ("A", "b", "b", ["?b", "?b", "?b"]),
+            ("A", "B", "C", ["?", "?C", "?"]),
+            ("", "B", "C", ["?", "?C", "?C"]),
+            ("a", "", "C", ["a", "C", "?"]),
+            ("a", "b", "C", ["b", "b", "?b"]),
+        ] {
+            let lookup = TagLookup {
+                targets: Vec::from_iter(target("amd64", tagged)),
+                resolved: image(resolved).map(|it| it.digest),
+                ..TagLookup::default()
+            };
+
+            let sources = [TagUse::Pin, TagUse::Task, TagUse::Pull]
+                .map(|purpose| lookup.source(purpose, image(own), "amd64"));
+
+            assert_eq!(sources, expected.map(source), "{own:?} {tagged:?} {resolved:?}");
+        }
+    }
+
+    #[test]
+    fn task_gets_the_image_of_its_architecture() {
+        let lookup = TagLookup {
+            targets: target("amd64", "a").into_iter().chain(target("arm64", "b")).collect(),
+            ..TagLookup::default()
+        };
+
+        assert_eq!(lookup.source(TagUse::Task, None, "amd64"), source("?a"));
+        assert_eq!(lookup.source(TagUse::Pin, None, "amd64"), source("?b"));
+    }
+}
