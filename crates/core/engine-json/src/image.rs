@@ -228,14 +228,14 @@ pub struct ImageHistory {
     pub tags: Option<Vec<String>>,
 }
 
-/// The image that a tag of the cluster means on one platform.
+/// The image that a tag of the cluster means on one architecture.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ClusterTag {
     /// The short form, such as `shop:1`.
     pub name: String,
-    /// Such as `linux/amd64`.
-    pub platform: String,
+    /// Such as `amd64`.
+    pub architecture: String,
     /// The id of the image.
     pub image: String,
     /// The name of the node that has set the tag, or its id if it was removed.

@@ -173,7 +173,7 @@ paths:
         - {name: filters, in: query, schema: {type: string}, description: 'A JSON object with the key `reference`.'}
       responses:
         '200':
-          description: One entry for each tag and platform.
+          description: One entry for each tag and architecture.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ClusterTag'}}}}
 
   /drover/tags/{name}:
@@ -222,11 +222,11 @@ components:
   schemas:
     ClusterTag:
       type: object
-      description: The image that a tag of the cluster means on one platform.
-      required: [Name, Platform, Image, Node, TaggedAt, Holders]
+      description: The image that a tag of the cluster means on one architecture.
+      required: [Name, Architecture, Image, Node, TaggedAt, Holders]
       properties:
         Name: {type: string}
-        Platform: {type: string}
+        Architecture: {type: string}
         Image: {type: string, description: The id of the image.}
         Node: {type: string, description: 'The name of the node that has set the tag, or its id if it was removed.'}
         TaggedAt: {type: string, format: date-time}

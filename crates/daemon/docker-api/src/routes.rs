@@ -9,6 +9,7 @@ mod build;
 mod buildkit;
 mod certificate;
 mod cluster_events;
+mod cluster_tags;
 mod cluster_volumes;
 mod container;
 mod container_list;
@@ -124,6 +125,7 @@ fn all() -> Routes {
         .merge(network::routes())
         .merge(image_list::routes())
         .merge(image::routes())
+        .merge(cluster_tags::routes())
         .merge(build::routes())
         .merge(buildkit::routes())
         .merge(container_list::routes())

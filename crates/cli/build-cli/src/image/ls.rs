@@ -71,7 +71,7 @@ fn print_cluster_tags(context: &mut Context, tags: &[ClusterTag], arguments: &Ar
         json!({
             "Repository": repository,
             "Tag": name,
-            "Platform": tag.platform,
+            "Architecture": tag.architecture,
             "ID": if arguments.no_trunc { tag.image.as_str() } else { short_id(&tag.image) },
             "TaggedSince": format!("{} ago", duration::human(now.since(tag.tagged_at))),
             "Node": tag.node,
@@ -82,7 +82,7 @@ fn print_cluster_tags(context: &mut Context, tags: &[ClusterTag], arguments: &Ar
         columns: &[
             ("Repository", "REPOSITORY"),
             ("Tag", "TAG"),
-            ("Platform", "PLATFORM"),
+            ("Architecture", "ARCHITECTURE"),
             ("ID", "IMAGE ID"),
             ("TaggedSince", "TAGGED"),
             ("Node", "NODE"),

@@ -10,7 +10,7 @@ use crate::request::{App, Json, Name, Query, RouteResult};
 use crate::{ApiError, Status, respond};
 
 /// The media type of an answer that describes the image of a node instead of that of a registry.
-const IMAGE_CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+pub(super) const IMAGE_CONFIG: &str = "application/vnd.oci.image.config.v1+json";
 
 pub(super) fn routes() -> Routes {
     Routes::default()

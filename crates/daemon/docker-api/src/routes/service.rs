@@ -157,7 +157,7 @@ async fn update(
     let service = find::service(&view, &id)?;
     let id = service.id;
     let mut warnings = match query.text("rollback") {
-        rollback @ ("" | "none") => {
+        "" | "none" => {
             let lacks_replicas = spec.mode.replicated.is_none_or(|mode| mode.replicas.is_none());
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             if lacks_replicas
@@ -169,9 +169,8 @@ async fn update(
             resolve_networks(&app, &mut spec).await?;
             let mut warnings = control::spec_warnings(&view, &spec);
             warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
-            // Only `service update` of docker 29 sends this value.
-            if rollback == "none" {
-                warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await);
+            if query.text("resolveImage").is_empty() || query.strict_flag("resolveImage")? {
+                warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await?);
             }
             control.update_service(id, based_on, spec).await?;
             warnings
