@@ -1,5 +1,6 @@
 //! Saving of images (`docker save`), as an archive that is also a valid OCI image layout.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -35,20 +36,34 @@ impl ImageStore {
         names: &[String],
         out: impl AsyncWrite + Send + Unpin + 'static,
     ) -> Result<(), Error> {
+        self.save_with_copies(names, BTreeMap::new(), out).await
+    }
+
+    /// Like [`Self::save`]. `copies` has the ids for those names whose images this node has without their tags.
+    pub async fn save_with_copies(
+        &self,
+        names: &[String],
+        copies: BTreeMap<String, Digest>,
+        out: impl AsyncWrite + Send + Unpin + 'static,
+    ) -> Result<(), Error> {
         let (images, names) = (self.clone(), names.to_vec());
         let mut out = SyncIoBridge::new(out);
         run_blocking(move || {
-            let selected = images.select_images(&names)?;
+            let selected = images.select_images(&names, &copies)?;
             let result = write_archive(&selected, &mut out).and_then(|()| out.shutdown());
             Ok(result.map_err(disk_error("write the archive of", Path::new(&short_ids(&selected))))?)
         })
         .await
     }
 
-    fn select_images(&self, names: &[String]) -> Result<Vec<ImageToSave>, Error> {
+    fn select_images(
+        &self,
+        names: &[String],
+        copies: &BTreeMap<String, Digest>,
+    ) -> Result<Vec<ImageToSave>, Error> {
         let state = self.inner.lock_state();
         let mut selected: Vec<ImageToSave> = Vec::new();
-        for (requested, id, name) in resolve_names(state.index.tables(), names)? {
+        for (requested, id, name) in resolve_names(state.index.tables(), names, copies)? {
             if let Some(existing) = selected.iter_mut().find(|existing| existing.image.id == id) {
                 existing.names.extend(name.filter(|name| !existing.names.contains(name)));
                 continue;
@@ -71,10 +86,18 @@ impl ImageStore {
 type ResolvedName<'a> = (&'a str, Digest, Option<Reference>);
 
 /// Resolves names and ids. As in Docker, a repository without a tag stands for all its tags.
-fn resolve_names<'a>(tables: &Tables, names: &'a [String]) -> Result<Vec<ResolvedName<'a>>, Error> {
+fn resolve_names<'a>(
+    tables: &Tables,
+    names: &'a [String],
+    copies: &BTreeMap<String, Digest>,
+) -> Result<Vec<ResolvedName<'a>>, Error> {
     let mut resolved = Vec::new();
     for requested in names {
         let name = requested.parse::<Reference>().ok();
+        if let Some(id) = copies.get(requested) {
+            resolved.push((requested.as_str(), *id, name));
+            continue;
+        }
         let has_tag = requested.rsplit('/').next().is_some_and(|last| last.contains([':', '@']));
         let tagged = tables
             .references

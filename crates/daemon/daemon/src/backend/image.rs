@@ -68,7 +68,7 @@ impl Images for Daemon {
         names: Vec<String>,
         platforms: Vec<Platform>,
     ) -> Result<ByteStream, ApiError> {
-        self.transfer().save(names, &platforms)
+        self.transfer().save(names, &platforms).await
     }
 
     async fn import_image(

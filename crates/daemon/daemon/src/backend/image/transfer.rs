@@ -1,9 +1,10 @@
 //! Transfers of images, with their progress.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 
-use ::image::{ImageStore, Platform, ProgressReporter, Reference};
+use ::image::{Digest, ImageStore, Platform, ProgressReporter, Reference};
 use docker_api::ApiError;
 use docker_api::backend::{ByteStream, ImportRequest, ProgressStream};
 use engine::{Action, EventSubject, Events};
@@ -171,11 +172,29 @@ impl Transfer {
         Ok(Box::pin(futures_util::stream::iter([last])))
     }
 
+    /// Copies the images of those tags of the cluster that this node lacks, and returns their ids.
+    async fn copy_missing(&self, names: &[String]) -> Result<BTreeMap<String, Digest>, ApiError> {
+        let mut copies = BTreeMap::new();
+        for name in names {
+            let Ok(tag) = parse(name) else { continue };
+            if tag.digest().is_none() && self.images.find(name).is_none() {
+                let image = self.images.cluster_image(&tag).await.map_err(|error| image_error(&error))?;
+                copies.extend(image.map(|image| (name.clone(), image.id)));
+            }
+        }
+        Ok(copies)
+    }
+
     /// Saves images to an archive. A missing image is returned as an error response.
-    pub fn save(self, names: Vec<String>, platforms: &[Platform]) -> Result<ByteStream, ApiError> {
-        self.check_platforms(&names, platforms)?;
-        for name in &names {
-            let image = self.images.inspect(name).map_err(|error| image_error(&error))?;
+    pub async fn save(self, names: Vec<String>, platforms: &[Platform]) -> Result<ByteStream, ApiError> {
+        let copies = self.copy_missing(&names).await?;
+        let local_names: Vec<String> = names
+            .iter()
+            .map(|name| copies.get(name).map_or_else(|| name.clone(), ToString::to_string))
+            .collect();
+        self.check_platforms(&local_names, platforms)?;
+        for (name, local_name) in names.iter().zip(&local_names) {
+            let image = self.images.inspect(local_name).map_err(|error| image_error(&error))?;
             let subject = EventSubject::image(&image.id.to_string(), name, &image.config.labels);
             self.events.publish(subject, Action::Save, []);
         }
@@ -183,7 +202,7 @@ impl Transfer {
         let (failed, failure) = mpsc::channel(1);
         // Ends with the archive, or when its reader is dropped.
         drop(tokio::spawn(async move {
-            if let Err(error) = self.images.save(&names, writer).await {
+            if let Err(error) = self.images.save_with_copies(&names, copies, writer).await {
                 let _gone = failed.send(Err(std::io::Error::other(error.error_chain()))).await;
             }
         }));
