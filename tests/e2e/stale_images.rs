@@ -97,4 +97,16 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
 
         wait_for_release(manager, "shop_web", release);
     }
+
+    let id = build_release(worker, IMAGE, 4);
+    docker.run("service update --detach --force shop_web").success();
+    wait_for_release(manager, "shop_web", 4);
+    let list = format!("image ls --cluster {IMAGE}");
+    manager.run(&list).prints(&[&id, "m1,w1"]);
+    manager.run(&format!("image rm --cluster {IMAGE}")).prints(&["Untagged"]);
+    assert!(!manager.run(&list).success().contains(&id));
+
+    // The manager's own tag is the first release.
+    docker.run("service update --detach --force shop_web").success();
+    manager.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web").prints(&[&id]);
 }

@@ -113,3 +113,20 @@ class Images(TestCase):
         listed = send(manager, "GET", "/images/json?manifests=1&shared-size=1").json()
 
         self.assertIn(image["Id"], [entry["Id"] for entry in listed])
+
+    def test_tag_of_another_node_is_listed_saved_and_removed(self) -> None:
+        worker.api.import_image_from_data(pack({"file": b"remote"}), repository="remote", tag="1")
+        image = worker.images.get("remote:1").id
+        self.addCleanup(worker.images.remove, "remote:1")
+
+        def listed() -> list[object]:
+            tags = send(manager, "GET", "/drover/tags", params={"filters": '{"reference": ["remote"]}'}).json()
+            return [(tag["Name"], tag["Image"], tag["Holders"]) for tag in tags]
+
+        self.assertEqual(listed(), [("remote:1", image, [worker.info()["Name"]])])
+        archive = unpack(manager.api.get_image("remote:1"))
+        self.addCleanup(manager.images.remove, image)
+        send(manager, "DELETE", "/drover/tags/remote:1")
+
+        self.assertEqual(json.loads(archive["manifest.json"])[0]["RepoTags"], ["remote:1"])
+        self.assertEqual((manager.images.get(image).tags, listed()), ([], []))

@@ -47,6 +47,15 @@ class Services(TestCase):
         self.assertEqual(details["PreviousSpec"]["TaskTemplate"]["ContainerSpec"]["Env"], ["VERSION=1"])
         self.assertEqual([listed.name for listed in manager.services.list(filters={"name": "web"})], ["web"])
 
+    def test_pinned_service_stays_pinned(self) -> None:
+        pinned = f"{IMAGE}@{manager.images.get(IMAGE).id}"
+        service = self.remove_later(manager.services.create(pinned, name="pinned", mode=ServiceMode("replicated", 0)))
+
+        service.update(image=IMAGE)
+
+        service.reload()
+        self.assertEqual(service.attrs["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], pinned)
+
     def test_global_service_logs_its_secret_and_config_on_every_node(self) -> None:
         secret = self.remove_later(manager.secrets.create(name="password", data=b"hidden"))
         config = self.remove_later(manager.configs.create(name="settings", data=b" shown\n"))

@@ -28,3 +28,30 @@ fn update_pins_its_image_or_names_the_one_that_it_keeps() {
         assert_eq!(image(), pinned);
     }
 }
+
+#[test]
+fn forced_update_takes_a_rebuilt_image_and_a_rollback_does_not() {
+    let project = Project::start("forced-image");
+    let build = |release: &str| {
+        project.write("Dockerfile", &format!("FROM busybox\nLABEL release={release}"));
+        let id = project.sh("docker build -q -t localhost:1/shop .").success();
+        format!("localhost:1/shop:latest@{id}").repeat(2)
+    };
+    let images_after = |command: &str| {
+        let template = "{{.Spec.TaskTemplate.ContainerSpec.Image}}\
+                        {{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{.Source}}{{end}}";
+        project.sh(command).success();
+        project.sh(&format!("docker service inspect -f '{template}' web")).success()
+    };
+    let first = build("first");
+    let flags = "--replicas 0 --mount type=image,source=localhost:1/shop,target=/m";
+    project.sh(&format!("drover service create -d --name web {flags} localhost:1/shop")).success();
+
+    for client in ["docker", "drover"] {
+        let rebuilt = build(client);
+
+        assert_eq!(images_after(&format!("{client} service update -d --force web")), rebuilt);
+        assert_eq!(images_after(&format!("{client} service rollback -d web")), first);
+    }
+    assert_eq!(images_after("drover service update -d --force --no-resolve-image web"), first);
+}
