@@ -12,15 +12,14 @@ const SHOP: &str = "--label com.docker.stack.namespace=shop --restart-delay 1s";
 fn renewed_login_reaches_the_next_pull_of_granted_services() {
     let lab = Lab::start_with("registry-login", 1, 0, &["--insecure-registry", REGISTRY]);
     let _registry = serve(&lab);
-    push_images(&lab);
+    push_images(&lab, &["web", "expired", "other", "pinned", "tag"]);
     let create = |name: &'static str, flags: &str| {
         let command =
             format!("drover service create --detach --name {name} {flags} {REGISTRY}/{name}:1 sleep 999");
         sh(&lab, &command).success();
         Service::named(&lab, "m1", name)
     };
-    let expired = create("expired", &format!("{SHOP} --replicas 0 --with-registry-auth"));
-    sh(&lab, &format!("drover logout {REGISTRY}")).success();
+    sh(&lab, &format!("cp -r client outdated && drover logout {REGISTRY}")).success();
 
     log_in(&lab, 0, "--stack shop").fails_with(&["unauthorized"]);
     log_in(&lab, 1, "").fails_with(&["--stack or --all-services"]);
@@ -33,7 +32,9 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
     only_granted_users_resolve_tags(&lab);
 
     set_password(&lab, 2);
-    lab.drover("m1", "service scale --detach expired=1").success();
+    let flags = format!("--detach --name expired {SHOP} --with-registry-auth {}", pinned("expired"));
+    sh(&lab, &format!("DOCKER_CONFIG=$PWD/outdated drover service create {flags} sleep 999")).success();
+    let expired = Service::named(&lab, "m1", "expired");
     eventually(60, "the problem names the renewal", || {
         let text = lab.drover("m1", "service why expired").stdout;
         if text.contains("renew the credentials") { Ok(()) } else { Err(text) }
@@ -52,6 +53,42 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
     lab.drover("m1", &format!("registry logout --stack shop {REGISTRY}")).success();
     assert_eq!(lab.drover("m1", "registry ls -q").success(), "");
     assert_eq!(web.wait_until_running(1).0.first().unwrap().id, tasks.first().unwrap().id);
+}
+
+#[test]
+fn expired_credentials_stop_neither_a_deployed_image_nor_a_running_task() {
+    let lab = Lab::start_with("expired-login", 1, 1, &["--insecure-registry", REGISTRY]);
+    let _registry = serve(&lab);
+    push_images(&lab, &["old", "new"]);
+    let flags =
+        "--name web --replicas 0 --with-registry-auth --update-monitor 100ms --stop-grace-period 100ms";
+    let update =
+        |flags: &str| sh(&lab, &format!("drover service update {flags} --image {} web", pinned("new")));
+    let web = Service::named(&lab, "m1", "web");
+    let running = || Vec::from_iter(web.wait_until_running(2).0.into_iter().map(|task| task.id));
+
+    sh(&lab, &format!("drover service create {flags} {REGISTRY}/old:1 sleep 999")).success();
+    set_password(&lab, 2);
+
+    let id = sh(&lab, "cat old.id").success();
+    for host in ["m1", "w1"] {
+        lab.drover(host, &format!("image inspect {id}")).success();
+    }
+    lab.drover("m1", "service scale --detach web=2").success();
+    let tasks = running();
+
+    update("--update-failure-action rollback").fails_with(&["rolled back", "cannot get image"]);
+    update("--update-failure-action pause").fails_with(&["paused", "cannot get image"]);
+    assert_eq!(running(), tasks);
+
+    log_in(&lab, 2, "--all-services").success();
+    update("--force").success();
+    assert!(running().iter().all(|id| !tasks.contains(id)));
+}
+
+/// Returns a word for the shell: the name of a pushed image with its digest.
+fn pinned(name: &str) -> String {
+    format!("{REGISTRY}/{name}:1@$(grep -o 'sha256:[0-9a-f]*' {name}.log | tail -1)")
 }
 
 fn only_granted_users_resolve_tags(lab: &Lab) {
@@ -110,18 +147,18 @@ fn serve(lab: &Lab) -> BackgroundProcess {
 }
 
 /// Gives each service an image that only the registry has.
-fn push_images(lab: &Lab) {
+fn push_images(lab: &Lab, names: &[&str]) {
     Client { lab, host: "m1", program: "drover" }.load("busybox");
     sh(
         lab,
         &format!("drover create --name base busybox true && drover login -u ci -p {PASSWORD}1 {REGISTRY}"),
     )
     .success();
-    for name in ["web", "expired", "other", "pinned", "tag"] {
+    for name in names {
         let image = format!("{REGISTRY}/{name}:1");
         sh(
             lab,
-            &format!("drover commit -m {name} base {image} && drover push {image} && drover rmi {image}"),
+            &format!("drover commit -m {name} base {image} > {name}.id && drover push {image} > {name}.log && drover rmi {image}"),
         )
         .success();
     }

@@ -28,6 +28,19 @@ pub struct Explanation {
     pub autoscaling: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule_status: Option<ScheduleStatus>,
+    /// The images of the spec that too few nodes hold.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_copies: Vec<MissingCopy>,
+}
+
+/// An image that too few nodes hold.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct MissingCopy {
+    pub image: String,
+    /// Set while a node makes its first attempt to get the image.
+    pub in_progress: bool,
+    pub reason: String,
 }
 
 /// A reason, with all tasks that it applies to.
@@ -45,6 +58,11 @@ pub struct Finding {
     pub help: String,
     /// The reasons of the nodes that reject the tasks.
     pub nodes: Vec<NodeFinding>,
+}
+
+impl Finding {
+    /// The state of an update that waits until a node has its image.
+    pub const AWAITING_IMAGE: &str = "waiting for image";
 }
 
 /// The reason why a node rejects a task.

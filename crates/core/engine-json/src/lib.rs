@@ -74,7 +74,7 @@ pub use encryption::{DataPathEncryption, EncryptionPhase, EncryptionState, NodeT
 pub use endpoint::{Endpoint, EndpointSpec, PortConfig, VirtualIp};
 pub use error::ErrorBody;
 pub use event::{Actor, Event};
-pub use explanation::{Explanation, Finding, NodeFinding};
+pub use explanation::{Explanation, Finding, MissingCopy, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
 pub use host_ip::{move_host_ips_to_labels, parse_host_ip};
 pub use image::{

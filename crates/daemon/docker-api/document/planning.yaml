@@ -193,6 +193,19 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Finding'}
           description: The reasons for the difference.
+        MissingCopies:
+          type: array
+          items: {$ref: '#/components/schemas/MissingCopy'}
+          description: The images of the spec that too few nodes hold.
+
+    MissingCopy:
+      type: object
+      description: An image that too few nodes hold.
+      required: [Image, InProgress, Reason]
+      properties:
+        Image: {type: string}
+        InProgress: {type: boolean, description: Set while a node makes its first attempt to get the image.}
+        Reason: {type: string}
 
     Finding:
       type: object

@@ -5,6 +5,7 @@
 //! * [`placement_limit`], [`capacity_warnings`], [`unreachable_maximum_warning`]: say how many replicas fit into the cluster.
 //! * [`waiting_services`]: returns the dependencies that services wait for before their first start.
 //! * [`duplicate_volumes`]: returns the volumes of services that exist on several nodes by accident.
+//! * [`missing_copies`], [`last_copy_warning`]: name the images that too few nodes hold.
 //! * [`disk_pressure_warning`]: names the nodes whose disks are almost full.
 //! * [`ambiguous_name_warnings`]: returns the DNS names that services of several stacks have.
 //! * [`Finding`]: a reason, with all tasks to which it applies.
@@ -17,6 +18,7 @@ mod disk_space;
 mod failure;
 mod finding;
 mod global;
+mod image;
 mod port;
 mod rebalance;
 mod schedule;
@@ -37,6 +39,7 @@ pub use disk_space::disk_pressure_warning;
 pub(crate) use failure::advice;
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
+pub use image::{last_copy_warning, missing_copies};
 pub use volume::{DuplicateVolume, duplicate_volumes};
 pub use waiting::waiting_services;
 
@@ -63,7 +66,7 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
         slots.entry((task.slot, node)).or_default().push(task);
     }
     let mut findings: Vec<Finding> = [
-        update::finding(service),
+        update::finding(view, service),
         rebalance::finding(service),
         global::finding(view, service, now),
         port::finding(view, service),

@@ -1,6 +1,6 @@
 //! The problems of services and jobs, from the cluster state and the reports of nodes. Pure.
 //!
-//! * [`problems`]: failing tasks, stopped updates, tasks without a node, ports that refuse clients, and volumes.
+//! * [`problems`]: failing tasks, stopped updates, tasks without a node, ports that refuse clients, images and volumes.
 //! * [`Detector`]: the same for successive states, without reading the tasks of healthy, unchanged services.
 //! * [`Summary`]: the state of a service in one word, which all interfaces show.
 //!
@@ -8,6 +8,7 @@
 
 mod detector;
 mod failure;
+mod image;
 mod job;
 mod kind;
 mod listener;

@@ -5,6 +5,7 @@
 //! * [`delayed_starts`]: returns the tasks whose start is delayed, and what each waits for.
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
+//! * [`awaited_image`]: returns the image that an update waits for.
 //! * [`users_of`]: returns the services for which a replica stays on a drained node.
 //! * [`start_version`]: puts a new spec into effect.
 //! * [`revision`]: the revisions of services and stacks, and the steps that restore one.
@@ -48,7 +49,9 @@ pub use crate::delayed_start::{DelayedStart, delayed_starts};
 pub use crate::dependencies::{interrupted_dependency, start_blockers, update_blockers};
 pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
-pub use crate::rollout::{has_unfinished_update, start_version};
+pub use crate::rollout::{
+    AwaitedImage, Copies, FetchFailure, awaited_image, has_unfinished_update, start_version,
+};
 use crate::scope::Scope;
 
 /// Plans the changes after which each service has its desired tasks.

@@ -4,6 +4,7 @@
 //! created after the start of the update.
 
 mod failure_check;
+mod image;
 mod overlap;
 mod progress;
 mod version;
@@ -18,10 +19,11 @@ use model::{
 };
 use store::Env;
 
-use crate::service_plan::ServicePlan;
+use crate::service_plan::{POLL_INTERVAL, ServicePlan};
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
+pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
@@ -39,6 +41,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     restore_old_version(service_plan);
     if !is_in_progress(service_plan) {
         update_skipped_slots(service_plan, config.order);
+        return;
+    }
+    if awaited_image(service_plan.view(), &service_plan.service).is_some() {
         return;
     }
     if awaits_silent_node(service_plan, &config) {
@@ -165,9 +170,11 @@ fn restore_old_version(service_plan: &mut ServicePlan<'_, '_>) {
 /// Returns `true` if a new update has to start. A resumed one does even if it has reached all slots.
 pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
     let mut slots = service_plan.slots.iter();
-    service_plan.service.update_status.is_none()
-        && (service_plan.service.fallback.is_some()
-            || slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service)))
+    if service_plan.service.update_status.is_some() {
+        return image::has_arrived_late(service_plan);
+    }
+    service_plan.service.fallback.is_some()
+        || slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service))
 }
 
 /// Returns `true` if an update is in progress; starts one if there are dirty slots.
@@ -208,7 +215,13 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
         return;
     }
     let slots = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
-    for key in slots.map(|(key, _)| key).collect::<Vec<_>>() {
+    let dirty: Vec<SlotKey> = slots.map(|(key, _)| key).collect();
+    if !dirty.is_empty() && awaited_image(service_plan.view(), &service_plan.service).is_some() {
+        // The reports of keepers cause a pass only for unfinished updates.
+        service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
+        return;
+    }
+    for key in dirty {
         waiting_slots::update(service_plan, key, order);
     }
 }
@@ -283,6 +296,11 @@ fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progr
         service_plan.wake_at(time);
         return;
     }
+    set_completed(service_plan, "");
+}
+
+/// Ends the update or rollback; `detail` is appended to the message.
+fn set_completed(service_plan: &mut ServicePlan<'_, '_>, detail: &str) {
     let Some(status) = service_plan.service.update_status.clone() else { return };
     let (state, message) = match status.state {
         UpdateState::RollbackStarted => (UpdateState::RollbackCompleted, "rollback completed"),
@@ -292,7 +310,7 @@ fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progr
         | UpdateState::RollbackPaused
         | UpdateState::RollbackCompleted => (UpdateState::Completed, "update completed"),
     };
-    let message = message.into();
+    let (message, now) = (format!("{message}{detail}"), service_plan.env.now);
     set_status(service_plan, UpdateStatus { state, completed_at: Some(now), message, ..status });
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod dependencies;
 mod display;
 pub(crate) mod failure;
+pub(crate) mod image;
 pub(crate) mod last_output;
 pub(crate) mod poll;
 pub(crate) mod readiness;
@@ -132,7 +133,9 @@ async fn wait_for(
 ) -> Result<()> {
     let status_command = format!("drover service ps {name}");
     until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
-        until_converged(context, name, options.quiet, target, replicas).await
+        until_converged(context, name, options.quiet, target, replicas).await?;
+        image::wait_for_copies(context, &[name], options.quiet).await;
+        Ok(())
     })
     .await
 }
@@ -165,6 +168,7 @@ async fn until_converged(
     let mut display = ProgressDisplay::new(is_quiet);
     let mut stability = Stability::default();
     let mut failures = Failures::default();
+    let mut images = image::AwaitedImages::default();
     loop {
         let (service, tasks) = fetch_target(context, name, target).await?;
         dependencies::check(context, std::slice::from_ref(&service), &mut failures).await?;
@@ -205,6 +209,7 @@ async fn until_converged(
         }
         let mut progress = service_progress(&service, &tasks, &nodes, is_rolling_back(&service));
         progress.is_converged |= waiting.is_some();
+        progress.lines.extend(images.lines(context, std::slice::from_ref(&service), &tasks).await);
         display.draw(&mut context.console, &progress)?;
         if progress.is_converged && service.job_status.is_some() {
             return display.set_footer(&mut context.console, "job complete");

@@ -16,7 +16,7 @@ const COMPLETE: &str = "complete";
 /// Above this number of tasks, only the total is shown, and at most this many tasks with an error.
 const LINES_MAX: usize = 20;
 /// The maximum length of a displayed error: a line must fit a terminal of 80 columns, or redrawing it in place fails.
-const ERROR_CHARACTERS_MAX: usize = 68;
+pub(super) const ERROR_CHARACTERS_MAX: usize = 68;
 const BAR_WIDTH: usize = 50;
 
 /// The progress of a service.

@@ -66,6 +66,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
         incomplete: _,
         autoscaling,
         schedule_status,
+        missing_copies: _,
     } = explanation;
     let mut page = match schedule_status.as_ref().map(|status| super::schedule::next_run(status, now)) {
         Some(next) if *wanted == 0 => format!("{name}: idle; next run: {next}\n"),

@@ -11,6 +11,7 @@ use super::prepare::ServiceChange;
 use super::restart_hint::RestartHints;
 use super::stack_filter;
 use crate::service::converge::failure::Failures;
+use crate::service::converge::image::{AwaitedImages, wait_for_copies};
 use crate::service::converge::readiness::PortWait;
 use crate::service::converge::{
     ProgressDisplay, Stability, check_update_failure, dependencies, has_added_replicas, has_no_eligible_node,
@@ -171,6 +172,7 @@ async fn until_converged(
     let mut failures = Failures::default();
     let mut hints = RestartHints::default();
     let mut deployed = BTreeMap::new();
+    let mut images = AwaitedImages::default();
     loop {
         let services: Vec<Service> = poll::retry(|| context.engine.get(services_route(stack))).await?;
         let services: Vec<Service> =
@@ -191,7 +193,8 @@ async fn until_converged(
         let updated = services.iter().filter(|service| awaited.accepts_waiting_replicas(service));
         let warnings: Vec<_> =
             updated.filter_map(|service| waiting_replicas_warning(service, &tasks, &active)).collect();
-        let progress = summary(&services, &tasks, &active, warnings.len());
+        let mut progress = summary(&services, &tasks, &active, warnings.len());
+        progress.lines.extend(images.lines(context, &services, &tasks).await);
         display.draw(&mut context.console, &progress)?;
         if let Some(failure) = progress.failure {
             bail!(failure);
@@ -213,6 +216,8 @@ async fn until_converged(
                 for service in &services {
                     warn_of_unavailable_ports(context, service).await;
                 }
+                let names: Vec<&str> = awaited.0.keys().map(String::as_str).collect();
+                wait_for_copies(context, &names, is_quiet).await;
                 return Ok(());
             }
             display.show_stabilizing(&mut context.console, remaining)?;

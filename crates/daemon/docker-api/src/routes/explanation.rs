@@ -27,6 +27,7 @@ async fn why(app: App, Name(id): Name) -> RouteResult {
         wanted: desired,
         autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
         schedule_status: json::ScheduleStatus::of(service),
+        missing_copies: diagnosis::explanation::missing_copies(&view, service),
         findings: findings.into_iter().map(finding).collect(),
         problems: list.problems,
         incomplete: list.incomplete,

@@ -67,7 +67,12 @@ async fn update(app: App, Name(id): Name, query: Query, Json(spec): Json<json::N
 }
 
 async fn remove(app: App, Name(id): Name, query: Query) -> RouteResult {
-    let warnings = app.control()?.remove_node(&id, query.flag("force")).await?;
+    let control = app.control()?;
+    let before = control.view();
+    let mut warnings = control.remove_node(&id, query.flag("force")).await?;
+    if let Ok(node) = find::node(&before, &id) {
+        warnings.extend(diagnosis::explanation::last_copy_warning(&before, node));
+    }
     // Docker's response has no body.
     Ok(if warnings.is_empty() {
         respond::empty()

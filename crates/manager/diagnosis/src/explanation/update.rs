@@ -1,11 +1,12 @@
 //! The effect of an update on its service.
 
 use model::{BlockReason, Blocker, PendingUpdate, Service, UpdateState};
+use store::View;
 
-use crate::explanation::Finding;
+use crate::explanation::{Finding, advice};
 
 /// Returns the finding for an update that is pending, in progress or paused.
-pub(crate) fn finding(service: &Service) -> Option<Finding> {
+pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {
     if let Some(pending) = &service.pending {
         return Some(pending_finding(&service.spec.name, pending));
     }
@@ -26,7 +27,16 @@ pub(crate) fn finding(service: &Service) -> Option<Finding> {
         UpdateState::Completed | UpdateState::RollbackCompleted => return None,
     };
     let since = status.started_at.unwrap_or(service.meta.updated_at);
-    Some(Finding { tasks: Vec::new(), state, since, reason: status.message.clone(), help, nodes: Vec::new() })
+    let mut finding =
+        Finding { tasks: Vec::new(), state, since, reason: status.message.clone(), help, nodes: Vec::new() };
+    let Some(image) = orchestrator::awaited_image(view, service) else { return Some(finding) };
+    if status.state.is_in_progress() {
+        finding.state = engine_json::Finding::AWAITING_IMAGE;
+        finding.reason = format!("the old tasks run until a node has image {}", image.name);
+    } else if let Some(failure) = image.failure {
+        finding.help = format!("{}. Then {}", advice(failure.cause, name, &failure.node), finding.help);
+    }
+    Some(finding)
 }
 
 fn pending_finding(name: &str, pending: &PendingUpdate) -> Finding {

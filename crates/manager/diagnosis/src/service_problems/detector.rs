@@ -8,7 +8,7 @@ use problem::node_report::Reports;
 use store::{Difference, Object, View};
 
 use crate::service_problems::replicas::Replicas;
-use crate::service_problems::{job, listener, placement, port, restart, symptom, update, volume};
+use crate::service_problems::{image, job, listener, placement, port, restart, symptom, update, volume};
 
 /// A detector for successive states. Its results do not depend on earlier calls.
 #[derive(Default)]
@@ -39,6 +39,7 @@ impl Detector {
             }
             found.extend(problems);
         }
+        found.extend(image::problems(view, &found));
         found
     }
 

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use model::{BlockReason, Blocker, RevisionOutcome, Service, Task, Timestamp, UpdateState};
+use orchestrator::AwaitedImage;
 use problem::node_report::Reports;
 use problem::{Detected, Remedy, Severity};
 
+use crate::explanation::advice;
 use crate::service_problems::failure::Failure;
 use crate::service_problems::kind;
 use crate::service_problems::replicas::{REPLACES_TASKS, Replicas};
@@ -26,7 +28,12 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
         (None, Some(ports)) => {
             (format!("a new task does not listen on {ports}"), format!("make the program listen on {ports}"))
         }
-        (None, None) => (status.message.clone(), "fix the cause".to_owned()),
+        (None, None) => match orchestrator::awaited_image(replicas.view, service) {
+            Some(AwaitedImage { name, failure: Some(failure) }) => {
+                (failure.describe(&name), advice(failure.cause, replicas.name(), &failure.node))
+            }
+            Some(_) | None => (status.message.clone(), "fix the cause".to_owned()),
+        },
     };
     let is_update = status.state == UpdateState::Paused;
     let remedy = match is_update && may_rollback_help(service) {

@@ -8,7 +8,7 @@ use model::{
 };
 
 use super::progress::{self, UpdateProgress};
-use super::{config_of, set_status};
+use super::{config_of, image, set_completed, set_status, start};
 use crate::restart;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
@@ -16,9 +16,40 @@ use crate::slots::Slots;
 /// The age up to which the end of a task counts as reported by a node on its return, and not before its silence.
 const LATE_REPORT_AGE_MAX: Duration = Duration::from_secs(2);
 
+/// Applies the failure action of an update whose tasks have failed, or whose image no node can get.
+pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
+    check_tasks(service_plan);
+    check_images(service_plan);
+}
+
+/// Treats an image that no node can get like the failure of all new tasks.
+fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
+    if service_plan.service.update_status.as_ref().is_some_and(|status| !status.state.is_in_progress()) {
+        return;
+    }
+    let awaited = image::awaited_image(service_plan.view(), &service_plan.service);
+    let Some(reason) = awaited.and_then(|image| Some(image.failure?.describe(&image.name))) else { return };
+    if service_plan.service.update_status.is_none() {
+        start(service_plan);
+    }
+    if image::ignores_failures(&service_plan.service) {
+        set_completed(service_plan, &format!(", but the old tasks still run because {reason}"));
+        return;
+    }
+    fail(service_plan, &format!("because {reason}"));
+    let ServicePlan { service, slots, .. } = &*service_plan;
+    if slots.iter().any(|(_, slot)| progress::is_dirty(slot, service)) {
+        // The image of a rollback may be missing too.
+        check_images(service_plan);
+    } else if service.has_update_in_progress() {
+        // The rollback has nothing to replace, and no failed task shows its cause.
+        set_completed(service_plan, &format!(": {reason}"));
+    }
+}
+
 /// Pauses the update or rolls it back if the ratio of failed new tasks exceeds the limit. Tasks have failed if they
 /// ended unrequested before they ran or during the monitoring period, or did not listen in time.
-pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
+fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(status) = &service_plan.service.update_status else { return };
     let config = config_of(&service_plan.service);
     if !status.state.is_in_progress() || config.failure_action == FailureAction::Continue {
@@ -37,9 +68,14 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
         true => format!("because task {} does not listen on {}", last.id, last.awaited_ports()),
         false => format!("due to failure or early termination of task {}", last.id),
     };
-    let is_rollback = status.state == UpdateState::RollbackStarted;
-    let status = status.clone();
-    if is_rollback {
+    fail(service_plan, &due_to);
+}
+
+/// Pauses the update or rollback in progress, or rolls the update back.
+fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
+    let Some(status) = service_plan.service.update_status.clone() else { return };
+    let config = config_of(&service_plan.service);
+    if status.state == UpdateState::RollbackStarted {
         let message = format!("rollback paused {due_to}");
         set_status(service_plan, UpdateStatus { state: UpdateState::RollbackPaused, message, ..status });
     } else if config.failure_action == FailureAction::Rollback && service_plan.service.previous.is_some() {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use client::{Context, Error, Route};
-use engine_json::{Filters, Node, Service, Task};
+use client::{Context, Error, Route, percent_encode_path};
+use engine_json::{Explanation, Filters, Node, Service, Task};
 
 use crate::service::fetch;
 
@@ -35,6 +35,11 @@ fn is_transient(error: &Error) -> bool {
 
 pub(super) async fn service(context: &Context, name: &str) -> Result<Service, Error> {
     retry(|| fetch(context, name)).await
+}
+
+pub(super) async fn explanation(context: &Context, name: &str) -> Result<Explanation, Error> {
+    retry(|| context.engine.get(Route::new(format!("/drover/services/{}/why", percent_encode_path(name)))))
+        .await
 }
 
 pub(super) fn service_filter(service: &Service) -> Filters {

@@ -272,3 +272,18 @@ async fn scaling_waits_for_the_port_of_a_new_replica_and_does_not_fail_over_it()
         assert_eq!((outcome.code, outcome.err), (0, warning.unwrap_or_default()));
     }
 }
+
+#[tokio::test]
+async fn command_waits_for_the_copies_of_its_image_or_warns() {
+    let why = |copies: Value| (200, json!({"Name": "web", "MissingCopies": copies}));
+    for (last, warning) in [(json!([]), ""), (json!([{"Reason": "no space"}]), "WARNING: web: no space\n")] {
+        let mut fake_responses = cluster(Value::Null);
+        fake_responses
+            .insert("GET /drover/services/abc/why #1".to_owned(), why(json!([{"InProgress": true}])));
+        fake_responses.insert("GET /drover/services/abc/why".to_owned(), why(last));
+
+        let outcome = fake::run("service create -q --no-resolve-image nginx", fake_responses).await;
+
+        assert_eq!((outcome.code, outcome.err.as_str()), (0, warning));
+    }
+}

@@ -1,0 +1,80 @@
+//! Shows the images for which updates wait, and waits for the copies of images.
+
+use std::time::{Duration, Instant};
+
+use client::Context;
+use engine_json::{Explanation, Finding, Service, Task};
+use format::{ellipsize, escape};
+
+use super::{POLL, explain, poll};
+use crate::service::progress::{ERROR_CHARACTERS_MAX, LineStatus, TaskLine};
+
+/// The time for which a command waits for copies. They are no condition of its success.
+const COPY_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time after which a wait for copies is mentioned.
+const NOTICE_DELAY: Duration = Duration::from_secs(10);
+/// The interval at which the daemon is asked why an update has no task yet.
+const EXPLAIN_INTERVAL: Duration = Duration::from_secs(3);
+
+/// The lines of progress for updates that wait for their images.
+#[derive(Default)]
+pub(crate) struct AwaitedImages {
+    asked_at: Option<Instant>,
+    lines: Vec<TaskLine>,
+}
+
+impl AwaitedImages {
+    /// Returns the lines for these services, given their up-to-date tasks.
+    pub(crate) async fn lines(
+        &mut self,
+        context: &Context,
+        services: &[Service],
+        tasks: &[Task],
+    ) -> Vec<TaskLine> {
+        if self.asked_at.get_or_insert_with(Instant::now).elapsed() >= EXPLAIN_INTERVAL {
+            self.lines.clear();
+            for service in services {
+                self.lines.extend(line(context, service, tasks).await);
+            }
+            self.asked_at = Some(Instant::now());
+        }
+        self.lines.clone()
+    }
+}
+
+async fn line(context: &Context, service: &Service, tasks: &[Task]) -> Option<TaskLine> {
+    let is_started = |task: &Task| task.service_id == service.id && task.desired_state == "running";
+    if service.update_status.is_none() || tasks.iter().any(is_started) {
+        return None;
+    }
+    let findings = explain(context, service).await;
+    let finding = findings.iter().find(|finding| finding.state == Finding::AWAITING_IMAGE)?;
+    let stage = LineStatus::Failing(ellipsize(&finding.reason, ERROR_CHARACTERS_MAX));
+    Some(TaskLine { label: service.spec.name.clone(), stage })
+}
+
+/// Waits until two nodes hold the images of these services, and otherwise warns.
+pub(crate) async fn wait_for_copies(context: &mut Context, services: &[&str], is_quiet: bool) {
+    let (started, mut needs_notice) = (Instant::now(), !is_quiet);
+    for service in services {
+        loop {
+            // Docker's daemon lacks the route.
+            let Explanation { name, missing_copies, .. } =
+                poll::explanation(context, service).await.unwrap_or_default();
+            if !missing_copies.iter().any(|copy| copy.in_progress) || started.elapsed() >= COPY_TIMEOUT {
+                for copy in missing_copies {
+                    context
+                        .console
+                        .write_error_line(&format!("WARNING: {name}: {}", escape::line(&copy.reason)));
+                }
+                break;
+            }
+            if started.elapsed() >= NOTICE_DELAY && std::mem::take(&mut needs_notice) {
+                context
+                    .console
+                    .write_error_line(&format!("Waiting for nodes to copy the images of {name}..."));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+}
