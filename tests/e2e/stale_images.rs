@@ -102,7 +102,10 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
     docker.run("service update --detach --force shop_web").success();
     wait_for_release(manager, "shop_web", 4);
     let list = format!("image ls --cluster {IMAGE}");
-    manager.run(&list).prints(&[&id, "m1,w1"]);
+    eventually(60, "both nodes hold the image", || {
+        let tags = manager.run(&list).into_result()?;
+        if tags.contains(&id) && tags.contains("m1,w1") { Ok(()) } else { Err(tags) }
+    });
     manager.run(&format!("image rm --cluster {IMAGE}")).prints(&["Untagged"]);
     assert!(!manager.run(&list).success().contains(&id));
 
