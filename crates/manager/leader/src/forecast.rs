@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Availability, Node, NodeState, Service, Task, TaskState, Timestamp, UpdateConfig};
+use model::{
+    Availability, KeeperState, KeptImage, Node, NodeState, Service, Task, TaskState, Timestamp, UpdateConfig,
+};
 use store::{Change, Env, Touched, View, Wakeups};
 
 use crate::stages;
@@ -30,7 +32,8 @@ pub fn forecast(mut view: View, mut now: Timestamp) -> View {
         plan.changes.iter().for_each(|change| view.apply_unchecked(change));
         wakeups.advance(now, plan.wakeups);
         let steps: Vec<Task> = view.tasks().filter_map(|task| simulate_node(&view, task, now)).collect();
-        if !plan.changes.is_empty() || !steps.is_empty() {
+        let has_fetched = fetch_images(&mut view);
+        if !plan.changes.is_empty() || !steps.is_empty() || has_fetched {
             steps.into_iter().for_each(|task| view.apply_unchecked(&Change::Put(task.into())));
             now = now.plus(Duration::from_millis(1));
         } else if let Some(time) = wakeups.next_at() {
@@ -69,6 +72,18 @@ fn unavailability(node: &Node) -> Option<&'static str> {
         (NodeState::Ready, Availability::Pause) => Some("paused"),
         (NodeState::Ready, Availability::Active) => None,
     }
+}
+
+/// Lets all keepers hold their images. Returns `true` if any did not.
+fn fetch_images(view: &mut View) -> bool {
+    let incomplete = view.kept_images().filter(|image| image.holders().count() < image.keepers.len());
+    let images: Vec<KeptImage> = incomplete.map(|image| KeptImage::clone(image)).collect();
+    let has_fetched = !images.is_empty();
+    for mut image in images {
+        image.keepers.values_mut().for_each(|state| *state = KeeperState::Held);
+        view.apply_unchecked(&Change::Put(image.into()));
+    }
+    has_fetched
 }
 
 /// Removes delays from updates, since their duration is irrelevant here.

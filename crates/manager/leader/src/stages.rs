@@ -15,9 +15,11 @@ pub struct Stage {
 pub const STAGES: &[Stage] = &[
     Stage { name: "middlewares", plan: route_resolution::plan },
     Stage { name: "bindings", plan: scheduler::reconcile_bindings },
+    Stage { name: "images", plan: scheduler::reconcile_images },
     Stage { name: "orchestrator", plan: orchestrator::plan },
     Stage { name: "allocator", plan: allocator::plan },
     Stage { name: "scheduler", plan: scheduler::plan },
+    Stage { name: "keepers", plan: scheduler::colocate_keepers },
     Stage { name: "revisions", plan: orchestrator::revision::plan },
 ];
 
@@ -48,7 +50,10 @@ mod tests {
 
         cluster.run_stage(run);
 
-        assert_eq!(names, ["middlewares", "bindings", "orchestrator", "allocator", "scheduler", "revisions"]);
+        assert_eq!(
+            names.join(" "),
+            "middlewares bindings images orchestrator allocator scheduler keepers revisions"
+        );
         let tasks: Vec<_> = cluster.view.tasks().collect();
         assert_eq!(tasks.len(), 2);
         for task in tasks {

@@ -3,6 +3,7 @@
 //! * [`plan`]: schedules pending tasks; those of one service and spec version are scheduled as a group.
 //!   It binds replicas to the copies of their volumes in the same plan.
 //! * [`reconcile_bindings`]: keeps these bindings in step with the reports of nodes.
+//! * [`reconcile_images`] and [`colocate_keepers`]: choose the nodes that keep copies of images.
 //! * [`refusals`]: returns the reason why each node refuses further tasks, and a possible remedy.
 //! * [`surplus_tasks`]: returns the tasks that have to move for an even spread.
 //!
@@ -20,6 +21,7 @@ mod fencing;
 mod filter;
 mod group;
 mod history;
+mod keepers;
 mod named_resources;
 mod node_set;
 mod pass;
@@ -35,6 +37,7 @@ mod volume;
 use model::{StopCause, TaskState};
 use store::{Draft, Env, Touched};
 
+pub use crate::keepers::{colocate_keepers, reconcile_images};
 pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, refusals};
 pub use crate::surplus::{is_available, surplus_tasks};

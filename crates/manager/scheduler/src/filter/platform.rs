@@ -45,7 +45,7 @@ impl Filter for Platforms {
     }
 }
 
-fn is_compatible(requested: &Platform, available: &Platform) -> bool {
+pub(crate) fn is_compatible(requested: &Platform, available: &Platform) -> bool {
     let has_os = requested.os.is_empty() || requested.os.eq_ignore_ascii_case(&available.os);
     let (requested, available) = (
         Platform::canonical_architecture(&requested.architecture),

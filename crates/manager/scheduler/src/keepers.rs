@@ -1,0 +1,196 @@
+//! The nodes that keep copies of the images of services.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{
+    Availability, FormatVersion, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, ServiceId,
+    Version,
+};
+use store::{Draft, Env, ImageNeed, ServiceExtent, Touched, View};
+
+use crate::filter::is_compatible;
+
+/// The number of failing keepers after which no further node is asked: the image may not exist.
+const FAILED_KEEPERS_MAX: usize = 4;
+
+/// Keeps an object with two keepers for each needed image, and deletes the others.
+pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
+    if draft.view().format() < FormatVersion::V5 {
+        return;
+    }
+    let mut images = BTreeSet::new();
+    for service in affected_services(draft.view(), touched) {
+        images.extend(reconcile_service(draft, service));
+    }
+    if touched.has_any_node() {
+        images.extend(draft.view().kept_images().map(|image| image.id));
+    }
+    for id in images {
+        let view = draft.view();
+        let Some(stored) = view.kept_image_by_id(id).filter(|image| !is_settled(view, image)) else {
+            continue;
+        };
+        let mut image = KeptImage::clone(stored);
+        renew_request(view, &mut image);
+        release_keepers(view, &mut image);
+        add_keepers(view, &mut image, env);
+        if image != **stored {
+            draft.put(image);
+        }
+    }
+}
+
+/// Chooses the keepers of new images again once their tasks have nodes, which fetch these images anyway.
+pub fn colocate_keepers(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
+    let created: Vec<_> = draft.view().kept_images_since(draft.base()).cloned().collect();
+    for image in created {
+        let mut image = KeptImage { keepers: BTreeMap::new(), ..KeptImage::clone(&image) };
+        add_keepers(draft.view(), &mut image, env);
+        draft.put(image);
+    }
+}
+
+/// Changes of tasks are left out. They can only end a need, which the next complete pass notices.
+fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
+    if let Touched::Only { services, cluster: false, .. } = touched {
+        return services
+            .iter()
+            .filter(|(_, extent)| **extent == ServiceExtent::Whole)
+            .map(|(id, _)| *id)
+            .collect();
+    }
+    view.services().map(|service| service.id).chain(view.kept_images().map(|image| image.service)).collect()
+}
+
+/// Creates the objects that a service lacks, and hands over or deletes those that it no longer needs. Returns all of them.
+fn reconcile_service(draft: &mut Draft, service: ServiceId) -> Vec<KeptImageId> {
+    let view = draft.view().clone();
+    let copied = copied_images(&view, service);
+    let missing = copied.iter().filter(|(id, _)| view.kept_image_by_id(**id).is_none());
+    for image in missing.filter_map(|(_, name)| KeptImage::new(name, service)) {
+        draft.put(KeptImage { requested_at: Version(view.index()), ..image });
+    }
+    for image in view.images_kept_for(service).filter(|image| !copied.contains_key(&image.id)) {
+        match view
+            .services_with_image(image.id)
+            .find(|other| copied_images(&view, *other).contains_key(&image.id))
+        {
+            Some(service) => draft.put(KeptImage { service, ..KeptImage::clone(image) }),
+            None => draft.delete(image.id),
+        }
+    }
+    copied.into_keys().chain(view.images_kept_for(service).map(|image| image.id)).collect()
+}
+
+fn copied_images(view: &View, service: ServiceId) -> BTreeMap<KeptImageId, &str> {
+    let copied = view.needed_images(service).into_iter().filter(|(_, need)| *need > ImageNeed::History);
+    copied.filter_map(|(name, _)| Some((KeptImageId::of_image(name)?, name))).collect()
+}
+
+fn is_settled(view: &View, image: &KeptImage) -> bool {
+    image.keepers.len() == KeptImage::COPIES
+        && image.keepers.iter().all(|(node, state)| *state == KeeperState::Held && is_reliable(view, *node))
+}
+
+/// Returns `true` if a keeper on this node needs no successor.
+fn is_reliable(view: &View, id: NodeId) -> bool {
+    view.node(id).is_some_and(|node| {
+        node.status.state != NodeState::Down
+            && node.spec.availability != Availability::Drain
+            && !node.has_disk_pressure()
+    })
+}
+
+/// Forgets failures once a service has asked for the image again, perhaps with other credentials or constraints.
+fn renew_request(view: &View, image: &mut KeptImage) {
+    if !image.keepers.values().any(KeeperState::is_failed) {
+        return;
+    }
+    let id = image.id;
+    let requests = view.services_with_image(id).filter_map(|service| {
+        let service = view.service(service)?;
+        let written_at = view.template_with_image(service.id, id)?.meta.version.max(service.spec_based_on);
+        let mut names = service.active_specs().flat_map(|spec| spec.task.images());
+        names.any(|name| KeptImageId::of_image(name) == Some(id)).then_some((written_at, service.id))
+    });
+    if let Some((written_at, service)) = requests.max()
+        && (written_at > image.requested_at || service != image.service)
+    {
+        image.service = service;
+        image.requested_at = written_at.max(Version(image.requested_at.0 + 1));
+        image.keepers.retain(|_, state| !state.is_failed());
+    }
+}
+
+/// A node with a copy is released only when enough others hold the image, or when it has left the cluster.
+fn release_keepers(view: &View, image: &mut KeptImage) {
+    let reliable: Vec<NodeId> =
+        image.holders().filter(|node| is_reliable(view, *node)).take(KeptImage::COPIES).collect();
+    if reliable.len() == KeptImage::COPIES {
+        image.keepers.retain(|node, _| reliable.contains(node));
+        image.last_holders = reliable.iter().filter_map(|node| Some(view.node(*node)?.name())).collect();
+    }
+    image.keepers.retain(|node, state| {
+        view.is_node_up(*node) || (*state == KeeperState::Held && view.node(*node).is_some())
+    });
+}
+
+fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
+    let tagged: Vec<&Arc<Node>> = nodes_with_tag(view, &image.name)
+        .into_iter()
+        .filter_map(|id| view.node(id))
+        .filter(|node| node.status.state == NodeState::Ready && (env.silent_since)(node.id).is_none())
+        .collect();
+    // It may have the only copy, so it is a keeper even if it is drained.
+    if !image.holders().any(|node| view.is_node_up(node))
+        && let Some(node) = tagged.first()
+    {
+        image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
+    }
+    if image.keepers.values().filter(|state| state.is_failed()).count() >= FAILED_KEEPERS_MAX {
+        return;
+    }
+    let template = view.template_with_image(image.service, image.id);
+    let placement = template.and_then(|template| template.task.placement.clone()).unwrap_or_default();
+    let constraints = placement.parse_constraints().unwrap_or_default();
+    // Each image begins at another node.
+    let first = NodeId::from_bits(image.id.bits());
+    let running = view.nodes_of_service(image.service).filter_map(|(id, _)| view.node(id));
+    let preferred = running.chain(view.nodes_from(first)).filter(|node| {
+        constraints.iter().all(|constraint| constraint.matches(node)) && (env.silent_since)(node.id).is_none()
+    });
+    let mut candidates = tagged
+        .into_iter()
+        .chain(preferred)
+        .chain(view.nodes_from(first))
+        .filter(|node| can_keep(node, &placement.platforms));
+    while image.keepers.iter().filter(|(node, state)| !state.is_failed() && is_reliable(view, **node)).count()
+        < KeptImage::COPIES
+        && let Some(node) = candidates.next()
+    {
+        image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
+    }
+}
+
+/// Returns the nodes on which a command has given the image its tag.
+fn nodes_with_tag(view: &View, name: &str) -> Vec<NodeId> {
+    let (tag, digest) = name.split_once('@').unwrap_or((name, ""));
+    let targets = view.image_tag(tag).into_iter().flat_map(|tag| &tag.targets);
+    let matching = targets.filter(|target| digest.is_empty() || target.image.to_string() == digest);
+    matching.flat_map(|target| target.nodes.iter().copied()).collect()
+}
+
+fn can_keep(node: &Node, platforms: &[model::Platform]) -> bool {
+    let has_platform = node.description.as_ref().is_some_and(|description| {
+        platforms.is_empty()
+            || platforms.iter().any(|platform| is_compatible(platform, &description.platform))
+    });
+    has_platform
+        && node.status.state == NodeState::Ready
+        && node.spec.availability == Availability::Active
+        && !node.has_disk_pressure()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,141 @@
+use model::{EndCause, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, SpecVersion};
+use testkit::{TestCluster, notation};
+
+use super::*;
+
+/// Parses keepers that hold the image (`a+`), want it (`a?`) or have failed (`a!`).
+fn keepers(text: &str) -> BTreeMap<NodeId, KeeperState> {
+    let parse = |word: &str| {
+        let state = match &word[1..] {
+            "+" => KeeperState::Held,
+            "?" => KeeperState::Wanted,
+            _ => KeeperState::Failed { message: "denied".into(), cause: EndCause::ImageUnavailable },
+        };
+        (NodeId::from_bits(notation::id_bits(&word[..1])), state)
+    };
+    text.split_whitespace().map(parse).collect()
+}
+
+fn web(cluster: &TestCluster) -> Service {
+    Service::clone(cluster.view.service_by_name("web").expect("the cluster has this service"))
+}
+
+fn image(cluster: &TestCluster) -> KeptImage {
+    KeptImage::clone(cluster.view.kept_image("img").expect("the image is kept"))
+}
+
+fn with_keepers(text: &str, states: &str) -> TestCluster {
+    let mut cluster = TestCluster::parse(&format!("cluster | {text}"));
+    cluster.run_stage(reconcile_images);
+    let image = KeptImage { keepers: keepers(states), ..image(&cluster) };
+    cluster.edit(|draft| draft.put(image));
+    cluster
+}
+
+#[test]
+fn keeper_is_replaced_and_released_only_after_its_successor_holds_the_image() {
+    for (text, before, after) in [
+        ("node a | web", "", "a?"),
+        ("node a | node b | web x0", "", "a? b?"),
+        ("node a | node b drain | node c down | web", "", "a?"),
+        ("node a | node b | node c | web x2 : 1→a running, 2→c running", "", "a? c?"),
+        ("node a | node b | node c | web where=node.hostname!=a", "", "b? c?"),
+        ("node a unknown | node b | node c | web", "a+ b+", "a+ b+"),
+        ("node a down | node b | node c | web", "a+ b+", "a+ b+ c?"),
+        ("node a down | node b | node c | web", "a? b+", "b+ c?"),
+        ("node a drain | node b | node c | web", "a+ b+", "a+ b+ c?"),
+        ("node a drain | node b | node c | web", "a+ b+ c!", "a+ b+ c!"),
+        ("node a drain | node b | node c | web", "a+ b+ c+", "b+ c+"),
+        ("node a plugin=Condition:disk-pressure | node b | node c | web", "a+ b+", "a+ b+ c?"),
+        ("node b | node c | web", "a+ b+", "b+ c?"),
+        ("node a | node b | node c | web", "a! b+", "a! b+ c?"),
+        ("node a | node b | node c | node d | node e | web", "a! b! c! d!", "a! b! c! d!"),
+    ] {
+        let mut cluster = with_keepers(text, before);
+
+        cluster.run_stage(reconcile_images);
+
+        assert_eq!(image(&cluster).keepers, keepers(after), "{text} with {before}");
+    }
+}
+
+#[test]
+fn new_credentials_let_failed_keepers_try_again() {
+    let mut cluster = with_keepers("node a | node b | web", "a! b!");
+    let (before, mut template) = (image(&cluster), notation::spec_at(&web(&cluster), SpecVersion(1)));
+    template.registry_auth = Some(model::RegistryAuth("new".into()));
+    cluster.edit(|draft| draft.put(template));
+
+    cluster.run_stage(reconcile_images);
+
+    assert_eq!(image(&cluster).keepers, keepers("a? b?"));
+    assert!(image(&cluster).requested_at > before.requested_at);
+}
+
+#[test]
+fn image_is_kept_until_its_last_service_is_removed() {
+    let mut cluster = with_keepers("node a | web x0 | api x0", "a+");
+
+    for remaining in [1, 0] {
+        let (before, service) = (cluster.view.clone(), image(&cluster).service);
+        cluster.edit(|draft| draft.delete(service));
+        let plan = cluster.plan_incremental(reconcile_images, &Touched::between(&before, &cluster.view));
+        cluster.apply(&plan);
+
+        assert_eq!(cluster.view.kept_images().flat_map(|image| image.holders()).count(), remaining);
+    }
+}
+
+#[test]
+fn earlier_image_is_kept_for_a_rollback_or_if_only_the_cluster_has_it() {
+    for (is_previous, is_in_registry, is_kept) in
+        [(true, true, true), (false, false, true), (false, true, false)]
+    {
+        let mut cluster = with_keepers("node a | web x0", "a+");
+        let (mut service, image) = (web(&cluster), KeptImage { is_in_registry, ..image(&cluster) });
+        let revision = Revision {
+            id: RevisionId { service: service.id, number: 1 },
+            meta: model::Meta::default(),
+            stack_number: 0,
+            at: notation::NOW,
+            user: String::new(),
+            deployment: String::new(),
+            action: RevisionAction::Create,
+            restored_stack_number: None,
+            outcome: RevisionOutcome::Succeeded,
+            spec: service.spec.clone(),
+            registry_auth: None,
+        };
+        service.previous = is_previous.then(|| Box::new((service.spec.clone(), SpecVersion(1))));
+        service.spec.task.container.image = "next".into();
+        cluster.edit(|draft| {
+            draft.put(service);
+            draft.put(revision);
+            draft.put(image);
+        });
+
+        cluster.run_stage(reconcile_images);
+
+        assert_eq!(cluster.view.kept_image("img").is_some(), is_kept);
+        assert!(cluster.view.kept_image("next").is_some());
+    }
+}
+
+#[test]
+fn first_keepers_are_the_nodes_of_the_first_tasks() {
+    let mut cluster = TestCluster::parse(
+        "cluster | node a | node b | node c | node d | api x2 image=api : 1→a running, 2→b running | web x2",
+    );
+    let stages: [testkit::Stage; 5] =
+        [reconcile_images, orchestrator::plan, allocator::plan, crate::plan, colocate_keepers];
+
+    let plan = cluster.plan_stages(&stages, &Touched::Everything);
+    cluster.apply(&plan);
+
+    assert_eq!(image(&cluster).keepers, keepers("c? d?"));
+}
+
+#[test]
+fn format_4_has_no_keepers() {
+    testkit::check(reconcile_images, "node a | node b | web", "");
+}
