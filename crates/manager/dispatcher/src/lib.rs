@@ -16,6 +16,7 @@ mod fan_out;
 mod heartbeats;
 mod hello;
 mod isolation;
+mod keepers;
 mod liveness;
 mod liveness_monitor;
 mod log_broker;

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Proposer;
-use model::{NodeDescription, NodeId, TaskStatus};
+use model::{KeptImageId, NodeDescription, NodeId, TaskStatus};
 use store::{Change, Object, TaskKey, View};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use wire::assignment::KeeperReport;
 
-use crate::pacing;
+use crate::{keepers, pacing};
 
 /// The maximum number of queued reports. When the queue is full, sessions wait and stop reading, also heartbeats. So it has
 /// room for a description and a batch of statuses from each node of a large cluster.
@@ -28,6 +29,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) enum Report {
     /// The statuses of tasks. `stored` is notified when they are committed.
     Statuses { node: NodeId, statuses: Vec<(TaskKey, TaskStatus)>, stored: oneshot::Sender<()> },
+    /// The state of an image that the node keeps.
+    Keeper { node: NodeId, report: KeeperReport },
     /// The description of the node.
     Hello { node: NodeId, description: NodeDescription, address: Option<std::net::IpAddr> },
 }
@@ -55,6 +58,7 @@ struct Batch {
     /// In the order of the store, so that an entry writes few of its blocks, and the leader plans few services for it.
     statuses: BTreeMap<TaskKey, (NodeId, TaskStatus)>,
     hellos: BTreeMap<NodeId, (NodeDescription, Option<std::net::IpAddr>)>,
+    images: BTreeMap<KeptImageId, BTreeMap<NodeId, KeeperReport>>,
     waiting: Vec<oneshot::Sender<()>>,
     /// Released when the batch is stored.
     permits: Vec<OwnedSemaphorePermit>,
@@ -124,6 +128,9 @@ impl Batch {
                 self.statuses.extend(statuses.into_iter().map(|(task, status)| (task, (node, status))));
                 self.waiting.push(stored);
             }
+            Report::Keeper { node, report } => {
+                self.images.entry(report.image).or_default().insert(node, report);
+            }
             Report::Hello { node, description, address } => {
                 self.hellos.insert(node, (description, address));
             }
@@ -153,7 +160,8 @@ impl Batch {
             updated.apply_unchecked(&change);
             Some(change)
         });
-        statuses.chain(hellos).filter(has_valid_size).collect()
+        let images = self.images.iter().filter_map(|(id, reports)| keepers::change(view, *id, reports));
+        statuses.chain(hellos).chain(images).filter(has_valid_size).collect()
     }
 }
 

@@ -102,6 +102,13 @@ impl Session {
                         lease_reads.spawn(self.grant_lease(request.sequence));
                     }
                 }
+                AgentKind::Keeper(report) => {
+                    let size = wire::size_of(&report);
+                    let report = report
+                        .try_into()
+                        .map_err(|error: wire::Error| Status::invalid_argument(error.to_string()))?;
+                    self.report(Report::Keeper { node: self.id.node, report }, size).await?;
+                }
                 AgentKind::Statuses(batch) => self.report_statuses(batch, &mut pending_commits).await?,
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Network, NetworkId, NodeId, SecretKind, Service, ServiceId, Task};
+use model::{KeptImage, Network, NetworkId, NodeId, SecretKind, Service, ServiceId, Task};
 use store::{Difference, Object};
 use wire::assignment::ItemKey;
 
@@ -66,6 +66,7 @@ impl ChangedKeys {
         differences.iter().for_each(|difference| collector.add(difference));
         if before.view.registry_logins() != after.view.registry_logins() {
             after.view.services().for_each(|service| collector.add_templates(service.id));
+            after.view.kept_images().for_each(|image| collector.keys.add_image(image));
         }
         collector.finish()
     }
@@ -76,6 +77,12 @@ impl ChangedKeys {
 
     pub fn of_node(&mut self, node: NodeId) -> &mut Keys {
         self.own.entry(node).or_default()
+    }
+
+    fn add_image(&mut self, image: &KeptImage) {
+        for node in image.keepers.keys() {
+            self.of_node(*node).insert(ItemKey::Image(image.id));
+        }
     }
 
     fn add_peer(&mut self, node: NodeId) {
@@ -107,10 +114,12 @@ impl<'a> Collector<'a> {
             match object {
                 Object::Task(task) => self.add_task(task, old.is_none()),
                 // A new one comes with its first task on a node.
-                Object::TaskTemplate(_) if old.is_none() => {}
+                Object::TaskTemplate(template) if old.is_none() => self.add_images(template.id.service),
                 Object::TaskTemplate(template) => {
                     self.add_for_nodes_of(template.id.service, ItemKey::TaskTemplate(template.id));
+                    self.add_images(template.id.service);
                 }
+                Object::KeptImage(image) => self.keys.add_image(image),
                 Object::Node(node) => self.add_node(node.id),
                 Object::Service(service) => self.add_service(service),
                 Object::Network(network) => self.add_network(network, ingress_flag(old) != ingress_flag(new)),
@@ -154,10 +163,16 @@ impl<'a> Collector<'a> {
 
     fn add_node(&mut self, node: NodeId) {
         self.keys.add_peer(node);
+        self.after.view.images_kept_by(node).for_each(|image| self.keys.add_image(image));
         self.keys.subscriptions.insert(node);
         // What the node has only in the earlier snapshot is a difference of its own.
         self.after.view.tasks_on_node(node).for_each(|task| self.add_endpoints(task));
         self.keys.networks.extend(self.after.attached_networks(node));
+    }
+
+    /// Adds the images whose keepers get the credentials of a service.
+    fn add_images(&mut self, service: ServiceId) {
+        self.after.view.images_kept_for(service).for_each(|image| self.keys.add_image(image));
     }
 
     /// Adds the templates of a service whose logins may differ.
@@ -170,6 +185,7 @@ impl<'a> Collector<'a> {
     }
 
     fn add_service(&mut self, service: &Service) {
+        self.add_images(service.id);
         let [old_stack, new_stack] = [self.before, self.after]
             .map(|side| side.view.service(service.id).map(|it| it.requested_spec().stack()));
         if old_stack != new_stack && !self.before.view.registry_logins().is_empty() {

@@ -36,6 +36,7 @@ impl<'a> OwnItems<'a> {
         let mut keys: BTreeSet<_> =
             view.tasks_on_node(self.node).flat_map(|task| task_keys(view, task)).collect();
         keys.extend(self.topics.iter().filter_map(|topic| topic.network()).map(ItemKey::Network));
+        keys.extend(view.images_kept_by(self.node).map(|image| ItemKey::Image(image.id)));
         keys.insert(ItemKey::Node(self.node));
         keys.into_iter().filter_map(|key| self.item(key)).collect()
     }
@@ -53,6 +54,8 @@ impl<'a> OwnItems<'a> {
                 .template(id)
                 .filter(|_| self.used_templates.borrow().contains(&id) || self.uses_template(id, is_assigned))
                 .map(|template| AssignmentItem::TaskTemplate(self.with_logins(template))),
+            ItemKey::Image(id) => crate::keepers::assignment(view, id, self.node)
+                .map(|image| AssignmentItem::Image(image.into())),
             ItemKey::Network(id) => self.network(id),
             ItemKey::Node(id) => view.node(id).filter(|_| id == self.node).map(|node| {
                 AssignmentItem::Node(AssignedNode {

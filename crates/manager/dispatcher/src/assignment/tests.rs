@@ -93,6 +93,7 @@ fn describe(items: &AssignmentItems) -> Vec<String> {
         AssignmentItem::Port(port) => {
             format!("port {}:{} {}", port.published, port.target, name(port.service.bits()))
         }
+        AssignmentItem::Image(image) => format!("image {}", image.name),
         AssignmentItem::Policy(policy) => format!("policy {}", name(policy.service.bits())),
         AssignmentItem::Routes(routes) => {
             format!("routes {} {:?}", routes.service_name, routes.secrets.keys())
