@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use agent::Agent;
 use async_trait::async_trait;
@@ -12,7 +11,7 @@ use dataplane::Dataplane;
 use docker_host::{DockerHost, SwarmPorts};
 use engine::Engine;
 use identity::{AnyManager, GrpcStream, Role, Tls};
-use image::{ImageStore, Peers};
+use image::ImageStore;
 use membership::{
     BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment,
 };
@@ -22,17 +21,12 @@ use task_runtime::image_gc::ImageGc;
 use task_runtime::log_archive::LogArchive;
 use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, PressureMonitor, Runtime};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 
+use crate::format4::keep_images;
 use crate::host_report::report_host;
 
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
 const STARTS_PER_CPU: u64 = 32;
-
-/// Number of times that a node tries to get an image that it should keep for a service.
-const KEEP_ATTEMPTS_MAX: u32 = 8;
-/// The pause after the first attempt, which doubles each time.
-const KEEP_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The components that a node uses, in a cluster or not.
 #[derive(Clone)]
@@ -185,43 +179,4 @@ async fn exchange_content(
         Err(error) => tracing::error!(%error, "this node cannot exchange image content with others"),
     }
     std::future::pending().await
-}
-
-/// Pulls the images that this node has to keep for services.
-async fn keep_images(runtime: Arc<Runtime>, peers: ContentExchange, mut images: mpsc::Receiver<ImageToKeep>) {
-    let mut pulls = JoinSet::new();
-    loop {
-        tokio::select! {
-            image = images.recv() => match image {
-                Some(image) => drop(pulls.spawn(keep_image(runtime.clone(), peers.clone(), image))),
-                None => return,
-            },
-            Some(_ended) = pulls.join_next() => {}
-        }
-    }
-}
-
-async fn keep_image(
-    runtime: Arc<Runtime>,
-    peers: ContentExchange,
-    ImageToKeep { service_id, image }: ImageToKeep,
-) {
-    for attempt in 0..KEEP_ATTEMPTS_MAX {
-        let inventory = runtime.images.watch_inventory();
-        match runtime.keep_image(&service_id, &image).await {
-            Ok(id) => {
-                // The leader notices the removal of a copy only after it has learned of that copy.
-                if inventory.has_changed().unwrap_or(false) {
-                    peers.announce().await;
-                }
-                if runtime.images.find(&id.to_string()).is_some() {
-                    return;
-                }
-            }
-            Err(error) => {
-                tracing::warn!(image, service = service_id, %error, "cannot keep an image of a service")
-            }
-        }
-        tokio::time::sleep(KEEP_BACKOFF * 2u32.pow(attempt)).await;
-    }
 }

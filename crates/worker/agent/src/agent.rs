@@ -16,6 +16,7 @@ use wire::pb;
 use crate::config::{Config, Connection, DesiredCertificate};
 use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
+use crate::keepers::Keepers;
 use crate::known_nodes::KnownNodes;
 use crate::lease::Leases;
 use crate::logs::LogStreams;
@@ -72,6 +73,7 @@ pub struct Agent {
     permits: Arc<Semaphore>,
     volume_gate: VolumeGate,
     leases: Leases,
+    keepers: Keepers,
     reports: (mpsc::UnboundedSender<StatusReport>, mpsc::UnboundedReceiver<StatusReport>),
     /// The latest assignments that affect networks.
     networks: watch::Sender<NetworkSnapshot>,
@@ -120,6 +122,7 @@ impl Agent {
             permits: Arc::new(Semaphore::new(config.concurrency.max(1))),
             volume_gate: VolumeGate::default(),
             leases: Leases::open(config.file_system.clone(), &config.dir, config.clock),
+            keepers: Keepers::new(runtime.clone()),
             connections: Connections::new(config.api_connections.clone()),
             config,
             runtime,
@@ -260,6 +263,7 @@ impl Agent {
     fn on_event(&mut self, event: SessionEvent) {
         match event {
             SessionEvent::Opened { outbox, bulk, session_guard } => {
+                self.keepers.report_to(&outbox);
                 let statuses = self.state.statuses.clone().into_iter().collect();
                 self.session = Some(SessionSender::new(outbox, *bulk, session_guard, statuses));
                 self.sequence = 0;
@@ -333,6 +337,7 @@ impl Agent {
             self.cluster_nodes.send_modify(|nodes| update_node_ids(nodes, &assignment));
         }
         let tasks = affected_tasks(&assignment, &self.state.items);
+        self.keepers.apply(&assignment);
         assignment.apply(&mut Arc::make_mut(&mut self.state).items);
         #[cfg(feature = "simulation")]
         self.observer.iter_mut().for_each(|observe| observe(self.log_index, &self.state.items));

@@ -18,6 +18,7 @@ mod exit;
 #[cfg(test)]
 mod fake;
 mod journal;
+mod keepers;
 mod known_nodes;
 mod lease;
 mod logs;
@@ -51,8 +52,8 @@ pub use network_state::{
 pub use planned_restart::announce_restart;
 pub use reconnection::Reconnection;
 pub use runtime::{
-    ContainerPhase, Error as RuntimeError, Exit, LogLine, LogOptions, LogStream, Runtime, StartedContainer,
-    TaskAssignment, TaskContainer, VolumeUser,
+    ContainerPhase, Error as RuntimeError, Exit, HeldImage, LogLine, LogOptions, LogStream, Runtime,
+    StartedContainer, TaskAssignment, TaskContainer, VolumeUser,
 };
 pub use step::{RunnerStep, next_step};
 pub use tunnel::{Tunnel, TunnelPeer};

@@ -95,14 +95,20 @@ impl NetworkChange {
             match (old, new) {
                 (
                     Some(
-                        AssignmentItem::Task(_) | AssignmentItem::TaskTemplate(_) | AssignmentItem::Secret(_),
+                        AssignmentItem::Task(_)
+                        | AssignmentItem::TaskTemplate(_)
+                        | AssignmentItem::Secret(_)
+                        | AssignmentItem::Image(_),
                     ),
                     _,
                 )
                 | (
                     _,
                     Some(
-                        AssignmentItem::Task(_) | AssignmentItem::TaskTemplate(_) | AssignmentItem::Secret(_),
+                        AssignmentItem::Task(_)
+                        | AssignmentItem::TaskTemplate(_)
+                        | AssignmentItem::Secret(_)
+                        | AssignmentItem::Image(_),
                     ),
                 ) => {}
                 (Some(AssignmentItem::Endpoint(old)), Some(AssignmentItem::Endpoint(new))) => {

@@ -11,6 +11,7 @@ use model::{
     TaskTemplate, Timestamp,
 };
 use tokio::sync::watch;
+use wire::assignment::AssignedImage;
 
 use crate::{NetworkChange, NetworkState};
 
@@ -76,6 +77,21 @@ pub trait Runtime: Send + Sync + 'static {
 
     /// Returns the running containers of tasks that mount one of the named volumes of this task.
     async fn volume_users(&self, assignment: &TaskAssignment) -> Result<Vec<VolumeUser>, Error>;
+
+    /// Fetches an image unless this host has it. A runtime without an image store has every image.
+    async fn keep_image(&self, image: &AssignedImage) -> Result<HeldImage, Error> {
+        Ok(HeldImage { id: image.name.clone(), is_in_registry: true })
+    }
+
+    /// Waits until this host lacks the image with this id.
+    async fn wait_for_image_removal(&self, _id: &str) {
+        std::future::pending::<()>().await;
+    }
+
+    /// Waits until this host gets an image for a name by other means, such as `load` or a task.
+    async fn wait_for_image(&self, _name: &str) {
+        std::future::pending::<()>().await;
+    }
 
     /// Returns the log lines of a task's container.
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, Error>;
@@ -149,6 +165,14 @@ impl TaskAssignment {
     pub fn container_name(&self) -> String {
         wire::assignment::container_name(&self.task, &self.spec.service_name)
     }
+}
+
+/// An image that this host has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeldImage {
+    pub id: String,
+    /// Set if a registry outside of the cluster has it under the requested name.
+    pub is_in_registry: bool,
 }
 
 /// The properties of a started container.

@@ -37,6 +37,7 @@ pub(crate) fn affected_tasks(message: &Assignment, items: &AssignmentItems) -> O
             | ItemKey::Service(..)
             | ItemKey::Routes(_)
             | ItemKey::Certificate(_)
+            | ItemKey::Image(_)
             | ItemKey::Policy(_) => {}
         }
     }

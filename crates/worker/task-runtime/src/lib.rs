@@ -17,10 +17,12 @@ pub mod embedded_image;
 mod end_cause;
 mod evidence;
 mod expansion;
+mod format4;
 pub mod host;
 pub mod image_gc;
 mod ingress_table;
 mod inspect;
+mod kept_images;
 mod listeners;
 pub mod log_archive;
 mod lost_endpoints;
@@ -255,6 +257,23 @@ impl agent::Runtime for Runtime {
         Ok(users.collect())
     }
 
+    async fn keep_image(
+        &self,
+        image: &wire::assignment::AssignedImage,
+    ) -> Result<agent::HeldImage, RuntimeError> {
+        self.fetch_assigned(image).await
+    }
+
+    async fn wait_for_image_removal(&self, id: &str) {
+        self.wait_for_images(|| self.images.find(id).is_none()).await;
+    }
+
+    async fn wait_for_image(&self, name: &str) {
+        let candidates = || self.images.images_for_tasks(std::iter::once(name));
+        let known = candidates();
+        self.wait_for_images(|| !candidates().is_subset(&known)).await;
+    }
+
     async fn logs(&self, task: TaskId, options: LogOptions) -> Result<LogStream, RuntimeError> {
         let LogOptions { follow, stdout, stderr, since, until, tail, text } = options;
         let (since, until) = (since.map(clock::system_time), until.map(clock::system_time));
@@ -335,13 +354,6 @@ impl Runtime {
             return health.clone();
         }
         std::future::pending().await
-    }
-
-    /// Ensures that this node has the image of a service, and protects it from the garbage collection. Returns its id.
-    pub async fn keep_image(&self, service: &str, name: &str) -> Result<image::Digest, RuntimeError> {
-        let image = self.image(name, &[]).await?;
-        self.image_gc.record_service(service, image.id).await;
-        Ok(image.id)
     }
 
     /// Finds an image, or pulls it with the credentials of its service. A tag without a digest is resolved each time.

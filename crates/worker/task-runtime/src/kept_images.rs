@@ -1,0 +1,33 @@
+//! The copies of images that managers assign to this node.
+
+use agent::{HeldImage, RuntimeError};
+use wire::assignment::AssignedImage;
+
+use crate::Runtime;
+
+impl Runtime {
+    /// Fetches the last resolution of a name. Without one, or if no node has its image, it resolves the name as a task does.
+    pub(crate) async fn fetch_assigned(&self, assigned: &AssignedImage) -> Result<HeldImage, RuntimeError> {
+        let name = image_reference::familiar(&assigned.name);
+        let credentials: Vec<_> = assigned.credentials.iter().collect();
+        let resolved = match assigned.resolved {
+            Some(digest) => self.image(&format!("{name}@{digest}"), &credentials).await.ok(),
+            None => None,
+        };
+        let image = match resolved {
+            Some(image) => image,
+            None => self.image(&name, &credentials).await?,
+        };
+        let id = image.id.to_string();
+        // Registries do not find an image by its id.
+        let is_in_registry =
+            !name.ends_with(&id) && !self.images.images_without_registry().contains(&image.id);
+        Ok(HeldImage { id, is_in_registry })
+    }
+
+    /// Waits until a condition on the images of this node holds.
+    pub(crate) async fn wait_for_images(&self, condition: impl Fn() -> bool) {
+        let mut changes = self.images.watch_inventory();
+        while !condition() && changes.changed().await.is_ok() {}
+    }
+}
