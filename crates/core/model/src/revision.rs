@@ -71,7 +71,7 @@ pub enum RevisionOutcome {
 pub struct UsedImage {
     /// Present if the registry of the cluster knows it.
     pub id: Option<Digest>,
-    /// Set if neither a task, nor the present or previous spec of a service has it.
+    /// Set if only revisions have it, and it has no keepers.
     pub is_only_in_revisions: bool,
 }
 

@@ -220,16 +220,15 @@ impl image_registry_server::ImageRegistry for ImageRegistry {
     ) -> Result<Response<Self::ListUsedImagesStream>, Status> {
         identity::require_node(&request)?;
         let view = self.linearizable_view().await?;
-        let current = used_images::names(&view);
-        let describe = |name: &str| {
-            let id = used_images::image_id(&view, name).map(|id| id.as_bytes().to_vec());
+        let describe = |(name, need): (String, store::ImageNeed)| {
+            let id = used_images::image_id(&view, &name).map(|id| id.as_bytes().to_vec());
             pb::UsedImage {
-                name: name.to_owned(),
+                name,
                 id: id.unwrap_or_default().into(),
-                is_only_in_revisions: !current.contains(name),
+                is_only_in_revisions: need == store::ImageNeed::History,
             }
         };
-        let images: Vec<_> = used_images::all_names(&view).into_iter().map(describe).collect();
+        let images: Vec<_> = used_images::all(&view).into_iter().map(describe).collect();
         Ok(stream(&images, |images| pb::UsedImages { images }))
     }
 

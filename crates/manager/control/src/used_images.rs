@@ -1,22 +1,25 @@
 //! The images that services need, which no garbage collection may remove.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use image_reference::{Digest, Reference, RegistryLocation, RepositoryName};
-use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, TaskTemplateId, Version};
-use store::{Change, Key, View};
+use model::{ManifestReference, ManifestReferenceId, ManifestReferenceKind, Version};
+use store::{Change, ImageNeed, Key, View};
 
-/// Returns the images of services, tasks and revisions.
-pub(crate) fn all_names(view: &View) -> BTreeSet<&str> {
-    view.revisions().flat_map(|revision| revision.spec.task.images()).chain(names(view)).collect()
-}
-
-/// Returns the images of services, of their previous specs, and of tasks that have not ended.
-pub(crate) fn names(view: &View) -> BTreeSet<&str> {
-    let unfinished = view.tasks().filter(|task| !task.status.state.is_terminal());
-    let specs: BTreeSet<TaskTemplateId> = unfinished.map(|task| task.template_id()).collect();
-    let of_tasks = specs.into_iter().filter_map(|id| view.template(id)).flat_map(|spec| spec.task.images());
-    view.services().flat_map(|service| service.images()).chain(of_tasks).collect()
+/// Returns the images of all services, each with its strongest need. A tag also counts with its last resolutions.
+pub(crate) fn all(view: &View) -> BTreeMap<String, ImageNeed> {
+    let mut services: BTreeSet<_> = view.services().map(|service| service.id).collect();
+    services.extend(view.templates().map(|template| template.id.service));
+    services.extend(view.revisions().map(|revision| revision.id.service));
+    let mut images = BTreeMap::new();
+    for (name, need) in services.into_iter().flat_map(|id| view.needed_images(id)) {
+        let resolved = view.kept_image(name).into_iter().flat_map(|kept| kept.resolved.values());
+        for name in resolved.map(|it| format!("{name}@{}", it.image)).chain([name.to_owned()]) {
+            let strongest = images.entry(name).or_insert(need);
+            *strongest = need.max(*strongest);
+        }
+    }
+    images
 }
 
 /// Returns the id of an image that is pinned to a manifest in the registry of the cluster.
@@ -42,8 +45,7 @@ pub(crate) fn delete_unused(
     digests: &BTreeSet<Digest>,
     based_on: Version,
 ) -> Vec<Change> {
-    let pinned =
-        all_names(view).into_iter().filter_map(|name| Reference::parse_normalized(name).ok()?.digest());
+    let pinned = all(view).into_keys().filter_map(|name| Reference::parse_normalized(&name).ok()?.digest());
     let used: BTreeSet<Digest> = pinned.collect();
     let delete = |reference: &ManifestReference| {
         let version = reference.meta.version;
