@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use model::{ServiceId, Timestamp};
-use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
+use model::{KeeperState, ServiceId, Timestamp};
+use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey, KeeperReport};
 use wire::framing::decode;
 use wire::pb;
 use wire::pb::agent_message::Kind as AgentKind;
@@ -35,6 +35,8 @@ pub struct Node {
     /// The log index that has to be acknowledged.
     applied: Option<u64>,
     applied_by_all: u64,
+    /// The unsent reports on images, which this node has as soon as they are assigned.
+    keeper_reports: Vec<KeeperReport>,
 }
 
 #[derive(Default)]
@@ -133,6 +135,14 @@ impl Node {
         for item in put {
             if let AssignmentItem::Task(task) = item {
                 self.tasks.put(task, *log_index, now);
+            } else if let AssignmentItem::Image(image) = item {
+                let report = KeeperReport {
+                    image: image.id,
+                    requested_at: image.requested_at,
+                    state: KeeperState::Held,
+                    is_in_registry: true,
+                };
+                self.keeper_reports.extend((image.state != KeeperState::Held).then_some(report));
             } else if matches!(item, AssignmentItem::Endpoint(it) if it.serving && !it.is_waiting) {
                 self.watched_endpoints.insert(item.key());
             } else {
@@ -146,6 +156,9 @@ impl Node {
     pub fn next_message(&mut self, now: Timestamp) -> Option<AgentKind> {
         if let Some(log_index) = self.applied.take() {
             return Some(AgentKind::Applied(pb::Applied { log_index }));
+        }
+        if let Some(report) = self.keeper_reports.pop() {
+            return Some(AgentKind::Keeper((&report).into()));
         }
         loop {
             let has_moved = self.tasks.advance(self.applied_by_all, now);

@@ -18,12 +18,13 @@ const ITEM_TASK: u64 = 1;
 const ITEM_TEMPLATE: u64 = 2;
 const ITEM_ENDPOINT: u64 = 4;
 const ITEM_SECRET: u64 = 8;
+const ITEM_IMAGE: u64 = 13;
 const ENDPOINT_SERVICE: u64 = 3;
 
 /// The result of scanning an assignment.
 #[derive(Debug, Default, PartialEq)]
 pub struct Scan {
-    /// The tasks, the endpoints of the watched service, and all removed keys.
+    /// The tasks, the images, the endpoints of the watched service, and all removed keys.
     pub relevant: Assignment,
     /// The number of all items and removed keys.
     pub items: usize,
@@ -50,10 +51,11 @@ pub fn scan(mut assignment: &[u8], watched: Option<ServiceId>) -> Result<Scan> {
             (ASSIGNMENT_PUT, Field::Bytes(item)) => {
                 let (kind, content) = next_field(&mut &*item).context("an item is truncated")?;
                 scan.items += 1;
-                scan.affects_networks |= !matches!(kind, ITEM_TASK | ITEM_TEMPLATE | ITEM_SECRET);
+                scan.affects_networks |=
+                    !matches!(kind, ITEM_TASK | ITEM_TEMPLATE | ITEM_SECRET | ITEM_IMAGE);
                 let is_watched =
                     kind == ITEM_ENDPOINT && watched.is_some() && service_of(&content) == watched;
-                if kind == ITEM_TASK || is_watched {
+                if matches!(kind, ITEM_TASK | ITEM_IMAGE) || is_watched {
                     scan.relevant.put.push(decode::<pb::Item>(item)?.try_into()?);
                 }
             }

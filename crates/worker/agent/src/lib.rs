@@ -57,3 +57,4 @@ pub use runtime::{
 };
 pub use step::{RunnerStep, next_step};
 pub use tunnel::{Tunnel, TunnelPeer};
+pub use wire::assignment::AssignedImage;

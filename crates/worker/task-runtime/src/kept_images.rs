@@ -1,14 +1,15 @@
 //! The copies of images that managers assign to this node.
 
-use agent::{HeldImage, RuntimeError};
-use wire::assignment::AssignedImage;
+use agent::{AssignedImage, HeldImage, RuntimeError};
+use image::Reference;
 
 use crate::Runtime;
 
 impl Runtime {
     /// Fetches the last resolution of a name. Without one, or if no node has its image, it resolves the name as a task does.
     pub(crate) async fn fetch_assigned(&self, assigned: &AssignedImage) -> Result<HeldImage, RuntimeError> {
-        let name = image_reference::familiar(&assigned.name);
+        let name =
+            assigned.name.parse::<Reference>().map_or_else(|_| assigned.name.clone(), |it| it.familiar());
         let credentials: Vec<_> = assigned.credentials.iter().collect();
         let resolved = match assigned.resolved {
             Some(digest) => self.image(&format!("{name}@{digest}"), &credentials).await.ok(),

@@ -257,10 +257,7 @@ impl agent::Runtime for Runtime {
         Ok(users.collect())
     }
 
-    async fn keep_image(
-        &self,
-        image: &wire::assignment::AssignedImage,
-    ) -> Result<agent::HeldImage, RuntimeError> {
+    async fn keep_image(&self, image: &agent::AssignedImage) -> Result<agent::HeldImage, RuntimeError> {
         self.fetch_assigned(image).await
     }
 

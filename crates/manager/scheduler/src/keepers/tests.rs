@@ -25,7 +25,7 @@ fn image(cluster: &TestCluster) -> KeptImage {
 }
 
 fn with_keepers(text: &str, states: &str) -> TestCluster {
-    let mut cluster = TestCluster::parse(&format!("cluster | {text}"));
+    let mut cluster = TestCluster::parse(text);
     cluster.run_stage(reconcile_images);
     let image = KeptImage { keepers: keepers(states), ..image(&cluster) };
     cluster.edit(|draft| draft.put(image));
@@ -124,7 +124,7 @@ fn earlier_image_is_kept_for_a_rollback_or_if_only_the_cluster_has_it() {
 #[test]
 fn first_keepers_are_the_nodes_of_the_first_tasks() {
     let mut cluster = TestCluster::parse(
-        "cluster | node a | node b | node c | node d | api x2 image=api : 1→a running, 2→b running | web x2",
+        "node a | node b | node c | node d | api x2 image=api : 1→a running, 2→b running | web x2",
     );
     let stages: [testkit::Stage; 5] =
         [reconcile_images, orchestrator::plan, allocator::plan, crate::plan, colocate_keepers];
@@ -137,5 +137,12 @@ fn first_keepers_are_the_nodes_of_the_first_tasks() {
 
 #[test]
 fn format_4_has_no_keepers() {
-    testkit::check(reconcile_images, "node a | node b | web", "");
+    let mut cluster = TestCluster::parse("node a | node b | web");
+    let held = model::Cluster {
+        format: FormatVersion::V4,
+        ..model::Cluster::clone(cluster.view.cluster().unwrap())
+    };
+    cluster.view.apply_unchecked(&store::Change::Put(held.into()));
+
+    assert!(cluster.plan(reconcile_images).is_empty());
 }
