@@ -61,6 +61,9 @@ impl Export<'_> {
             for name in names {
                 step.report(format!("naming to {name}"), 0, 0).await;
             }
+            for warning in self.server.builder.tag_warnings(names) {
+                step.report(warning, 0, 0).await;
+            }
         }
         step.finish(image.map(|image| image.id).map_err(Error::from)).await
     }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use identity::Tls;
+use image::ImageStore;
 use membership::Member;
+use model::NodeId;
 use problem::node_report::Reporter;
 use problem::node_report::host::LowDisk;
 use task_runtime::PressureMonitor;
@@ -32,6 +34,19 @@ pub(crate) fn report_host(
             });
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+}
+
+/// Offers tags to the cluster, and reports those that it has not taken.
+pub(crate) async fn report_tags(reporter: &Reporter, images: &ImageStore, node: NodeId) -> Infallible {
+    const TAGS_MAX: usize = 10;
+    let node = node.to_string();
+    loop {
+        if let Ok(mut tags) = images.offer_tags(&node).await {
+            tags.truncate(TAGS_MAX);
+            reporter.update(|report| report.host.unpublished_tags = tags);
+        }
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 

@@ -23,7 +23,7 @@ use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, Pressu
 use tokio::sync::{mpsc, watch};
 
 use crate::format4::keep_images;
-use crate::host_report::report_host;
+use crate::host_report::{report_host, report_tags};
 
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
 const STARTS_PER_CPU: u64 = 32;
@@ -141,6 +141,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = overlays.release_unused_forever() => match never {},
                 never = overlays.reattach_forever(&runtime.engine) => never,
                 never = host_report => never,
+                never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
                 never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
                 never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,
                 never = runtime.networks.reset_connections_forever() => never,
@@ -163,6 +164,7 @@ impl WorkerEnvironment for WorkerParts {
         self.runtime.networks.leave().await;
         // The last task is gone, and the managers of another cluster must not read its log.
         self.parts.log_archive.clear().await;
+        self.parts.images.forget_cluster().await;
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use consensus::{ClusterState, Proposer, Raft, Role, Start, StopReason};
 use content_tracker::ContentTracker;
-use control::{Admission, Attachments, Control, ImageRegistry};
+use control::{Admission, Attachments, Control, ImageRegistry, ImageTags};
 use dispatcher::{Dispatcher, ManagerAddresses};
 use identity::tcp::Listener;
 use identity::{CaServer, NodeIdentity, ServerOptions, Tls};
@@ -98,6 +98,7 @@ impl Manager {
         routes.add_service(dispatcher.service());
         routes.add_service(Attachments::new(proposer.clone()).service());
         routes.add_service(ImageRegistry::new(proposer.clone()).service());
+        routes.add_service(ImageTags::new(proposer.clone()).service());
         let (content_tracker, tracking_content) = ContentTracker::new(proposer.clone());
         routes.add_service(content_tracker.service());
         let control = Control::new(proposer, clock::now);

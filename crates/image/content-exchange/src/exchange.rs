@@ -1,6 +1,6 @@
 //! The exchange in a cluster, and its handle for the rest of the daemon.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,11 +9,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use identity::Tls;
 use image::{ContentRequest, Digest, Fallback, NoLeader, NoRequest, Peers, Reference, TaggedImage};
+use model::{ResolvedImage, TagChange, TagLookup};
 use timing::ContentTiming;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tonic::service::Routes;
+use tonic::transport::Channel;
 
 use crate::provider::ContentProvider;
 use crate::request::NodeRequest;
@@ -42,6 +44,8 @@ pub(crate) struct Connection {
     pub commands: mpsc::Sender<Command>,
     /// The time since which the leader cannot be asked; `None` if it can.
     pub disconnected_since: watch::Receiver<Option<Instant>>,
+    /// The connection of the current session.
+    pub leader: watch::Receiver<Option<Channel>>,
     last_request: Arc<AtomicU64>,
     nodes: watch::Receiver<BTreeSet<String>>,
     pub unreachable_nodes: UnreachableNodes,
@@ -86,10 +90,12 @@ impl ContentExchange {
         let (commands, command_receiver) = mpsc::channel(COMMANDS_CAPACITY);
         let (images_to_keep, keep_receiver) = mpsc::channel(KEEP_CAPACITY);
         let disconnected_since = watch::Sender::new(Some(Instant::now()));
+        let leader = watch::Sender::new(None);
         let connection = Connection {
             tls: tls.clone(),
             commands,
             disconnected_since: disconnected_since.subscribe(),
+            leader: leader.subscribe(),
             last_request: Arc::default(),
             nodes: nodes.clone(),
             unreachable_nodes: UnreachableNodes::default(),
@@ -103,6 +109,7 @@ impl ContentExchange {
             providers,
             commands: command_receiver,
             disconnected_since,
+            leader,
             images_to_keep,
             requests: Requests::default(),
         };
@@ -148,6 +155,7 @@ pub async fn run_empty_session(
         providers: Arc::new([]),
         commands,
         disconnected_since: watch::Sender::new(Some(Instant::now())),
+        leader: watch::Sender::new(None),
         images_to_keep,
         requests: Requests::default(),
     };
@@ -168,14 +176,14 @@ impl Connection {
         self.last_request.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    async fn find_image(&self, name: String) -> Result<Option<TaggedImage>, NoLeader> {
+    pub async fn find_image(&self, name: String) -> Result<Option<TaggedImage>, NoLeader> {
         let (image, answer) = oneshot::channel();
         self.commands.send(Command::FindImage { name, image }).await.map_err(|_| NoLeader)?;
         answer.await.map_err(|_| NoLeader)
     }
 
     /// Waits until there has been no session for longer than a change of the leader takes.
-    async fn wait_until_leader_is_lost(&self) {
+    pub async fn wait_until_leader_is_lost(&self) {
         let limit = QUERY_TIMEOUT + ContentTiming::idle(self.nodes.borrow().len()).reconnect_delay_max();
         let mut disconnected_since = self.disconnected_since.clone();
         while disconnected_since.wait_for(Option::is_some).await.is_ok() {
@@ -200,6 +208,23 @@ impl Peers for ContentExchange {
             Some(connection) => Box::new(NodeRequest::new(connection, digest, fallback)),
             None => Box::new(NoRequest(fallback)),
         }
+    }
+
+    async fn look_up_tag(&self, name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+        let Some(connection) = self.connection() else { return Ok(None) };
+        connection.look_up_tag(name).await
+    }
+
+    async fn publish_tags(
+        &self,
+        tags: &BTreeMap<String, TagChange>,
+    ) -> Result<Option<Vec<String>>, NoLeader> {
+        let Some(connection) = self.connection() else { return Ok(None) };
+        connection.publish_tags(tags).await
+    }
+
+    async fn record_resolution(&self, name: &Reference, resolved: ResolvedImage) -> Result<bool, NoLeader> {
+        self.connection().ok_or(NoLeader)?.record_resolution(name, resolved).await
     }
 
     async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {

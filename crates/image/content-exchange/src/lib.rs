@@ -11,6 +11,7 @@ mod provider;
 mod request;
 mod server;
 mod session;
+mod tags;
 mod unreachable_nodes;
 
 pub use exchange::{ContentExchange, Exchange, ImageToKeep, run_empty_session};

@@ -58,6 +58,8 @@ pub(crate) struct SessionLoop {
     pub commands: mpsc::Receiver<Command>,
     /// The time since which there is no session; `None` if there is one, or if the next request would open one.
     pub disconnected_since: watch::Sender<Option<Instant>>,
+    /// The connection of the current session, which calls to the leader share.
+    pub leader: watch::Sender<Option<Channel>>,
     pub images_to_keep: mpsc::Sender<ImageToKeep>,
     pub requests: Requests,
 }
@@ -102,6 +104,7 @@ impl SessionLoop {
                         None
                     }
                 };
+                self.leader.send_replace(None);
                 let had_session = self.disconnected_since.borrow().is_none();
                 if had_session {
                     self.disconnected_since.send_replace(Some(Instant::now()));
@@ -174,6 +177,7 @@ impl SessionLoop {
             return Ok(Some(leader).filter(|leader| !leader.is_empty()));
         }
         channels.clear();
+        self.leader.send_replace(Some(channel));
         self.handle(first);
         for report in self.requests.reports() {
             send(&outbox, report).await?;

@@ -1,8 +1,9 @@
-//! The meaning of a tag in a cluster: the image of its registry, or else the one that was tagged last on any node.
+//! Resolves tags in a cluster, as [`TagLookup::source`] decides.
 
 use std::time::Duration;
 
-use registry_client::{Auth, Digest, Platform, PullSource, Reference};
+use model::{ResolvedImage, TagCandidate, TagLookup, TagSource, TagUse};
+use registry_client::{Auth, Platform, PullSource, Reference};
 
 use crate::error::Error;
 use crate::image::Image;
@@ -11,11 +12,54 @@ use crate::inventory::TaggedImage;
 use crate::peers::NoLeader;
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, no_such_image, run_blocking};
-use crate::tag_source::{KnownTag, TagSource, pulled_by_task};
-use crate::timestamp;
+use crate::{format4, timestamp};
 
+/// The number of times that a task resolves a tag whose meaning changes meanwhile.
+const RESOLUTIONS_MAX: usize = 3;
 /// The time for which a task waits for a registry if a node has an image with its tag.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What this node and the cluster know about a tag.
+#[derive(Debug, Default)]
+pub(crate) struct KnownTag {
+    /// The image that has the name on this node.
+    pub(crate) own: Option<TaggedImage>,
+    /// What the name had last meant on this node before the lookup: its tag, or its copy for a task.
+    pub(crate) remembered: Option<TaggedImage>,
+    pub(crate) lookup: TagLookup,
+    pub(crate) is_in_log: bool,
+    /// The image that was tagged last, if the lookup is not from the log.
+    pub(crate) newest: Option<TaggedImage>,
+}
+
+impl KnownTag {
+    pub(crate) fn source(&self, purpose: TagUse) -> TagSource {
+        // Tasks move no tag, so that their last pull may be newer.
+        let own = self.own.map(|own| {
+            self.remembered.filter(|last| own.is_from_registry && last.is_from_registry).unwrap_or(own)
+        });
+        let own = own.map(|own| TagCandidate { digest: own.id, is_from_registry: own.is_from_registry });
+        self.lookup.source(purpose, own, &Platform::host().architecture)
+    }
+
+    /// Returns the record with which this node remembers that the name means an image.
+    pub(crate) fn record(&self, TagCandidate { digest: id, is_from_registry }: TagCandidate) -> TaggedImage {
+        let tagged_at_ms = match self.newest.or(self.remembered) {
+            Some(last) if last.id == id => last.tagged_at_ms,
+            Some(last) => last.tagged_at_ms.saturating_add(1).max(timestamp::now_ms()),
+            None => timestamp::now_ms(),
+        };
+        TaggedImage { id, tagged_at_ms, is_from_registry }
+    }
+
+    /// Adds the last holders to the error of an image that no node has.
+    pub(crate) fn lost(&self, error: Error) -> Error {
+        match self.lookup.holders.is_empty() {
+            true => error,
+            false => Error::Lost { holders: self.lookup.holders.join(", "), cause: Box::new(error) },
+        }
+    }
+}
 
 impl ImageStore {
     /// Returns `true` if an image of this node has this tag.
@@ -29,28 +73,62 @@ impl ImageStore {
     /// The task of one user must not change what a name means for others. It therefore moves no tag of this node, and
     /// adds only those of registries, which hide no later image from services.
     pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
-        let announced = self.announced_tag(name);
-        let known = self.known_tag(name).await.unwrap_or_else(|error| {
-            tracing::warn!(image = name.familiar(), %error, "a task may get an earlier image");
-            KnownTag { own: self.own_tag(name), newest: self.announced_tag(name) }
-        });
-        let source = match known.source_for_task() {
-            TagSource::Nodes(image) => return self.copy_for_task(name, image, announced).await,
-            TagSource::Registry { fallback: None } => self.resolve_in_registry(name, auth).await?,
-            TagSource::Registry { fallback: Some(fallback) } => {
-                match self.try_registry(name, auth, fallback).await {
-                    Some(source) => source,
-                    None => return self.copy_for_task(name, fallback, announced).await,
+        for _ in 0..RESOLUTIONS_MAX {
+            let known = self.known_tag(name, TagUse::Task).await.unwrap_or_else(|error| {
+                tracing::warn!(image = name.familiar(), %error, "a task may get an earlier image");
+                self.locally_known_tag(name)
+            });
+            let source = match known.source(TagUse::Task) {
+                TagSource::Nodes(image) => return self.copy_for_task(name, image, &known, None).await,
+                TagSource::Registry { fallback: None } => self.resolve_in_registry(name, auth).await?,
+                TagSource::Registry { fallback: Some(fallback) } => {
+                    match self.try_registry(name, auth, fallback).await {
+                        Ok(source) => source,
+                        Err(error) => return self.copy_for_task(name, fallback, &known, error).await,
+                    }
                 }
+            };
+            let image = self.pull_resolved(name, source, &known).await?;
+            let resolved = ResolvedImage { image: image.id, based_on: known.lookup.version };
+            let is_new = known.lookup.is_kept && known.lookup.resolved != Some(image.id);
+            // A task starts also without a leader.
+            if !is_new || self.inner.config.peers.record_resolution(name, resolved).await.unwrap_or(true) {
+                return Ok(image);
             }
+        }
+        Err(Error::Conflict(format!("the tag {} has moved during each pull", name.familiar())))
+    }
+
+    /// Pulls the image that a registry has named for the tag of a task.
+    async fn pull_resolved(
+        &self,
+        name: &Reference,
+        source: ImageSource,
+        known: &KnownTag,
+    ) -> Result<Image, Error> {
+        let pulled = match known.is_in_log {
+            true => known.record(TagCandidate { digest: source.id, is_from_registry: true }),
+            false => format4::pulled_by_task(source.id, known.newest, timestamp::now_ms()),
         };
-        let pulled = pulled_by_task(source.id, known.newest, timestamp::now_ms());
         if !self.has_tag(name) {
             return Ok(self.fetch_with_tag(name, source, pulled, &ProgressReporter::none()).await?.0);
         }
         let image = self.pull_without_tag(name, source).await?;
-        self.record_copy(name, pulled, announced).await?;
+        self.record_copy(name, pulled, known.remembered).await?;
         Ok(image)
+    }
+
+    /// Returns the image of a tag of the cluster, and copies it to this node if necessary, without the tag.
+    pub async fn cluster_image(&self, name: &Reference) -> Result<Option<Image>, Error> {
+        let lookup = self.inner.config.peers.look_up_tag(name).await?.unwrap_or_default();
+        let Some(id) = lookup.target(&Platform::host().architecture).map(|target| target.image) else {
+            return Ok(None);
+        };
+        let known = KnownTag { lookup, ..KnownTag::default() };
+        let config = self.read_stored(id).await.ok_or_else(|| known.lost(no_such_image(&name.familiar())))?;
+        let registry = PullSource::new(name, None, self.registry_config());
+        let source = self.resolve_document(registry, config, id, None).await?;
+        self.pull_without_tag(name, source).await.map(Some)
     }
 
     /// Returns the first credentials with which a registry shows a tag. Without a choice, it is not asked.
@@ -76,18 +154,22 @@ impl ImageStore {
         &self,
         name: &Reference,
         auth: Option<&Auth>,
-        fallback: TaggedImage,
-    ) -> Option<ImageSource> {
-        let error = match tokio::time::timeout(REGISTRY_TIMEOUT, self.resolve_in_registry(name, auth)).await {
-            Ok(Ok(source)) => return Some(source),
-            Ok(Err(error)) => error.error_chain(),
-            Err(_elapsed) => format!("no answer within {REGISTRY_TIMEOUT:?}"),
+        fallback: TagCandidate,
+    ) -> Result<ImageSource, Option<Error>> {
+        let failure = match tokio::time::timeout(REGISTRY_TIMEOUT, self.resolve_in_registry(name, auth)).await
+        {
+            Ok(Ok(source)) => return Ok(source),
+            Ok(Err(error)) => Some(error),
+            Err(_elapsed) => None,
         };
         if fallback.is_from_registry {
-            let (image, id) = (name.familiar(), fallback.id.short());
+            let error = failure
+                .as_ref()
+                .map_or_else(|| format!("no answer within {REGISTRY_TIMEOUT:?}"), Error::error_chain);
+            let (image, id) = (name.familiar(), fallback.digest.short());
             tracing::warn!(image, id, error, "the registry fails: a task gets an earlier image");
         }
-        None
+        Err(failure)
     }
 
     async fn resolve_in_registry(&self, name: &Reference, auth: Option<&Auth>) -> Result<ImageSource, Error> {
@@ -100,14 +182,17 @@ impl ImageStore {
     async fn copy_for_task(
         &self,
         name: &Reference,
-        tagged: TaggedImage,
-        announced_before: Option<TaggedImage>,
+        image: TagCandidate,
+        known: &KnownTag,
+        registry_error: Option<Error>,
     ) -> Result<Image, Error> {
+        let tagged = known.record(image);
         let image = match self.find(&tagged.id.to_string()) {
             Some(image) => image,
             None => {
-                let config =
-                    self.read_stored(tagged.id).await.ok_or_else(|| no_such_image(&name.familiar()))?;
+                let Some(config) = self.read_stored(tagged.id).await else {
+                    return Err(known.lost(registry_error.unwrap_or_else(|| no_such_image(&name.familiar()))));
+                };
                 let registry = PullSource::new(name, None, self.registry_config());
                 let platform = self.has_tag(name).then(Platform::host);
                 match self.resolve_document(registry, config, tagged.id, platform.as_ref()).await {
@@ -116,7 +201,7 @@ impl ImageStore {
                 }
             }
         };
-        self.record_copy(name, tagged, announced_before).await?;
+        self.record_copy(name, tagged, known.remembered).await?;
         Ok(image)
     }
 
@@ -128,14 +213,25 @@ impl ImageStore {
         }
     }
 
-    /// Looks a tag up on this node and, unless it is that of the embedded image, on the others.
-    pub(crate) async fn known_tag(&self, name: &Reference) -> Result<KnownTag, NoLeader> {
-        let text = name.to_string();
-        let is_embedded = self.inner.lock_state().index.tables().embedded.contains_key(&text);
-        let elsewhere = if is_embedded { None } else { self.inner.config.peers.find_image(name).await? };
-        let newest =
-            self.announced_tag(name).into_iter().chain(elsewhere).max_by_key(|image| image.tagged_at_ms);
-        Ok(KnownTag { own: self.own_tag(name), newest })
+    /// Looks a tag up on this node and, unless it is that of the embedded image, in the cluster.
+    pub(crate) async fn known_tag(&self, name: &Reference, purpose: TagUse) -> Result<KnownTag, NoLeader> {
+        let local = self.locally_known_tag(name);
+        if self.is_embedded_name(&name.to_string()) {
+            return Ok(local);
+        }
+        match self.inner.config.peers.look_up_tag(name).await? {
+            Some(lookup) => Ok(KnownTag { lookup, is_in_log: true, newest: None, ..local }),
+            None => self.ask_nodes(name, purpose, local).await,
+        }
+    }
+
+    fn locally_known_tag(&self, name: &Reference) -> KnownTag {
+        let remembered = self.announced_tag(name);
+        KnownTag { own: self.own_tag(name), remembered, ..KnownTag::default() }.by_time(remembered)
+    }
+
+    pub(crate) fn is_embedded_name(&self, name: &str) -> bool {
+        self.inner.lock_state().index.tables().embedded.contains_key(name)
     }
 
     pub(crate) fn own_tag(&self, name: &Reference) -> Option<TaggedImage> {
@@ -148,8 +244,7 @@ impl ImageStore {
         state.tag_times.announced_tag(state.index.tables(), &name.to_string())
     }
 
-    /// Records the tag of a copied image with its original time, so that the name keeps its meaning if the node with
-    /// the tag is lost.
+    /// Remembers the tag of a copied image, for tasks that start without a leader.
     ///
     /// A tag that this node announced before the lookup is not recorded, since that would undo a concurrent removal.
     pub(crate) async fn record_copy(
@@ -168,44 +263,5 @@ impl ImageStore {
             Ok(())
         })
         .await
-    }
-
-    /// Waits until other nodes can find new images, and these tags mean them. The next command of the user may start
-    /// tasks there.
-    ///
-    /// A tag that another node claims to have assigned later gets a time after that, since clocks differ.
-    pub(crate) async fn announce(
-        &self,
-        tags: impl IntoIterator<Item = (Reference, Digest)>,
-    ) -> Result<(), Error> {
-        let peers = &self.inner.config.peers;
-        if !peers.announce().await {
-            return Ok(());
-        }
-        let mut outranked = Vec::new();
-        for (name, id) in tags.into_iter().filter(|(name, _)| name.digest().is_none()).collect::<Vec<_>>() {
-            let Ok(Some(newest)) = peers.find_image(&name).await else { break };
-            if newest.id != id {
-                let tagged_at_ms = newest.tagged_at_ms.saturating_add(1).max(timestamp::now_ms());
-                outranked.push((name, TaggedImage { id, tagged_at_ms, is_from_registry: false }));
-            }
-        }
-        if outranked.is_empty() {
-            return Ok(());
-        }
-        let images = self.clone();
-        run_blocking(move || {
-            let mut state = images.inner.lock_state();
-            for (name, image) in outranked {
-                // A concurrent build may have moved the tag again.
-                if state.index.tables().references.get(&name.to_string()) == Some(&image.id) {
-                    state.tag_times.set(&name, image);
-                }
-            }
-            Ok(())
-        })
-        .await?;
-        peers.announce().await;
-        Ok(())
     }
 }

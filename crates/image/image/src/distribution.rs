@@ -2,14 +2,15 @@
 
 use std::collections::VecDeque;
 
+use model::{TagSource, TagUse};
 use registry_client::image_config::ConfigFile;
 use registry_client::manifest::{Descriptor, Document, OCI_CONFIG, media_type_of, parse_json};
 use registry_client::{Auth, Digest, Platform, PullSource, Reference};
 
-use crate::error::Error;
+use crate::cluster_tags::KnownTag;
+use crate::error::{Error, ErrorKind};
 use crate::image_source::is_image_config;
 use crate::store::{ImageStore, no_such_image};
-use crate::tag_source::{KnownTag, TagSource, lacks_tag};
 
 /// Limit for the entries of an index that are downloaded because they name no platform.
 const READS_MAX: usize = 16;
@@ -34,8 +35,11 @@ impl ImageStore {
         name: &Reference,
         auth: Option<&Auth>,
     ) -> Result<DistributionInfo, Error> {
-        let known =
-            if name.digest().is_none() { self.known_tag(name).await } else { Ok(KnownTag::default()) };
+        let known = if name.digest().is_none() {
+            self.known_tag(name, TagUse::Pin).await
+        } else {
+            Ok(KnownTag::default())
+        };
         // Without a leader, only a registry can tell what a tag means.
         let known = match known {
             Err(error) if self.own_tag(name).is_some_and(|own| !own.is_from_registry) => {
@@ -43,12 +47,12 @@ impl ImageStore {
             }
             known => known.unwrap_or_default(),
         };
-        let fallback = match known.source_for_pinning() {
+        let fallback = match known.source(TagUse::Pin) {
             TagSource::Nodes(image) => {
                 return self
-                    .describe_on_nodes(image.id)
+                    .describe_on_nodes(image.digest)
                     .await?
-                    .ok_or_else(|| no_such_image(&name.familiar()));
+                    .ok_or_else(|| known.lost(no_such_image(&name.familiar())));
             }
             TagSource::Registry { fallback } => fallback,
         };
@@ -59,13 +63,13 @@ impl ImageStore {
             };
         let id = match (name.digest(), fallback) {
             (Some(digest), _) => self.find(&name.to_string()).map_or(digest, |image| image.id),
-            (None, Some(image)) if lacks_tag(name, &error) => image.id,
+            (None, Some(image)) if lacks_tag(name, &error) => image.digest,
             (None, Some(image)) => {
-                return Err(Error::UnresolvedTag { fallback: image.id, source: Box::new(error) });
+                return Err(Error::UnresolvedTag { fallback: image.digest, source: Box::new(error) });
             }
             (None, None) => return Err(error),
         };
-        self.describe_on_nodes(id).await?.ok_or(error)
+        self.describe_on_nodes(id).await?.ok_or_else(|| known.lost(error))
     }
 
     async fn describe_on_nodes(&self, id: Digest) -> Result<Option<DistributionInfo>, Error> {
@@ -89,6 +93,17 @@ impl ImageStore {
         let platforms = platforms_of(registry, Document::parse(&registry.name().familiar(), &bytes)?).await?;
         let size_bytes = bytes.len() as u64;
         Ok(DistributionInfo { media_type: media_type_of(&bytes), digest, size_bytes, platforms })
+    }
+}
+
+/// Returns `true` if the error of a registry means that a tag is only a local name. Names without a registry belong to Docker Hub,
+/// which denies access to repositories that do not exist, and which many hosts cannot reach.
+fn lacks_tag(name: &Reference, error: &Error) -> bool {
+    match error {
+        Error::Registry(
+            registry_client::Error::Unreachable { .. } | registry_client::Error::AccessDenied { .. },
+        ) => name.registry() == "docker.io",
+        error => error.kind() == ErrorKind::NotFound,
     }
 }
 

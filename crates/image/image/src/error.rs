@@ -13,6 +13,9 @@ pub enum Error {
     UnresolvedTag { fallback: registry_client::Digest, source: Box<Error> },
     #[error(transparent)]
     NoLeader(#[from] crate::NoLeader),
+    /// No node that is up has the image of a tag, and no registry has replaced it.
+    #[error("{}; the image of this tag was last on {holders}", .cause.error_chain())]
+    Lost { holders: String, cause: Box<Error> },
     #[error("No such image: {0}")]
     NoSuchImage(String),
     /// The image's configuration or layers cannot be read. It counts as not found, so that clients pull it again.
@@ -122,6 +125,7 @@ impl Error {
             | Self::NoMatchingPlatform { .. }
             | Self::PlatformMismatch { .. } => ErrorKind::NotFound,
             Self::UnresolvedTag { source, .. } => source.kind(),
+            Self::Lost { cause, .. } => cause.kind(),
             Self::Conflict(_) => ErrorKind::Conflict,
             Self::AmbiguousId(_)
             | Self::TagWithDigest
@@ -147,6 +151,9 @@ impl Error {
     /// Returns `true` if a registry has refused the credentials, or their access to the repository.
     pub fn is_refusal(&self) -> bool {
         use registry_client::Error::{AccessDenied, Unauthorized, UnexpectedResponse};
+        if let Self::Lost { cause, .. } = self {
+            return cause.is_refusal();
+        }
         // OAuth2 answers an expired refresh token with 400.
         matches!(
             self,

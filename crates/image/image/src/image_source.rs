@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
+use model::{TagSource, TagUse};
 use registry_client::image_config::ConfigFile;
 use registry_client::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
 use registry_client::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
@@ -15,7 +16,6 @@ use crate::error::Error;
 use crate::inventory::TaggedImage;
 use crate::peers::{self, ContentSource, Fallback};
 use crate::store::{ImageStore, UnpackTasks};
-use crate::tag_source::KnownTag;
 
 /// An image that is being pulled.
 pub(crate) struct ImageSource {
@@ -84,12 +84,14 @@ impl ImageStore {
             match self.manifest_of_tag(&registry).await {
                 Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
                 Err(error) => {
-                    let newest = self.inner.config.peers.find_image(name).await.ok().flatten();
-                    let known = KnownTag { own: self.own_tag(name), newest };
-                    let Some(image) = known.fallback_for_pull() else { return Err(error) };
+                    let known = self.known_tag(name, TagUse::Pull).await.unwrap_or_default();
+                    let TagSource::Registry { fallback: Some(image) } = known.source(TagUse::Pull) else {
+                        return Err(error);
+                    };
+                    let image = known.record(image);
                     tracing::info!(image = %name, %error, "using an image of another node instead of its registry");
                     let fallback = Some(NodeFallback { image, registry_error: error.to_string() });
-                    let config = self.read_stored(image.id).await.ok_or(error)?;
+                    let config = self.read_stored(image.id).await.ok_or_else(|| known.lost(error))?;
                     let source = self.resolve_document(registry, config, image.id, platform).await?;
                     Ok(ImageSource { fallback, ..source })
                 }

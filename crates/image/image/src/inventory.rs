@@ -7,6 +7,7 @@ use std::io;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream;
+use model::{TagTarget, Timestamp};
 use registry_client::Digest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -31,6 +32,14 @@ pub struct TaggedImage {
     pub tagged_at_ms: u64,
     /// `true` if the image was pulled from the repository of its name, or pushed to it.
     pub is_from_registry: bool,
+}
+
+impl TaggedImage {
+    pub(crate) fn target(self, architecture: String) -> TagTarget {
+        let Self { id: image, tagged_at_ms, is_from_registry } = self;
+        let tagged_at = Timestamp(i64::try_from(tagged_at_ms).unwrap_or(0).saturating_mul(1_000_000));
+        TagTarget { architecture, image, nodes: Vec::new(), tagged_at, is_from_registry }
+    }
 }
 
 impl ImageStore {

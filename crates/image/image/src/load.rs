@@ -68,7 +68,11 @@ impl ImageStore {
         })
         .await?;
         let tag = |image: &LoadedImage| Some((image.name.as_ref()?.parse().ok()?, image.id));
-        self.announce(loaded.iter().filter_map(tag).collect::<Vec<_>>()).await?;
+        let tags: Vec<(registry_client::Reference, _)> = loaded.iter().filter_map(tag).collect();
+        self.announce(tags.clone()).await?;
+        for (name, _) in &tags {
+            self.warn_if_unpublished(name, reporter).await;
+        }
         Ok(loaded)
     }
 

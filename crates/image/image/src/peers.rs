@@ -1,8 +1,10 @@
 //! Other nodes, whose content is used before that of registries.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use async_trait::async_trait;
+use model::{ResolvedImage, TagChange, TagLookup};
 use registry_client::{Digest, Reference};
 
 use crate::byte_stream::Content;
@@ -14,7 +16,26 @@ pub trait Peers: Debug + Send + Sync {
     /// Asks for content: a manifest, an image configuration or an uncompressed layer.
     fn request(&self, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest>;
 
-    /// Returns the image that was last tagged with a name on any node.
+    /// Returns what the log says about a name, or `None` without a log that has tags.
+    async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+        Ok(None)
+    }
+
+    /// Writes changes of this node's tags to the log. Returns the names that do not mean the image of their change, or
+    /// `None` without a log that has tags.
+    async fn publish_tags(
+        &self,
+        _tags: &BTreeMap<String, TagChange>,
+    ) -> Result<Option<Vec<String>>, NoLeader> {
+        Ok(None)
+    }
+
+    /// Records the answer of a registry. Returns `false` if the name has got another meaning since its lookup.
+    async fn record_resolution(&self, _name: &Reference, _resolved: ResolvedImage) -> Result<bool, NoLeader> {
+        Ok(true)
+    }
+
+    /// Returns the image that was last tagged with a name on any node, in format 4.
     async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader>;
 
     /// Waits until other nodes can find the images that this host has now. Returns `false` if no leader answers.

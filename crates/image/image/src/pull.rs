@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt};
+use model::{TagCandidate, TagChange, TagUse};
 use registry_client::manifest::Descriptor;
 use registry_client::{Auth, Download, Login, Platform, PullSource, Reference, Repository};
 use tokio::sync::Semaphore;
@@ -17,6 +18,7 @@ use crate::layers::{self, Layer, LayerBlob, Pin};
 use crate::peers::{self, ContentRequest, ContentSource, Fallback};
 use crate::progress::{ProgressDetail, ProgressReporter};
 use crate::store::{ImageStore, NewImage, no_such_image, run_blocking};
+use crate::tag_publication::ChangeKind;
 use crate::unpack;
 
 /// The interval of progress messages.
@@ -62,6 +64,8 @@ impl ImageStore {
         let moves_tag =
             name.digest().is_none() && self.find(&name.to_string()).is_none_or(|old| old.id != source.id);
         let (digest, fallback) = (source.digest, source.fallback.clone());
+        // The image of another node must not outrank a build that has ended during the transfer.
+        let kind: ChangeKind = if fallback.is_some() { TagChange::Offer } else { TagChange::Assign };
         let (image, is_new) = match fallback {
             Some(fallback) => self.fetch_with_tag(name, source, fallback.image, reporter).await?,
             None => self.fetch_image(name, source, reporter).await?,
@@ -69,6 +73,7 @@ impl ImageStore {
         if name.digest() == Some(image.id) {
             self.record_copied_tag(name, image.id).await?;
         }
+        self.publish_tag(name, kind, reporter).await;
         reporter.report_status(None, format!("Digest: {digest}")).await;
         let outcome =
             if is_new || moves_tag { "Downloaded newer image for" } else { "Image is up to date for" };
@@ -315,12 +320,13 @@ impl ImageStore {
     /// Records the tag in the name of an image that was copied by its id, if the cluster knows the image by that tag.
     async fn record_copied_tag(&self, name: &Reference, id: registry_client::Digest) -> Result<(), Error> {
         let Some(name) = name.tag().and_then(|tag| name.with_tag(tag).ok()) else { return Ok(()) };
-        let announced = self.announced_tag(&name);
-        let lookup = tokio::time::timeout(COPIED_TAG_TIMEOUT, self.inner.config.peers.find_image(&name));
-        match lookup.await.ok().and_then(Result::ok).flatten() {
-            Some(tagged) if tagged.id == id => self.record_copy(&name, tagged, announced).await,
-            Some(_) | None => Ok(()),
-        }
+        let lookup = tokio::time::timeout(COPIED_TAG_TIMEOUT, self.known_tag(&name, TagUse::Pull));
+        let Ok(Ok(known)) = lookup.await else { return Ok(()) };
+        let Some(target) = known.lookup.targets.iter().find(|target| target.image == id) else {
+            return Ok(());
+        };
+        let tagged = known.record(TagCandidate { digest: id, is_from_registry: target.is_from_registry });
+        self.record_copy(&name, tagged, known.remembered).await
     }
 }
 

@@ -97,6 +97,7 @@ impl ImageStore {
         let digest = repository.put_manifest(&media_type, &manifest).await?;
         self.record_push(name, manifest.to_vec(), outgoing.id).await?;
         let tag = name.tag().unwrap_or("latest").to_owned();
+        self.publish_tag(&name.clone().with_default_tag(), model::TagChange::Assign, reporter).await;
         let size_bytes = manifest.len() as u64;
         reporter.report_status(None, format!("{tag}: digest: {digest} size: {size_bytes}")).await;
         let pushed = PushResult { tag, digest, size_bytes };

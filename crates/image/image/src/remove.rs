@@ -159,9 +159,25 @@ impl ImageStore {
         &self,
         remove: impl FnOnce() -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
+        let before = self.tag_names();
         let result = run_blocking(remove).await?;
-        self.inner.config.peers.announce().await;
+        let after = self.tag_names();
+        let removed = before.difference(&after).map(|(name, _)| name.clone()).collect();
+        self.withdraw(removed).await;
         Ok(result)
+    }
+
+    /// Returns the tags of this node, and those of its copies, which the conversion from format 4 counts too. The flag
+    /// is `true` for the former.
+    fn tag_names(&self) -> BTreeSet<(String, bool)> {
+        self.inventory()
+            .tagged
+            .into_keys()
+            .map(|name| {
+                let is_own = self.inner.lock_state().index.tables().references.contains_key(&name);
+                (name, is_own)
+            })
+            .collect()
     }
 
     fn execute_removal(

@@ -22,6 +22,7 @@ use crate::image::Image;
 use crate::index::{ImageRecord, Index, Tables};
 use crate::layers::{Layer, Layers, Pin};
 use crate::parent_directories;
+use crate::tag_publication::Publication;
 use crate::tag_times::TagTimes;
 use crate::timestamp;
 
@@ -51,6 +52,7 @@ pub(crate) struct Inner {
     pub(crate) staging: PathBuf,
     /// Notified when content is added or removed.
     pub(crate) changes: watch::Sender<()>,
+    pub(crate) publication: Publication,
     state: Mutex<State>,
     /// Held while the root directory is in use.
     _lock: Flock<File>,
@@ -118,6 +120,7 @@ impl ImageStore {
         let images = Self {
             inner: Arc::new(Inner {
                 layer_permits: Arc::new(tokio::sync::Semaphore::new(config.parallel_layers.max(1))),
+                publication: Publication::open(root.join("unpublished-tags")),
                 config,
                 layers: Arc::new(layers),
                 staging,

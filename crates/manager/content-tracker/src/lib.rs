@@ -2,13 +2,12 @@
 //!
 //! * [`ContentTracker`] serves the sessions of nodes.
 //! * `tracker` decides from which node content is read, so that each blob is downloaded from its registry only once.
-//! * `copies` decides which nodes keep the images that no external registry has.
+//! * `format4` has the tags and copies of clusters that do not have them in the log yet.
 //!
 //! The index is only in memory: nodes report their content again to a new leader. Nodes transfer the content among
 //! themselves, and verify it by its digest.
 
-mod copies;
-mod disconnected;
+mod format4;
 mod holders;
 mod service;
 mod tracker;

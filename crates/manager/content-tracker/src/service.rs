@@ -20,8 +20,9 @@ use wire::pb::content_notice::Kind as Notice;
 use wire::pb::content_report::Kind as Report;
 use wire::pb::content_tracker_server::{self, ContentTrackerServer};
 
-use crate::copies::{AnnouncedCopies, ImageCopy, Scope};
-use crate::disconnected::DisconnectedNodes;
+use crate::format4;
+use crate::format4::copies::{AnnouncedCopies, ImageCopy, Scope};
+use crate::format4::disconnected::DisconnectedNodes;
 use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Tracker};
 
 /// The maximum number of queued messages to a node. A node that does not read them loses its session.
@@ -94,8 +95,15 @@ impl ContentTracker {
                 _ = tick.tick() => Scope::All,
             };
             let view = self.proposer.view();
-            if let Some(leadership) = &mut *self.lock_current() {
+            let conversion = self.lock_current().as_mut().and_then(|leadership| {
                 leadership.check(&view, scope);
+                let has_all_tags = leadership.tracker.is_complete() && leadership.disconnected.is_empty();
+                has_all_tags.then(|| format4::conversion(&view, &leadership.tracker)).flatten()
+            });
+            if let Some(changes) = conversion
+                && let Err(error) = self.proposer.propose(changes).await
+            {
+                tracing::debug!(%error, "the conversion of tags is repeated");
             }
         }
     }
@@ -327,6 +335,11 @@ impl Leadership {
                 scope = Scope::Written;
             }
         }
+        if !format4::is_active(view) {
+            // Its view would keep old state in memory.
+            self.announced = AnnouncedCopies::default();
+            return;
+        }
         for ImageCopy { node, owner, image, digest: _ } in self.announced.update(view, &self.tracker, scope) {
             self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
         }
@@ -373,7 +386,7 @@ fn is_expected(view: &View, node: NodeId) -> bool {
 }
 
 fn warn_of_missing_report(node: NodeId) {
-    tracing::warn!(%node, "a node has not reported its images, so that lookups lack its tags");
+    tracing::warn!(%node, "a node has not reported its images, so that lookups lack them");
 }
 
 fn digest(bytes: &[u8]) -> Result<Digest, Status> {

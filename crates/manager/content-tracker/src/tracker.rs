@@ -208,6 +208,11 @@ impl Tracker {
         self.images.get(name)?.values().max().copied()
     }
 
+    /// Returns the images that each name has on the nodes.
+    pub fn tags(&self) -> &BTreeMap<String, BTreeMap<NodeId, TaggedImage>> {
+        &self.images
+    }
+
     /// Returns the tags that a node has reported.
     pub fn tags_of(&self, node: NodeId) -> BTreeMap<String, TaggedImage> {
         let names = self.nodes.get(&node).into_iter().flat_map(|inventory| &inventory.names);

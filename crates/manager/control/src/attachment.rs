@@ -170,7 +170,7 @@ impl attachments_server::Attachments for Attachments {
     }
 }
 
-fn calling_node<T>(request: &Request<T>) -> Result<NodeId, Status> {
+pub(crate) fn calling_node<T>(request: &Request<T>) -> Result<NodeId, Status> {
     let peer = identity::require_node(request)?;
     peer.node_id.parse().map_err(|_| Status::internal("the certificate names no node id"))
 }

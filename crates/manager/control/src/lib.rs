@@ -7,6 +7,7 @@
 //! * [`DryRun`] applies some of them to a copy of the state.
 //! * [`Attachments`] has those with which nodes attach standalone containers to networks.
 //! * [`ImageRegistry`] has the manifests and tags of the image registry, which all nodes use.
+//! * [`ImageTags`] has the names that commands have given to images on any node.
 //! * [`find`] resolves ids, names and id prefixes with Docker's rules.
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
 //! * [`route_statuses`] lists the routes, with their certificates and problems.
@@ -34,6 +35,7 @@ mod format;
 mod former_node;
 mod host_ips;
 mod image_registry;
+mod image_tag;
 mod manual_run;
 mod network;
 mod network_references;
@@ -85,6 +87,7 @@ pub use dry_run::DryRun;
 pub use error::{Error, ErrorKind};
 pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
+pub use image_tag::ImageTags;
 pub use network::is_used;
 pub use node_drain::{Quorum, check_drain_mode};
 pub use registry_login::Grants;

@@ -38,6 +38,11 @@ pub struct ExportTimes {
 }
 
 impl Builder {
+    /// Returns a warning for each name of an exported image that the cluster has not learned of.
+    pub fn tag_warnings(&self, names: &[Reference]) -> Vec<String> {
+        names.iter().filter_map(|name| self.images.unpublished_warning(name)).collect()
+    }
+
     /// Adds a result to the image store. What it has from its base image keeps its times.
     pub async fn export_image(
         &self,

@@ -13,6 +13,9 @@ pub struct HostReport {
     pub certificate_expiry: Option<i64>,
     /// Absent unless this is a manager with scheduled backups.
     pub backups: Option<Backups>,
+    /// Some of the tags that commands have assigned on this node, but not in the cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unpublished_tags: Vec<String>,
 }
 
 /// The file system of the data root, while it has little room.

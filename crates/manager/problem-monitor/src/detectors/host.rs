@@ -1,4 +1,4 @@
-//! Disks, backups and certificates of nodes.
+//! Disks, backups, tags and certificates of nodes.
 
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ pub(super) fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<De
         let host = reports.get(&node.id).map(|report| &report.host);
         let found = [
             disk(node, host.and_then(|host| host.low_disk.as_ref())),
+            host.and_then(|host| unpublished_tags(node, &host.unpublished_tags)),
             host.and_then(|host| backups(node, host.backups.as_ref()?, now)),
             host.and_then(|host| Some(certificate(node, time(host.certificate_expiry?)))),
         ];
@@ -54,6 +55,19 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
             )
         });
     Some(Detected::new(kind, severity, Object::node(node), cause, remedy).evidence(usage))
+}
+
+fn unpublished_tags(node: &Node, tags: &[String]) -> Option<Detected> {
+    let first = tags.first()?.as_str();
+    let cause =
+        "tags were assigned without a leader or above the limit, and services do not get their images";
+    let remedy = Remedy::new(
+        "assign each tag again on this node, or remove it there with `drover rmi`",
+        "the tag then means the image of this node, even if another node has built a later one",
+    );
+    let remedy = remedy.command(["drover", "tag", first, first]).on_node(node.name());
+    let detected = Detected::new("tag-unpublished", Severity::Warning, Object::node(node), cause, remedy);
+    Some(detected.evidence(tags.iter().cloned()))
 }
 
 fn backups(node: &Node, backups: &Backups, now: Timestamp) -> Option<Detected> {

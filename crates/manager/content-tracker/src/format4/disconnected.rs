@@ -23,6 +23,10 @@ impl DisconnectedNodes {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn remove(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
