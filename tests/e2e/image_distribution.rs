@@ -121,6 +121,29 @@ fn second_copy_of_a_pushed_image_is_made_after_its_removal() {
     wait_for_copy(manager, &id);
 }
 
+#[test]
+fn rollback_needs_no_node_that_has_built_the_image() {
+    let lab = Lab::start("kept-rollback", 1, 1);
+    let [manager, worker] = ["m1", "w1"].map(|host| Client { lab: &lab, host, program: "drover" });
+    worker.load("busybox");
+    worker.run("create --name source busybox true").success();
+    let [first, _] =
+        [1, 2].map(|tag| worker.run(&format!("commit --message {tag} source m1:1/shop:{tag}")).success());
+    let flags = "--replicas 0 --constraint node.role==manager --no-resolve-image";
+    let service = create(manager, "shop", &format!("{flags} m1:1/shop:1@{first} sleep 1000"));
+    manager.run("service update --detach --image m1:1/shop:2 shop").success();
+    eventually(60, "the first copy is removed", || manager.run(&format!("rmi {first}")).into_result());
+    wait_for_copy(manager, &first);
+
+    lab.run_lab("kill", &["w1"]).success();
+    manager.run("service rollback --detach shop").success();
+    manager.run("service scale --detach shop=1").success();
+
+    service.wait_until("the first image runs", |tasks| {
+        tasks.iter().any(|task| task.is_running() && task.image.starts_with("m1:1/shop:1"))
+    });
+}
+
 #[track_caller]
 fn wait_for_copy(client: Client<'_>, id: &str) {
     eventually(60, "the node has a copy", || client.run(&format!("image inspect {id}")).into_result());

@@ -66,12 +66,26 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         node.prop_map(AssignmentItem::Node),
         assigned_port().prop_map(AssignmentItem::Port),
         service.prop_map(AssignmentItem::Service),
+        assigned_image().prop_map(|image| AssignmentItem::Image(image.into())),
         assigned_policy().prop_map(AssignmentItem::Policy),
         secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
         super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
         super::routes::assigned_certificate()
             .prop_map(|certificate| AssignmentItem::Certificate(certificate.into())),
     ]
+}
+
+fn assigned_image() -> impl Strategy<Value = assignment::AssignedImage> {
+    (any::<u128>(), text(), any::<u64>(), text()).prop_map(|(id, name, index, auth)| {
+        assignment::AssignedImage {
+            id: model::KeptImageId::from_bits(id),
+            resolved: Some(image_reference::Digest::of(name.as_bytes())),
+            name,
+            requested_at: model::Version(index),
+            state: model::KeeperState::Wanted,
+            credentials: vec![model::RegistryAuth(auth)],
+        }
+    })
 }
 
 fn assigned_network() -> impl Strategy<Value = assignment::AssignedNetwork> {
