@@ -24,7 +24,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The queue of the latest session.
 type Outbox = Option<mpsc::WeakSender<pb::AgentMessage>>;
 
-/// A [`Keeper`] for each assigned image.
+/// A [`ImageFetcher`] for each assigned image.
 pub(crate) struct Keepers {
     runtime: Arc<dyn Runtime>,
     assigned: BTreeMap<KeptImageId, (watch::Sender<Arc<AssignedImage>>, AbortHandle)>,
@@ -72,19 +72,19 @@ impl Keepers {
 
     fn start(&mut self, image: &Arc<AssignedImage>) {
         let (sender, assigned) = watch::channel(image.clone());
-        let keeper = Keeper { assigned, outbox: self.outbox.subscribe() };
+        let keeper = ImageFetcher { assigned, outbox: self.outbox.subscribe() };
         let handle = self.running.spawn(keeper.run(self.runtime.clone(), self.permits.clone()));
         self.assigned.insert(image.id, (sender, handle));
     }
 }
 
 /// The work on one image.
-struct Keeper {
+struct ImageFetcher {
     assigned: watch::Receiver<Arc<AssignedImage>>,
     outbox: watch::Receiver<Outbox>,
 }
 
-impl Keeper {
+impl ImageFetcher {
     async fn run(mut self, runtime: Arc<dyn Runtime>, permits: Arc<Semaphore>) {
         let mut backoff = BACKOFF_MIN;
         loop {
@@ -189,7 +189,7 @@ mod tests {
         {
             let (outbox, sent) = mpsc::channel(8);
             let (_sender, assigned) = watch::channel(Arc::new(image(request, stored)));
-            let mut keeper = Keeper { assigned, outbox: watch::channel(Some(outbox.downgrade())).1 };
+            let mut keeper = ImageFetcher { assigned, outbox: watch::channel(Some(outbox.downgrade())).1 };
             let held = KeeperReport {
                 image: id,
                 requested_at: Version(1),
