@@ -142,7 +142,17 @@ impl BuildTask {
         };
         let (image, ()) = tokio::join!(self.solve_and_export(options, body, progress), traces);
         match (image?, self.protocol) {
-            (Some(id), Protocol::Classic) => self.send_text(Output::of_image(id, &names)).await,
+            (Some(id), Protocol::Classic) => {
+                let mut output = Output::of_image(id, &names);
+                output.extend(
+                    self.server
+                        .builder
+                        .tag_warnings(&names)
+                        .into_iter()
+                        .map(|text| Output::Text(text + "\n")),
+                );
+                self.send_text(output).await;
+            }
             (Some(id), Protocol::BuildKit) => self.send(BuildRecord::Image(id)).await,
             (None, _) => {}
         }

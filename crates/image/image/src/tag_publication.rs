@@ -141,7 +141,7 @@ impl ImageStore {
         let _turn = publication.turn.acquire().await;
         let changes = self.tag_changes(&names, kind);
         let result = peers.publish_tags(&changes).await;
-        let is_format4 = has_leader && matches!(result, Ok(None));
+        let is_format4 = matches!(result, Ok(None)) && (has_leader || peers.announce().await);
         // A node that is locked has no peers either.
         let is_standalone = publication.backlog().node.is_empty();
         let mut failed = match result {

@@ -55,7 +55,7 @@ impl Peers for ConcurrentRemoval {
     }
 }
 
-fn archive(name: &str, version: &str) -> Vec<u8> {
+pub fn archive(name: &str, version: &str) -> Vec<u8> {
     docker_archive(&[(&[name], &[LayerBuilder::new().file("version", version.as_bytes()).tar()])])
 }
 

@@ -19,4 +19,5 @@ mod pull;
 mod push;
 mod store;
 mod support;
+mod tag_publication;
 mod unpack;

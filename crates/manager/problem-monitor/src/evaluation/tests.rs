@@ -67,6 +67,7 @@ fn each_cause_is_one_problem() {
         ("node a manager | node cut manager down drain", healthy(), "node-down"),
         ("node a manager | node cut manager", healthy(), "manager-unreachable"),
         ("node a", disk(true), "disk-full"),
+        ("node a", HostReport { unpublished_tags: vec!["shop:1".into()], ..healthy() }, "tag-unpublished"),
         ("node a | node b down", disk(false), "node-down disk-low"),
         ("node a manager", backups(1, None), ""),
         ("node a manager", backups(3, None), "backup-failing"),

@@ -1,0 +1,109 @@
+//! The tags of a node in a cluster whose log has the tags.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use image::{ContentRequest, Digest, Fallback, Force, NoLeader, NoRequest, Peers, Reference, TaggedImage};
+use model::{ImageTag, NodeId, TagChange, TagLookup};
+
+use crate::cluster_tags::archive;
+use crate::support::TestStore;
+
+const SHOP: &str = "localhost:1/shop:1";
+
+/// A log with one tag, in a cluster whose other nodes are down.
+#[derive(Debug)]
+struct Log {
+    tag: Mutex<ImageTag>,
+    has_leader: AtomicBool,
+}
+
+impl Log {
+    fn image(&self) -> Option<Digest> {
+        self.tag.lock().unwrap().targets.last().map(|target| target.image)
+    }
+}
+
+#[async_trait]
+impl Peers for Log {
+    fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
+        Box::new(NoRequest(fallback))
+    }
+
+    async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+        let targets = self.tag.lock().unwrap().targets.clone();
+        Ok(Some(TagLookup { targets, holders: vec!["w2".into()], ..TagLookup::default() }))
+    }
+
+    async fn publish_tags(
+        &self,
+        tags: &BTreeMap<String, TagChange>,
+    ) -> Result<Option<Vec<String>>, NoLeader> {
+        if !self.has_leader.load(Ordering::Relaxed) {
+            return Err(NoLeader);
+        }
+        let Some(change) = tags.get(SHOP) else { return Ok(Some(Vec::new())) };
+        self.tag.lock().unwrap().apply(NodeId::from_bits(1), change);
+        let differs = matches!(change, TagChange::Offer(target) if self.image() != Some(target.image));
+        Ok(Some(Vec::from_iter(differs.then(|| SHOP.to_owned()))))
+    }
+
+    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+        Err(NoLeader)
+    }
+
+    async fn announce(&self) -> bool {
+        self.has_leader.load(Ordering::Relaxed)
+    }
+}
+
+/// Returns a node that has joined and loaded an image.
+async fn node() -> (Arc<Log>, TestStore) {
+    let log = Arc::new(Log { tag: Mutex::new(ImageTag::new(SHOP)), has_leader: AtomicBool::new(true) });
+    let store = TestStore::open_with(|config| config.peers = log.clone()).await;
+    store.images.offer_tags("w1").await.unwrap();
+    store.load(archive(SHOP, "old")).await.unwrap();
+    (log, store)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tag_that_is_moved_without_a_leader_is_reported_until_it_is_repeated() {
+    let ((log, store), name) = (node().await, SHOP.parse::<Reference>().unwrap());
+    let old = log.image().unwrap();
+
+    log.has_leader.store(false, Ordering::Relaxed);
+    let new = store.load(archive(SHOP, "new")).await.unwrap()[0].id;
+    log.has_leader.store(true, Ordering::Relaxed);
+    assert_eq!(store.images.offer_tags("w1").await.unwrap(), [SHOP]);
+    assert_eq!(log.image(), Some(old));
+
+    store.images.tag(SHOP, &name).await.unwrap();
+    assert_eq!((log.image(), store.images.unpublished_warning(&name)), (Some(new), None));
+
+    store.images.remove(SHOP, Force::No, Vec::new()).await.unwrap();
+    assert_eq!(log.image(), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tags_are_offered_once_for_each_join() {
+    let (log, store) = node().await;
+    log.tag.lock().unwrap().targets.clear();
+
+    for (id, is_offered) in [("w1", false), ("joined-again", true)] {
+        store.images.offer_tags(id).await.unwrap();
+
+        assert_eq!(log.image().is_some(), is_offered);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_image_is_an_error_although_the_node_has_an_older_one() {
+    let (log, store) = node().await;
+    log.tag.lock().unwrap().targets[0].image = Digest::of(b"built on w2");
+
+    let error = store.images.pull_for_task(&SHOP.parse().unwrap(), None).await.unwrap_err();
+
+    assert!(error.to_string().ends_with("was last on w2"), "{error}");
+}
