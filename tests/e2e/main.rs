@@ -40,6 +40,7 @@ mod global;
 mod golden_output;
 mod host_addresses;
 mod image_build;
+mod image_conversion;
 mod image_distribution;
 mod ingress_overflow;
 mod invalid_input;

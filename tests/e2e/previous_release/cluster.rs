@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
+use crate::image_conversion::assert_tags_are_converted;
 use crate::support::{Client, Lab, Service, drover, eventually};
 use crate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 
@@ -91,6 +92,15 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
     if previous < current {
         previous_release_is_refused(previous_client, previous, current);
     }
+}
+
+#[test]
+fn tags_keep_their_meaning_in_an_upgrade() {
+    let lab = start_lab("previous-tags", 1, 1, &PreviousRelease::from_environment().binary);
+
+    assert_tags_are_converted(&lab, || {
+        upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
+    });
 }
 
 fn previous_release_is_refused(previous_client: Client, previous: u32, current: u32) {
