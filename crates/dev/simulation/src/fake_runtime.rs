@@ -15,9 +15,11 @@ use model::{CheckFailure, EndCause, FormatVersion, Listeners, NodeDescription, N
 use problem_monitor::ProblemState;
 use rand::Rng;
 use tokio::sync::{Notify, mpsc, watch};
+use wire::assignment::AssignedImage;
 
 use crate::endpoints::Programs;
 use crate::host::HostId;
+use crate::images::NodeImages;
 use crate::tunnel::TunnelHandle;
 use crate::{engine_api, history, invariants, schedules, volume};
 
@@ -69,6 +71,10 @@ impl FakeRuntime {
 
     pub fn tls(&self) -> Option<Tls> {
         self.state().tls.clone()
+    }
+
+    pub fn images(&self) -> NodeImages {
+        NodeImages { host: self.host, tls: self.tls().expect("the worker is connected") }
     }
 
     /// Lets the program of a container exit.
@@ -123,6 +129,7 @@ pub async fn delay(millis_max: u64) {
 impl agent::Runtime for FakeRuntime {
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         delay(50).await;
+        self.images().pull_for_task(&assignment.spec.task.container.image).await?;
         if self.state().rejected_service == Some(&assignment.spec.service_name) {
             return Err(RuntimeError::with_cause(EndCause::MissingBindSource, "this host lacks a path"));
         }
@@ -132,6 +139,14 @@ impl agent::Runtime for FakeRuntime {
         }
         self.state().containers.entry(assignment.task.id).or_insert(ContainerPhase::Created);
         Ok(())
+    }
+
+    async fn keep_image(&self, image: &AssignedImage) -> Result<agent::HeldImage, RuntimeError> {
+        self.images().keep(image).await
+    }
+
+    async fn wait_for_image_removal(&self, id: &str) {
+        self.images().wait_for_removal(id).await;
     }
 
     async fn start(&self, task: TaskId) -> Result<StartedContainer, RuntimeError> {

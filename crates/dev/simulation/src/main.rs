@@ -18,6 +18,7 @@ mod fake_runtime;
 mod faults;
 mod history;
 mod host;
+mod images;
 mod interpose;
 mod invariants;
 mod maintenance;
@@ -114,6 +115,8 @@ enum Workload {
     Endpoints,
     /// Crashes, updates and reboots while a service is scaled beyond the capacity of the cluster
     Capacity,
+    /// Builds, updates and rollbacks, while leaders, nodes, images and the access to a registry are lost
+    Images,
 }
 
 impl Workload {
@@ -135,6 +138,7 @@ impl Workload {
             Self::Maintenance => "maintenance",
             Self::Capacity => "capacity",
             Self::Endpoints => "endpoints",
+            Self::Images => "images",
         }
     }
 }

@@ -202,7 +202,7 @@ fn complete_job(cluster: &mut Cluster) -> usize {
 }
 
 /// Returns the running containers of a service.
-fn containers(cluster: &Cluster, service: &str) -> Vec<(HostId, TaskId)> {
+pub fn containers(cluster: &Cluster, service: &str) -> Vec<(HostId, TaskId)> {
     let view = history::with(|history| history.latest_view());
     let service = view.service_by_name(service).expect("the service exists").id;
     let running = cluster

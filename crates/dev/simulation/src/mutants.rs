@@ -68,6 +68,13 @@ const CAPACITY: [(&str, &str); 2] = [
     ("address-not-kept", "a waiting replica takes the address of one that restarts"),
 ];
 
+const IMAGES: [(&str, &str); 4] = [
+    ("tag-ordered-by-clock", "the clocks of nodes decide which build of a tag is the latest"),
+    ("resolution-forgotten", "a task gets the earlier image of its node when the registry fails"),
+    ("rollback-target-not-kept", "the images of previous specs and of revisions have no keepers"),
+    ("image-not-awaited", "an update stops a task before any node has the new image"),
+];
+
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
 #[derive(Debug, Clone, Copy)]
@@ -103,6 +110,7 @@ pub fn all() -> Vec<Mutant> {
         .chain(maintenance)
         .chain(ENDPOINTS.iter().map(of(Model::Cluster, Workload::Endpoints)))
         .chain(CAPACITY.iter().map(of(Model::Cluster, Workload::Capacity)))
+        .chain(IMAGES.iter().map(of(Model::Cluster, Workload::Images)))
         .chain(wan)
         .chain(controllers)
         .collect()

@@ -10,8 +10,8 @@ use crate::cluster::Cluster;
 use crate::controllers::Procedure;
 use crate::host::HostId;
 use crate::{
-    Workload, capacity, clock, controllers, convergence, endpoints, faults, history, invariants, maintenance,
-    network, operator, probes, schedules, volume, wan, workload,
+    Workload, capacity, clock, controllers, convergence, endpoints, faults, history, images, invariants,
+    maintenance, network, operator, probes, schedules, volume, wan, workload,
 };
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
@@ -63,6 +63,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
         Workload::Maintenance => maintenance::run(&mut cluster, operation_count / 3),
         Workload::Capacity => capacity::run(&mut cluster, seed),
         Workload::Endpoints => endpoints::run(&mut cluster),
+        Workload::Images => images::run(&mut cluster),
         Workload::Wan => wan::run(&mut cluster, operation_count),
         Workload::Controllers => run_controllers(&mut cluster, operation_count, procedure),
     };
@@ -82,12 +83,14 @@ fn form(cluster: &mut Cluster, workload: Workload) {
     if workload == Workload::Services {
         cluster.on_manager(workload::create_objects);
     }
-    let manager_count =
-        if matches!(workload, Workload::Schedules | Workload::Maintenance | Workload::Capacity) {
-            3
-        } else {
-            cluster.rng.random_range(1..=6).min(3)
-        };
+    let manager_count = if matches!(
+        workload,
+        Workload::Schedules | Workload::Maintenance | Workload::Capacity | Workload::Images
+    ) {
+        3
+    } else {
+        cluster.rng.random_range(1..=6).min(3)
+    };
     for number in 2..=4 {
         operator::join(
             cluster,

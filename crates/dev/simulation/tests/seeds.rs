@@ -67,6 +67,11 @@ fn replicas_keep_their_places_beside_waiting_ones() {
 }
 
 #[test]
+fn tags_keep_their_meaning_and_deployed_images_stay_available() {
+    assert_seeds_pass(1, &["--model=cluster", "--workload=images"]);
+}
+
+#[test]
 fn distant_nodes_have_no_failed_operation_false_election_or_false_failure() {
     assert_seeds_pass(1, &["--model=cluster", "--workload=wan"]);
 }
@@ -97,6 +102,11 @@ mod long_runs {
     #[test]
     fn maintenance_keeps_its_invariants_in_fifty_seeds() {
         assert_seeds_pass(50, &["--model=cluster", "--workload=maintenance"]);
+    }
+
+    #[test]
+    fn images_keep_their_invariants_in_twenty_seeds() {
+        assert_seeds_pass(20, &["--model=cluster", "--workload=images"]);
     }
 
     #[test]
