@@ -1,7 +1,6 @@
 //! The notation for clusters in tests, and its parser.
 //!
 //! Clauses are separated by `|` or line breaks, words by spaces. The first word is the kind of the clause:
-//!
 //! ```text
 //! cluster history=2 pool=10.0.0.0/16 prefix=24
 //! node a cpu=4 mem=2gb gpu=2 drain graceful down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
