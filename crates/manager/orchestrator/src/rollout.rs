@@ -19,7 +19,7 @@ use model::{
 };
 use store::Env;
 
-use crate::service_plan::{POLL_INTERVAL, ServicePlan};
+use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
@@ -217,8 +217,6 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
     let slots = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
     let dirty: Vec<SlotKey> = slots.map(|(key, _)| key).collect();
     if !dirty.is_empty() && awaited_image(service_plan.view(), &service_plan.service).is_some() {
-        // The reports of keepers cause a pass only for unfinished updates.
-        service_plan.wake_at(service_plan.env.now.plus(POLL_INTERVAL));
         return;
     }
     for key in dirty {

@@ -21,8 +21,8 @@ pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
     let affected: BTreeSet<&String> = other.iter().map(|found| &found.problem.object.id).collect();
     let mut found = Vec::new();
     for image in view.kept_images().filter(|image| image.keepers.values().any(KeeperState::is_failed)) {
-        let ids: BTreeSet<_> = view.services_with_image(image.id).collect();
-        found.extend(ids.into_iter().filter_map(|id| examine(view, view.service(id)?, image)));
+        let ids = view.services_with_image(image.id);
+        found.extend(ids.filter_map(|id| examine(view, view.service(id)?, image)));
     }
     found.retain(|it| it.problem.kind == kind::IMAGE_LOST || !affected.contains(&it.problem.object.id));
     found
