@@ -47,7 +47,7 @@ pub(super) async fn pin(
         };
         let answer = match pinning {
             Pinning::Resolve => distribution(app, image, &auth).await.map(|found| found.descriptor.digest),
-            Pinning::Renew { pinned, rebuilt } => is_from_node(app, image, pinned, &auth)
+            Pinning::Renew { pinned, rebuilt } => is_from_node(app, view, image, pinned, &auth)
                 .await
                 .map(|is_from_node| if is_from_node { rebuilt.to_string() } else { pinned.to_string() }),
         };
@@ -73,11 +73,24 @@ fn image_pairs<'a>(current: &'a ServiceSpec, new: &'a mut ServiceSpec) -> Vec<(&
 }
 
 /// Returns `true` if an image is pinned to its id, and `false` if to a manifest of its registry.
-async fn is_from_node(app: &App, image: &str, pinned: Digest, auth: &RegistryAuth) -> Result<bool, ApiError> {
+async fn is_from_node(
+    app: &App,
+    view: &View,
+    image: &str,
+    pinned: Digest,
+    auth: &RegistryAuth,
+) -> Result<bool, ApiError> {
     if let Ok(local) = app.backend.image(image).await {
         return Ok(local.id == pinned.to_string());
     }
-    Ok(distribution(app, image, auth).await?.descriptor.media_type == IMAGE_CONFIG)
+    let was_only_on_nodes =
+        view.kept_image(image).is_some_and(|kept| !kept.is_in_registry && !kept.last_holders.is_empty());
+    match distribution(app, image, auth).await {
+        Ok(found) => Ok(found.descriptor.media_type == IMAGE_CONFIG),
+        // A rebuild replaces a lost image.
+        Err(_) if was_only_on_nodes => Ok(true),
+        Err(error) => Err(error),
+    }
 }
 
 /// Returns the credentials of a service, if they are for the registry of this image.
