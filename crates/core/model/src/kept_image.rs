@@ -17,7 +17,7 @@ pub struct KeptImage {
     pub meta: Meta,
     /// The complete reference, with a digest if the specs have one.
     pub name: String,
-    /// One of the services that need the image. Keepers are chosen by its placement, and get its credentials.
+    /// One of the services that need the image. Keepers are chosen by its placement.
     pub service: ServiceId,
     /// The last resolutions of a name without a digest, by canonical architecture. Written by: `control`.
     pub resolved: BTreeMap<String, ResolvedImage>,
@@ -96,6 +96,11 @@ impl KeptImage {
     /// Returns the keepers that have reported the image, including those that are down.
     pub fn holders(&self) -> impl Iterator<Item = NodeId> {
         self.keepers.iter().filter(|(_, state)| **state == KeeperState::Held).map(|(node, _)| *node)
+    }
+
+    /// Returns `true` if the name has a digest, so that its meaning cannot change.
+    pub fn is_pinned(&self) -> bool {
+        self.name.contains('@')
     }
 
     /// Lets the keepers that have failed try again.

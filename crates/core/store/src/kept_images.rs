@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{KeeperState, KeptImage, KeptImageId, NodeId, Revision, ServiceId, TaskSpec, TaskTemplate};
+use model::{KeeperState, KeptImage, KeptImageId, Node, NodeId, Revision, ServiceId, TaskSpec, TaskTemplate};
 
 use crate::View;
 use crate::table::{RowDifference, Set, Table};
@@ -159,6 +159,21 @@ impl View {
         let services = entries.take_while(move |entry| entry.0 == id).map(|entry| entry.1);
         let mut last = None;
         services.filter(move |service| last.replace(*service) != Some(*service))
+    }
+
+    /// Returns `true` unless a node is drained, or excluded by the constraints under which a service uses an image.
+    pub fn may_run_image(&self, node: &Node, service: ServiceId, id: KeptImageId) -> bool {
+        let placement = self.template_with_image(service, id).and_then(|it| it.task.placement.as_ref());
+        node.spec.availability != model::Availability::Drain
+            && placement.is_none_or(|placement| {
+                placement.parse_constraints().is_ok_and(|all| all.iter().all(|it| it.matches(node)))
+            })
+    }
+
+    /// Returns the best state among the keepers that are up, which decides whether updates wait.
+    pub(crate) fn best_keeper_state(&self, id: KeptImageId) -> Option<&KeeperState> {
+        let live = self.kept_image_by_id(id)?.keepers.iter().filter(|(node, _)| self.is_node_up(**node));
+        live.map(|(_, state)| state).max_by_key(|state| (**state == KeeperState::Held, !state.is_failed()))
     }
 
     /// Returns the template of a service that names an image and was written last.

@@ -71,7 +71,9 @@ impl Touched {
     pub fn between(before: &View, after: &View) -> Self {
         let mut touched = Self::empty();
         for difference in differences(before, after) {
-            if let Key::KeptImage(id) = difference.key() {
+            if let Key::KeptImage(id) = difference.key()
+                && before.best_keeper_state(id) != after.best_keeper_state(id)
+            {
                 // Their updates may wait for the image.
                 let users = after.services_with_image(id).filter_map(|id| after.service(id));
                 for service in users.filter(|service| service.update_status.is_some() || service.is_blocked())

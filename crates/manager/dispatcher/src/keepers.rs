@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{KeeperState, KeptImage, KeptImageId, NodeId, Platform, RegistryAuth, TaskTemplate};
+use model::{KeeperState, KeptImage, KeptImageId, Node, NodeId, Platform, RegistryAuth, TaskTemplate};
 use store::{Change, View};
 use wire::assignment::{AssignedImage, KeeperReport};
 
@@ -13,27 +13,43 @@ const MESSAGE_CHARS_MAX: usize = 2000;
 pub(crate) fn assignment(view: &View, id: KeptImageId, node: NodeId) -> Option<AssignedImage> {
     let image = view.kept_image_by_id(id)?;
     let state = image.keepers.get(&node)?.clone();
-    let architecture =
-        Platform::canonical_architecture(&view.node(node)?.description.as_ref()?.platform.architecture);
+    let node = view.node(node)?;
+    let architecture = Platform::canonical_architecture(&node.description.as_ref()?.platform.architecture);
+    // A request that is later than the last resolution asks for a new one.
+    let resolved = image
+        .resolved
+        .get(&architecture)
+        .filter(|last| state != KeeperState::Wanted || last.based_on >= image.requested_at);
     Some(AssignedImage {
         id,
         name: image.name.clone(),
-        resolved: image.resolved.get(&architecture).map(|resolved| resolved.image),
+        resolved: resolved.map(|resolved| resolved.image),
         requested_at: image.requested_at,
-        credentials: if state == KeeperState::Held { Vec::new() } else { credentials(view, image) },
+        credentials: if state == KeeperState::Held { Vec::new() } else { credentials(view, image, node) },
         state,
     })
 }
 
-/// Returns the credentials that a task of the image's service would use.
-fn credentials(view: &View, image: &KeptImage) -> Vec<RegistryAuth> {
-    let source = view.service(image.service).zip(view.template_with_image(image.service, image.id));
-    let Some((service, template)) = source else { return Vec::new() };
-    let granted =
-        view.registry_logins().iter().filter(|login| login.is_granted_to(service.requested_spec().stack()));
-    let template =
-        TaskTemplate { registry_logins: granted.cloned().collect(), ..TaskTemplate::clone(template) };
-    template.credentials_for(&image.name).into_iter().cloned().collect()
+/// Returns the credentials of all services with the image whose tasks the node may run.
+fn credentials(view: &View, image: &KeptImage, node: &Node) -> Vec<RegistryAuth> {
+    let mut credentials = Vec::new();
+    for id in view.services_with_image(image.id).filter(|id| view.may_run_image(node, *id, image.id)) {
+        let Some((service, template)) = view.service(id).zip(view.template_with_image(id, image.id)) else {
+            continue;
+        };
+        let granted = view
+            .registry_logins()
+            .iter()
+            .filter(|login| login.is_granted_to(service.requested_spec().stack()));
+        let template =
+            TaskTemplate { registry_logins: granted.cloned().collect(), ..TaskTemplate::clone(template) };
+        for auth in template.credentials_for(&image.name) {
+            if !credentials.contains(auth) {
+                credentials.push(auth.clone());
+            }
+        }
+    }
+    credentials
 }
 
 /// Returns the change for the reports on an image. Only its keepers count, and only for the current request.
@@ -74,6 +90,22 @@ mod tests {
     use testkit::notation;
 
     use super::*;
+
+    #[test]
+    fn keeper_gets_the_credentials_of_the_services_that_it_may_run() {
+        let mut view =
+            notation::parse("cluster | node a | node b | node c drain | web where=node.hostname==a | api");
+        let templates: Vec<_> = view.templates().map(|it| TaskTemplate::clone(it)).collect();
+        let image = KeptImage::new("img", templates[0].id.service).unwrap();
+        for (mut template, auth) in templates.into_iter().zip(["first", "second"]) {
+            template.registry_auth = Some(RegistryAuth(auth.into()));
+            view.apply_unchecked(&Change::Put(template.into()));
+        }
+
+        let nodes = ["a", "b", "c"].map(|name| view.node(notation::node(name).id).unwrap());
+
+        assert_eq!(nodes.map(|node| credentials(&view, &image, node).len()), [2, 1, 0]);
+    }
 
     #[test]
     fn only_keepers_report_and_get_credentials_until_they_hold_the_image() {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Availability, FormatVersion, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, ServiceId,
-    Version,
+    Availability, FormatVersion, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, Service,
+    ServiceId, Version,
 };
 use store::{Draft, Env, ImageNeed, ServiceExtent, Touched, View};
 
@@ -22,6 +22,7 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
     let mut images = BTreeSet::new();
     for service in affected_services(draft.view(), touched) {
         images.extend(reconcile_service(draft, service));
+        resolve_again(draft, service, env);
     }
     if touched.has_any_node() {
         images.extend(draft.view().kept_images().map(|image| image.id));
@@ -83,6 +84,39 @@ fn reconcile_service(draft: &mut Draft, service: ServiceId) -> Vec<KeptImageId> 
     copied.into_keys().chain(view.images_kept_for(service).map(|image| image.id)).collect()
 }
 
+/// Lets keepers resolve the names without a digest when an update has tasks to replace, since a tag may have moved.
+fn resolve_again(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
+    let view = draft.view().clone();
+    let Some(service) = view.service(service).filter(|service| !service.spec.mode.is_job()) else { return };
+    for stored in service.spec.task.images().filter_map(|name| view.kept_image(name)) {
+        if !stored.is_pinned()
+            && let Some(written_at) = requested_at(&view, service, stored.id)
+            && written_at > stored.requested_at
+            && view
+                .tasks_of_service(service.id)
+                .any(|task| task.is_live() && task.spec_version != service.spec_version)
+        {
+            let requested_at = written_at.max(Version(view.index()));
+            let mut image = KeptImage { service: service.id, requested_at, ..KeptImage::clone(stored) };
+            image.keepers.retain(|_, state| !state.is_failed());
+            for (node, state) in &mut image.keepers {
+                // An update must not wait for a node that does not answer.
+                if view.is_node_up(*node) && (env.silent_since)(*node).is_none() {
+                    *state = KeeperState::Wanted;
+                }
+            }
+            draft.put(image);
+        }
+    }
+}
+
+/// Returns the log index at which a service has last asked for an image of its running or requested spec.
+fn requested_at(view: &View, service: &Service, id: KeptImageId) -> Option<Version> {
+    let written_at = view.template_with_image(service.id, id)?.meta.version.max(service.spec_based_on);
+    let mut names = service.active_specs().flat_map(|spec| spec.task.images());
+    names.any(|name| KeptImageId::of_image(name) == Some(id)).then_some(written_at)
+}
+
 fn copied_images(view: &View, service: ServiceId) -> BTreeMap<KeptImageId, &str> {
     let copied = view.needed_images(service).into_iter().filter(|(_, need)| *need > ImageNeed::History);
     copied.filter_map(|(name, _)| Some((KeptImageId::of_image(name)?, name))).collect()
@@ -108,12 +142,9 @@ fn renew_request(view: &View, image: &mut KeptImage) {
         return;
     }
     let id = image.id;
-    let requests = view.services_with_image(id).filter_map(|service| {
-        let service = view.service(service)?;
-        let written_at = view.template_with_image(service.id, id)?.meta.version.max(service.spec_based_on);
-        let mut names = service.active_specs().flat_map(|spec| spec.task.images());
-        names.any(|name| KeptImageId::of_image(name) == Some(id)).then_some((written_at, service.id))
-    });
+    let requests = view
+        .services_with_image(id)
+        .filter_map(|service| Some((requested_at(view, view.service(service)?, id)?, service)));
     if let Some((written_at, service)) = requests.max()
         && (written_at > image.requested_at || service != image.service)
     {
@@ -142,35 +173,73 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
         .filter_map(|id| view.node(id))
         .filter(|node| node.status.state == NodeState::Ready && (env.silent_since)(node.id).is_none())
         .collect();
-    // It may have the only copy, so it is a keeper even if it is drained.
-    if !image.holders().any(|node| view.is_node_up(node))
-        && let Some(node) = tagged.first()
-    {
-        image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
+    let (id, service) = (image.id, image.service);
+    let is_held = image.holders().any(|node| view.is_node_up(node));
+    if !is_held {
+        // It may have the only copy, so it is a keeper even if it is drained.
+        if let Some(node) = tagged.first() {
+            image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
+        }
+        add_keepers_with_credentials(view, image, env);
     }
-    if image.keepers.values().filter(|state| state.is_failed()).count() >= FAILED_KEEPERS_MAX {
+    // A keeper without credentials waits for a copy on another node.
+    let has_failed = |node: NodeId, state: &KeeperState| {
+        state.is_failed()
+            && (is_held || view.node(node).is_some_and(|node| view.may_run_image(node, service, id)))
+    };
+    if image.keepers.iter().filter(|(node, state)| has_failed(**node, state)).count() >= FAILED_KEEPERS_MAX {
         return;
     }
-    let template = view.template_with_image(image.service, image.id);
-    let placement = template.and_then(|template| template.task.placement.clone()).unwrap_or_default();
-    let constraints = placement.parse_constraints().unwrap_or_default();
-    // Each image begins at another node.
-    let first = NodeId::from_bits(image.id.bits());
-    let running = view.nodes_of_service(image.service).filter_map(|(id, _)| view.node(id));
-    let preferred = running.chain(view.nodes_from(first)).filter(|node| {
-        constraints.iter().all(|constraint| constraint.matches(node)) && (env.silent_since)(node.id).is_none()
-    });
+    let platforms = platforms(view, service, id);
     let mut candidates = tagged
         .into_iter()
-        .chain(preferred)
-        .chain(view.nodes_from(first))
-        .filter(|node| can_keep(node, &placement.platforms));
-    while image.keepers.iter().filter(|(node, state)| !state.is_failed() && is_reliable(view, **node)).count()
+        .chain(preferred_nodes(view, service, id).filter(|node| (env.silent_since)(node.id).is_none()))
+        .chain(view.nodes_from(NodeId::from_bits(id.bits())))
+        .filter(|node| can_keep(node, platforms));
+    while image
+        .keepers
+        .iter()
+        .filter(|(node, state)| !has_failed(**node, state) && is_reliable(view, **node))
+        .count()
         < KeptImage::COPIES
         && let Some(node) = candidates.next()
     {
         image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
     }
+}
+
+/// Ensures that a keeper gets the credentials of the image's service, and after a failure those of each other service.
+fn add_keepers_with_credentials(view: &View, image: &mut KeptImage, env: &Env<'_>) {
+    let id = image.id;
+    let mut services = vec![image.service];
+    if image.keepers.values().any(KeeperState::is_failed) {
+        services.extend(view.services_with_image(id));
+    }
+    for service in services {
+        if !image
+            .keepers
+            .keys()
+            .filter_map(|node| view.node(*node))
+            .any(|node| view.may_run_image(node, service, id))
+            && let Some(node) =
+                preferred_nodes(view, service, id).find(|node| (env.silent_since)(node.id).is_none())
+        {
+            image.keepers.insert(node.id, KeeperState::Wanted);
+        }
+    }
+}
+
+/// Returns the nodes that may run a service, first those that do. For the others, each image begins at another node.
+fn preferred_nodes(view: &View, service: ServiceId, id: KeptImageId) -> impl Iterator<Item = &Arc<Node>> {
+    let platforms = platforms(view, service, id);
+    let running = view.nodes_of_service(service).filter_map(move |(node, _)| view.node(node));
+    let nodes = running.chain(view.nodes_from(NodeId::from_bits(id.bits())));
+    nodes.filter(move |node| can_keep(node, platforms) && view.may_run_image(node, service, id))
+}
+
+fn platforms(view: &View, service: ServiceId, id: KeptImageId) -> &[model::Platform] {
+    let placement = view.template_with_image(service, id).and_then(|it| it.task.placement.as_ref());
+    placement.map(|placement| placement.platforms.as_slice()).unwrap_or_default()
 }
 
 /// Returns the nodes on which a command has given the image its tag.

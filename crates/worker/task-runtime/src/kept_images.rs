@@ -19,6 +19,11 @@ impl Runtime {
             Some(image) => image,
             None => self.image(&name, &credentials).await?,
         };
+        // If the tag has moved, its new resolution has outdated this request, and managers ignore the failure.
+        if let Some(digest) = assigned.resolved.filter(|digest| *digest != image.id) {
+            let message = format!("{name} means image {}, which is not available", digest.short());
+            return Err(RuntimeError::with_cause(model::EndCause::ImageUnavailable, message));
+        }
         let id = image.id.to_string();
         // Registries do not find an image by its id.
         let is_in_registry =

@@ -172,7 +172,13 @@ impl<'a> Collector<'a> {
 
     /// Adds the images whose keepers get the credentials of a service.
     fn add_images(&mut self, service: ServiceId) {
-        self.after.view.images_kept_for(service).for_each(|image| self.keys.add_image(image));
+        for side in [self.before, self.after] {
+            for name in side.view.templates_of_service(service).flat_map(|template| template.task.images()) {
+                if let Some(image) = self.after.view.kept_image(name) {
+                    self.keys.add_image(image);
+                }
+            }
+        }
     }
 
     /// Adds the templates of a service whose logins may differ.

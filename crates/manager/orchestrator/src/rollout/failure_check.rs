@@ -33,7 +33,7 @@ fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
         start(service_plan);
     }
     if image::ignores_failures(&service_plan.service) {
-        set_completed(service_plan, &format!(", but the old tasks still run because {reason}"));
+        set_completed(service_plan, &format!("{} {reason}", image::OLD_TASKS_REMAIN));
         return;
     }
     fail(service_plan, &format!("because {reason}"));

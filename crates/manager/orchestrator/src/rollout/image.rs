@@ -8,6 +8,9 @@ use store::View;
 use super::{config_of, progress};
 use crate::service_plan::ServicePlan;
 
+/// Precedes the reason in the message of an update that has completed without its image.
+pub(super) const OLD_TASKS_REMAIN: &str = ", but the old tasks still run because";
+
 /// An image of an update that no keeper holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AwaitedImage {
@@ -51,6 +54,9 @@ impl Copies {
             match state {
                 KeeperState::Wanted => copies.is_copying = true,
                 KeeperState::Held => copies.holders.push(node.name()),
+                // The error of a keeper without credentials says less.
+                KeeperState::Failed { .. }
+                    if copies.failure.is_some() && !view.may_run_image(node, image.service, image.id) => {}
                 KeeperState::Failed { message, cause } => {
                     copies.failure =
                         Some(FetchFailure { node: node.name(), message: message.clone(), cause: *cause });
@@ -61,7 +67,7 @@ impl Copies {
     }
 }
 
-/// Returns an image of the current spec that no keeper holds, and that a running task of another version does not use.
+/// Returns an image of the current spec that no keeper holds, and that a running task of another version may not have.
 /// One that has failed comes first. An image without keepers is not awaited, since no node would report on it.
 pub fn awaited_image(view: &View, service: &Service) -> Option<AwaitedImage> {
     if service.spec.mode.is_job() || mutant::is_active("image-not-awaited") {
@@ -72,7 +78,7 @@ pub fn awaited_image(view: &View, service: &Service) -> Option<AwaitedImage> {
         let Copies { holders, is_copying, failure } = Copies::of(view, image);
         let is_awaited = holders.is_empty()
             && (is_copying || failure.is_some())
-            && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image.id));
+            && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image));
         is_awaited.then(|| AwaitedImage { name: name.to_owned(), failure: failure.filter(|_| !is_copying) })
     });
     awaited.max_by_key(|image| image.failure.is_some())
@@ -88,22 +94,19 @@ pub(super) fn ignores_failures(service: &Service) -> bool {
 /// slots would be updated all at once.
 pub(super) fn has_arrived_late(service_plan: &ServicePlan<'_, '_>) -> bool {
     let (view, service) = (service_plan.view(), &*service_plan.service);
-    let dirty = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, service));
-    let images = || service.spec.task.images().filter_map(|name| view.kept_image(name));
-    service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Completed)
-        && ignores_failures(service)
-        && dirty
-            .flat_map(|(_, slot)| slot.desired_tasks())
-            .any(|task| images().any(|image| runs_without(view, service, task, image.id)))
+    service.update_status.as_ref().is_some_and(|status| {
+        status.state == UpdateState::Completed && status.message.contains(OLD_TASKS_REMAIN)
+    }) && service_plan.slots.iter().any(|(_, slot)| progress::is_dirty(slot, service))
         && awaited_image(view, service).is_none()
 }
 
-/// Returns `true` for a running task of another version that does not use the image.
-fn runs_without(view: &View, service: &Service, task: &Task, image: KeptImageId) -> bool {
+/// Returns `true` for a running task of another version that is not pinned to the image.
+fn runs_without(view: &View, service: &Service, task: &Task, image: &KeptImage) -> bool {
     task.spec_version != service.spec_version
         && task.is_live()
         && task.status.state == TaskState::Running
         && view.template(task.template_id()).is_some_and(|template| {
-            template.task.images().all(|name| KeptImageId::of_image(name) != Some(image))
+            !image.is_pinned()
+                || template.task.images().all(|name| KeptImageId::of_image(name) != Some(image.id))
         })
 }

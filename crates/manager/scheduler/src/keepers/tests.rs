@@ -40,6 +40,8 @@ fn keeper_is_replaced_and_released_only_after_its_successor_holds_the_image() {
         ("node a | node b drain | node c down | web", "", "a?"),
         ("node a | node b | node c | web x2 : 1→a running, 2→c running", "", "a? c?"),
         ("node a | node b | node c | web where=node.hostname!=a", "", "b? c?"),
+        ("node a | node b | node c | web where=node.hostname==a", "a? b!", "a? b!"),
+        ("node a | node b | node c | web where=node.hostname==a", "b? c?", "a? b? c?"),
         ("node a unknown | node b | node c | web", "a+ b+", "a+ b+"),
         ("node a down | node b | node c | web", "a+ b+", "a+ b+ c?"),
         ("node a down | node b | node c | web", "a? b+", "b+ c?"),
@@ -70,6 +72,21 @@ fn new_credentials_let_failed_keepers_try_again() {
 
     assert_eq!(image(&cluster).keepers, keepers("a? b?"));
     assert!(image(&cluster).requested_at > before.requested_at);
+}
+
+#[test]
+fn update_without_a_digest_lets_keepers_resolve_the_name_once() {
+    for (version, expected) in [("v1", "a? b?"), ("v2", "a+ b+")] {
+        let text = format!("node a | node b | web v2 previous=v1 : 1→a running {version}");
+        let mut cluster = with_keepers(&text, "a+ b+");
+        let service = Service { spec_based_on: Version(image(&cluster).requested_at.0 + 1), ..web(&cluster) };
+        cluster.edit(|draft| draft.put(service));
+
+        cluster.run_stage(reconcile_images);
+
+        assert_eq!(image(&cluster).keepers, keepers(expected), "{text}");
+        assert!(cluster.plan(reconcile_images).is_empty());
+    }
 }
 
 #[test]
