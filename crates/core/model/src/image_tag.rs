@@ -5,6 +5,7 @@ use image_reference::Digest;
 use crate::{ImageTagId, Meta, NodeId, Timestamp};
 
 /// The images that a name means in the cluster. Written by: `control`; once by `content-tracker`, after format 4.
+/// `scheduler` removes the targets without nodes once no service needs the name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageTag {
     /// [`ImageTagId::of_name`].
@@ -55,7 +56,7 @@ impl ImageTag {
     /// The maximum length of a name or an architecture. It exceeds that of any valid one.
     pub const NAME_BYTES_MAX: usize = 512;
     /// The number of architectures of a tag, and of nodes of each, that are recorded.
-    const ENTRIES_MAX: usize = 16;
+    pub const ENTRIES_MAX: usize = 16;
 
     /// Creates a tag without an image.
     pub fn new(name: &str) -> Self {
@@ -77,7 +78,6 @@ impl ImageTag {
         let new = match change {
             TagChange::Withdraw => {
                 self.targets.iter_mut().for_each(|target| target.nodes.retain(|other| *other != node));
-                self.targets.retain(|target| !target.nodes.is_empty());
                 return;
             }
             TagChange::Assign(new) => {
@@ -100,6 +100,11 @@ impl ImageTag {
         {
             target.nodes.push(node);
         }
+    }
+
+    /// Removes the images that have this name on no node.
+    pub fn remove_withdrawn(&mut self) {
+        self.targets.retain(|target| !target.nodes.is_empty());
     }
 
     fn assign(&mut self, new: &TagTarget) {
@@ -163,6 +168,7 @@ mod tests {
                     _ => TagChange::Withdraw,
                 };
                 tag.apply(NodeId::from_bits(command[..1].parse().unwrap()), &change);
+                tag.remove_withdrawn();
             }
 
             let expected = expected.split_whitespace().map(|image| Digest::of(image.as_bytes()));

@@ -68,8 +68,7 @@ impl TagLookup {
         let (image, skips_registry) = match purpose {
             // An earlier pull does not replace the answer of the registry, where the tag may have moved.
             TagUse::Pin => (tagged.or(own).filter(is_built), hides_registry),
-            TagUse::Task if hides_registry => (tagged.or(latest), true),
-            TagUse::Task => (latest, false),
+            TagUse::Task => (latest, hides_registry),
             // The pull of a name that the node has asks whether the tag has moved, which no earlier pull can answer.
             TagUse::Pull if own.is_some() => (tagged.filter(is_built), false),
             TagUse::Pull => (latest, false),
@@ -123,7 +122,7 @@ mod tests {
             ("A", "B", "C", ["?", "?C", "?"]),
             ("", "B", "C", ["?", "?C", "?C"]),
             ("a", "", "C", ["a", "C", "?"]),
-            ("a", "b", "C", ["b", "b", "?b"]),
+            ("a", "b", "C", ["b", "C", "?b"]),
         ] {
             let lookup = TagLookup {
                 targets: Vec::from_iter(target("amd64", tagged)),

@@ -131,6 +131,11 @@ impl View {
         self.kept_images.table.rows()
     }
 
+    /// Returns the names of all kept images without their digests. These tags outlive their removal from all nodes.
+    pub fn needed_tags(&self) -> BTreeSet<&str> {
+        self.kept_images().filter_map(|image| image.name.split('@').next()).collect()
+    }
+
     /// Returns the kept images that an earlier view lacks.
     pub fn kept_images_since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = &'a Arc<KeptImage>> {
         let differences = earlier.kept_images.table.differences(&self.kept_images.table);

@@ -74,7 +74,9 @@ impl ImageStore {
     /// adds only those of registries, which hide no later image from services.
     pub async fn pull_for_task(&self, name: &Reference, auth: Option<&Auth>) -> Result<Image, Error> {
         for _ in 0..RESOLUTIONS_MAX {
-            let known = self.known_tag(name, TagUse::Task).await.unwrap_or_else(|error| {
+            let known = self.known_tag(name, TagUse::Task).await;
+            let has_leader = known.is_ok();
+            let known = known.unwrap_or_else(|error| {
                 tracing::warn!(image = name.familiar(), %error, "a task may get an earlier image");
                 self.locally_known_tag(name)
             });
@@ -91,8 +93,17 @@ impl ImageStore {
             let image = self.pull_resolved(name, source, &known).await?;
             let resolved = ResolvedImage { image: image.id, based_on: known.lookup.version };
             let is_new = known.lookup.is_kept && known.lookup.resolved != Some(image.id);
+            let is_current = match (has_leader, is_new) {
+                (false, _) => Err(NoLeader),
+                (true, false) => Ok(true),
+                (true, true) => self.inner.config.peers.record_resolution(name, resolved).await,
+            };
+            if is_current.is_err() {
+                let replaced = known.lookup.resolved.or(known.remembered.map(|last| last.id));
+                self.inner.publication.defer_resolution(name, replaced, image.id);
+            }
             // A task starts also without a leader.
-            if !is_new || self.inner.config.peers.record_resolution(name, resolved).await.unwrap_or(true) {
+            if is_current.unwrap_or(true) {
                 return Ok(image);
             }
         }

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use model::{TagChange, TagTarget};
+use model::{ResolvedImage, TagChange, TagTarget};
 use registry_client::{Digest, Platform, Reference};
 use tokio::sync::Semaphore;
 
@@ -17,6 +18,11 @@ use crate::store::{ImageStore, run_blocking};
 /// [`TagChange::Assign`] or [`TagChange::Offer`].
 pub(crate) type ChangeKind = fn(TagTarget) -> TagChange;
 
+/// Follows the id of a node whose tags only a leader of format 4 knows. The conversion misses them if the node is down.
+const UNCONVERTED: &str = " unconverted";
+/// Such a node makes one offer in this number of calls, since format 4 may be held for long.
+const CALLS_PER_UNCONVERTED_OFFER: u32 = 15;
+
 /// What the cluster has not learned of the tags of this node.
 #[derive(Debug)]
 pub(crate) struct Publication {
@@ -25,6 +31,17 @@ pub(crate) struct Publication {
     backlog: Mutex<Backlog>,
     /// One call at a time, so that the log gets the changes of this node in their order.
     turn: Semaphore,
+    unconverted_calls: AtomicU32,
+    resolutions: Mutex<Vec<DeferredResolution>>,
+}
+
+/// The answer of a registry that a task got without a leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct DeferredResolution {
+    name: Reference,
+    /// What the name meant before. Any other image in the log may be a later one, and stays.
+    replaced: Option<Digest>,
+    image: Digest,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +56,25 @@ impl Publication {
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let mut lines = text.lines().map(str::to_owned);
         let backlog = Backlog { node: lines.next().unwrap_or_default(), names: lines.collect() };
-        Self { path, backlog: Mutex::new(backlog), turn: Semaphore::new(1) }
+        Self {
+            path,
+            backlog: Mutex::new(backlog),
+            turn: Semaphore::new(1),
+            unconverted_calls: AtomicU32::new(0),
+            resolutions: Mutex::default(),
+        }
+    }
+
+    fn resolutions(&self) -> MutexGuard<'_, Vec<DeferredResolution>> {
+        self.resolutions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn defer_resolution(&self, name: &Reference, replaced: Option<Digest>, image: Digest) {
+        let mut resolutions = self.resolutions();
+        match resolutions.iter_mut().find(|earlier| earlier.name == *name) {
+            Some(earlier) => earlier.image = image,
+            None => resolutions.push(DeferredResolution { name: name.clone(), replaced, image }),
+        }
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
@@ -47,16 +82,15 @@ impl Publication {
     }
 
     /// Changes the backlog. If the file cannot be written, the change lasts until the daemon ends.
-    async fn update(&self, change: impl FnOnce(&mut Backlog)) {
-        let text = {
-            let mut backlog = self.backlog();
-            let before = backlog.clone();
-            change(&mut backlog);
-            if *backlog == before {
-                return;
-            }
-            backlog.names.iter().fold(backlog.node.clone(), |text, name| text + "\n" + name.as_str())
-        };
+    async fn replace(&self, new: Backlog) {
+        let old = std::mem::replace(&mut *self.backlog(), new.clone());
+        if old != new {
+            self.save(&new).await;
+        }
+    }
+
+    async fn save(&self, backlog: &Backlog) {
+        let text = backlog.names.iter().fold(backlog.node.clone(), |text, name| text + "\n" + name.as_str());
         let path = self.path.clone();
         if let Err(error) = run_blocking(move || Ok(disk::write_atomically(&path, text.as_bytes())?)).await {
             tracing::warn!(%error, "cannot save the list of unpublished tags");
@@ -66,30 +100,78 @@ impl Publication {
 
 impl ImageStore {
     /// Offers the tags of a node that has joined a cluster, and later those that were changed without a leader. Returns
-    /// those of the latter that do not mean this node's image in the cluster.
+    /// those of the latter that do not mean this node's image in the cluster. Also records deferred resolutions.
     pub async fn offer_tags(&self, node: &str) -> Result<Vec<String>, NoLeader> {
+        self.record_deferred_resolutions().await?;
         let publication = &self.inner.publication;
         let _turn = publication.turn.acquire().await;
         let Backlog { node: former, mut names } = publication.backlog().clone();
-        let has_joined = former != node;
-        if has_joined {
+        let is_unconverted = former.strip_suffix(UNCONVERTED) == Some(node);
+        if is_unconverted
+            && names.is_empty()
+            && !publication
+                .unconverted_calls
+                .fetch_add(1, Ordering::Relaxed)
+                .is_multiple_of(CALLS_PER_UNCONVERTED_OFFER)
+        {
+            return Ok(Vec::new());
+        }
+        if former != node {
             names = self.inventory().tagged.into_keys().collect();
         }
         let changes = self.tag_changes(&names, TagChange::Offer);
-        let differing = self.inner.config.peers.publish_tags(&changes).await?;
-        let differing = differing.filter(|_| !has_joined).unwrap_or_default();
-        let new = Backlog { node: node.to_owned(), names: differing.iter().cloned().collect() };
-        publication.update(|backlog| *backlog = new).await;
+        let (node, differing) = match self.inner.config.peers.publish_tags(&changes).await? {
+            None => (format!("{node}{UNCONVERTED}"), Vec::new()),
+            Some(differing) if former == node => (former, differing),
+            Some(differing) if is_unconverted => {
+                (node.to_owned(), self.later_builds(differing, &changes).await?)
+            }
+            Some(_) => (node.to_owned(), Vec::new()),
+        };
+        publication.replace(Backlog { node, names: differing.iter().cloned().collect() }).await;
         Ok(differing)
+    }
+
+    /// Returns the names whose offers would have won the conversion from format 4, which orders tags by time.
+    async fn later_builds(
+        &self,
+        names: Vec<String>,
+        offers: &BTreeMap<String, TagChange>,
+    ) -> Result<Vec<String>, NoLeader> {
+        let mut later = Vec::new();
+        for name in names {
+            let Some(TagChange::Offer(own)) = offers.get(&name) else { continue };
+            let Some(reference) = name.parse::<Reference>().ok().filter(|_| !own.is_from_registry) else {
+                continue;
+            };
+            let lookup = self.inner.config.peers.look_up_tag(&reference).await?.unwrap_or_default();
+            if lookup.target(&own.architecture).is_none_or(|target| target.tagged_at < own.tagged_at) {
+                later.push(name);
+            }
+        }
+        Ok(later)
+    }
+
+    async fn record_deferred_resolutions(&self) -> Result<(), NoLeader> {
+        let (publication, peers) = (&self.inner.publication, &self.inner.config.peers);
+        let resolutions = publication.resolutions().clone();
+        for deferred in resolutions {
+            let lookup = peers.look_up_tag(&deferred.name).await?.unwrap_or_default();
+            if lookup.is_kept && (lookup.resolved.is_none() || lookup.resolved == deferred.replaced) {
+                let resolved = ResolvedImage { image: deferred.image, based_on: lookup.version };
+                peers.record_resolution(&deferred.name, resolved).await?;
+            }
+            publication.resolutions().retain(|other| *other != deferred);
+        }
+        Ok(())
     }
 
     /// Records that this host has left its cluster, so that its tags concern no other node.
     pub async fn forget_cluster(&self) {
         let publication = &self.inner.publication;
         let _turn = publication.turn.acquire().await;
-        publication
-            .update(|backlog| *backlog = Backlog { node: String::new(), names: BTreeSet::new() })
-            .await;
+        publication.resolutions().clear();
+        publication.replace(Backlog { node: String::new(), names: BTreeSet::new() }).await;
     }
 
     /// Returns a warning if the cluster has not learned of the last change of a tag.
@@ -134,16 +216,23 @@ impl ImageStore {
     /// Sends the current state of tags. Returns `true` if a leader of format 4 has answered.
     async fn publish(&self, names: BTreeSet<String>, kind: ChangeKind) -> bool {
         let (publication, peers) = (&self.inner.publication, &self.inner.config.peers);
-        let has_leader = peers.announce().await;
         if names.is_empty() {
+            peers.announce().await;
             return false;
         }
         let _turn = publication.turn.acquire().await;
         let changes = self.tag_changes(&names, kind);
+        let mut backlog = publication.backlog().clone();
+        // A node that is locked has no peers either.
+        let is_standalone = backlog.node.is_empty();
+        if !is_standalone {
+            // Only in the file: the names count as unpublished if the daemon ends during the call.
+            backlog.names.extend(changes.keys().cloned());
+            publication.save(&backlog).await;
+        }
+        let has_leader = peers.announce().await;
         let result = peers.publish_tags(&changes).await;
         let is_format4 = matches!(result, Ok(None)) && (has_leader || peers.announce().await);
-        // A node that is locked has no peers either.
-        let is_standalone = publication.backlog().node.is_empty();
         let mut failed = match result {
             Ok(Some(differing)) => differing,
             Ok(None) if is_format4 || is_standalone => Vec::new(),
@@ -153,11 +242,15 @@ impl ImageStore {
         if !failed.is_empty() {
             tracing::warn!(tags = ?failed, "tags have changed only on this node");
         }
-        let record = |backlog: &mut Backlog| {
-            backlog.names.retain(|name| !names.contains(name));
-            backlog.names.extend(failed);
-        };
-        publication.update(record).await;
+        backlog.names.retain(|name| !names.contains(name));
+        backlog.names.extend(failed);
+        if !is_standalone {
+            if is_format4 && !backlog.node.ends_with(UNCONVERTED) {
+                backlog.node.push_str(UNCONVERTED);
+            }
+            publication.save(&backlog).await;
+        }
+        *publication.backlog() = backlog;
         is_format4
     }
 

@@ -1,6 +1,6 @@
 //! The tags of the cluster, which all nodes read and change, and the last resolutions of the tags of services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use consensus::{Proposer, UpdateError};
 use image_reference::{Digest, Reference};
@@ -62,10 +62,13 @@ impl ImageTags {
         architecture: &str,
         resolved: ResolvedImage,
     ) -> Result<bool, Error> {
-        let decide =
-            |view: &View| Ok::<_, Error>(Vec::from_iter(record(view, node, name, architecture, resolved)));
+        let decide = |view: &View| {
+            let change = record(view, node, name, architecture, resolved);
+            Ok::<_, Error>(Vec::from_iter(change.filter(|_| may_resolve(view, node, name))))
+        };
         let view = self.proposer.update(decide).await?;
-        Ok(look_up(&view, name, architecture).resolved.is_none_or(|image| image == resolved.image))
+        let last = view.kept_image(name).and_then(|kept| kept.resolved.get(architecture));
+        Ok(last.is_none_or(|last| last.image == resolved.image || last.based_on <= resolved.based_on))
     }
 }
 
@@ -112,6 +115,20 @@ fn latest(view: &View, image: Digest) -> ResolvedImage {
     ResolvedImage { image, based_on: Version(view.index() + 1) }
 }
 
+/// Returns `true` for the nodes of tasks, and for keepers unless their copy would replace a build.
+fn may_resolve(view: &View, node: NodeId, name: &str) -> bool {
+    let Some(kept) = view.kept_image(name) else { return false };
+    let is_built =
+        view.image_tag(&kept.name).is_some_and(|tag| tag.targets.iter().any(|it| !it.is_from_registry));
+    let services: BTreeSet<_> = view.services_with_image(kept.id).collect();
+    (kept.keepers.contains_key(&node) && !is_built)
+        || view.tasks_on_node(node).any(|task| services.contains(&task.service))
+}
+
+fn has_room(kept: &KeptImage, architecture: &str) -> bool {
+    kept.resolved.len() < ImageTag::ENTRIES_MAX || kept.resolved.contains_key(architecture)
+}
+
 fn record(
     view: &View,
     node: NodeId,
@@ -122,6 +139,7 @@ fn record(
     let mut kept = KeptImage::clone(view.kept_image(name)?);
     let is_current = kept.resolved.get(architecture).is_none_or(|last| last.based_on <= resolved.based_on);
     let is_changed = is_current
+        && has_room(&kept, architecture)
         && kept.record_resolution(architecture, latest(view, resolved.image), node_name(view, node));
     is_changed.then(|| Change::Put(kept.into()))
 }
@@ -134,6 +152,7 @@ fn publish(
     count_max: usize,
 ) -> (Vec<Change>, Vec<String>) {
     let (mut changes, mut differing, mut count) = (Vec::new(), Vec::new(), view.image_tag_count());
+    let mut needed = None;
     for (name, change) in tags {
         let old = view.image_tag(name).map_or_else(|| ImageTag::new(name), |tag| ImageTag::clone(tag));
         let mut new = old.clone();
@@ -148,6 +167,11 @@ fn publish(
                 target.nodes.retain(|other| *other == node || view.node(*other).is_some());
             }
             new.apply(node, change);
+            if *change == TagChange::Withdraw
+                && !needed.get_or_insert_with(|| view.needed_tags()).contains(name.as_str())
+            {
+                new.remove_withdrawn();
+            }
             count += usize::from(old.targets.is_empty() && !new.targets.is_empty());
         }
         if let TagChange::Assign(target) | TagChange::Offer(target) = change
@@ -186,15 +210,18 @@ fn write(view: &View, old: &ImageTag, new: ImageTag, change: &TagChange) -> Vec<
 fn follow(view: &View, kept: &mut KeptImage, old: &ImageTag, new: &ImageTag, change: &TagChange) {
     let (TagChange::Assign(changed) | TagChange::Offer(changed)) = change else {
         // Services keep the image of a removed tag.
-        for target in old.targets.iter().filter(|target| !new.has_image(target.image)) {
-            kept.resolved.entry(target.architecture.clone()).or_insert(latest(view, target.image));
+        for target in &old.targets {
+            let is_tagged = new.targets.iter().any(|it| it.image == target.image && !it.nodes.is_empty());
+            if !is_tagged && has_room(kept, &target.architecture) {
+                kept.resolved.entry(target.architecture.clone()).or_insert(latest(view, target.image));
+            }
         }
         return;
     };
     let Some(target) = new.targets.iter().find(|target| target.image == changed.image) else { return };
     let is_later = match kept.resolved.contains_key(&target.architecture) {
         true => matches!(change, TagChange::Assign(_)),
-        false => !old.has_image(target.image),
+        false => !old.has_image(target.image) && has_room(kept, &target.architecture),
     };
     if is_later && let Some(node) = target.nodes.last() {
         kept.record_resolution(&target.architecture, latest(view, target.image), node_name(view, *node));
@@ -234,7 +261,7 @@ impl image_tags_server::ImageTags for ImageTags {
 
 #[cfg(test)]
 mod tests {
-    use model::{ServiceId, TagTarget};
+    use model::{KeeperState, ServiceId, TagTarget};
     use testkit::notation::{NOW, id_bits, parse};
 
     use super::*;
@@ -299,8 +326,48 @@ mod tests {
 
         change(&mut view, SHOP, TagChange::Withdraw);
 
-        assert!(view.image_tag(SHOP).is_none());
+        assert!(view.image_tag(SHOP).is_some());
         assert_eq!(look_up(&view, SHOP, "amd64").resolved, Some(Digest::of(b"first")));
+    }
+
+    #[test]
+    fn removed_tag_stays_only_if_a_service_needs_its_name() {
+        for (name, stays) in [(SHOP, true), ("shop:2", false)] {
+            let mut view = parse("node a");
+            change(&mut view, SHOP, assign(b"first"));
+            let kept = KeptImage::new(&format!("{name}@{}", Digest::of(b"first")), ServiceId::from_bits(1));
+            commit(&mut view, vec![Change::Put(kept.unwrap().into())]);
+
+            change(&mut view, SHOP, TagChange::Withdraw);
+
+            assert_eq!(view.image_tag(SHOP).is_some(), stays);
+        }
+    }
+
+    #[test]
+    fn node_without_a_task_resolves_only_as_the_keeper_of_a_name_without_a_build() {
+        for (name, is_keeper, expected) in [("db", false, false), ("db", true, true), (SHOP, true, false)] {
+            let mut view = parse("node a");
+            change(&mut view, SHOP, assign(b"first"));
+            let mut kept = KeptImage::new(name, ServiceId::from_bits(1)).unwrap();
+            kept.keepers.extend(is_keeper.then(|| (node(), KeeperState::Wanted)));
+            commit(&mut view, vec![Change::Put(kept.into())]);
+
+            assert_eq!(may_resolve(&view, node(), name), expected);
+        }
+    }
+
+    #[test]
+    fn resolutions_of_a_name_are_bounded() {
+        let mut view = cluster();
+
+        for architecture in 0..=ImageTag::ENTRIES_MAX {
+            let change =
+                record(&view, node(), SHOP, &architecture.to_string(), latest(&view, Digest::of(b"a")));
+            commit(&mut view, Vec::from_iter(change));
+        }
+
+        assert_eq!(view.kept_image(SHOP).unwrap().resolved.len(), ImageTag::ENTRIES_MAX);
     }
 
     #[test]

@@ -24,6 +24,10 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
         images.extend(reconcile_service(draft, service));
         resolve_again(draft, service, env);
     }
+    let is_deleted = |id: &KeptImageId| draft.view().kept_image_by_id(*id).is_none();
+    if !matches!(touched, Touched::Only { .. }) || images.iter().any(is_deleted) {
+        crate::withdrawn_tags::release(draft);
+    }
     if touched.has_any_node() {
         images.extend(draft.view().kept_images().map(|image| image.id));
     }

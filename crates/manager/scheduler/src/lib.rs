@@ -33,6 +33,7 @@ mod rollback_claims;
 mod spread;
 mod surplus;
 mod volume;
+mod withdrawn_tags;
 
 use model::{StopCause, TaskState};
 use store::{Draft, Env, Touched};

@@ -95,7 +95,12 @@ impl NodeImages {
             let pulled = TagCandidate { digest, is_from_registry: true };
             content::with(|content| *content.local_tags.entry((self.host, tag)).or_insert(pulled));
             if lookup.resolved == Some(digest) || self.record(tag, digest, &lookup).await {
-                content::with(|content| content.acknowledge(tag, digest));
+                // Managers ignore a node that has lost its task or is no longer a keeper.
+                if lookup.resolved == Some(digest)
+                    || self.look_up(tag, TagUse::Task).await.0.resolved == Some(digest)
+                {
+                    content::with(|content| content.acknowledge(tag, digest));
+                }
                 return Ok(digest);
             }
         }

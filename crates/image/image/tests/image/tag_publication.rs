@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use image::{ContentRequest, Digest, Fallback, Force, NoLeader, NoRequest, Peers, Reference, TaggedImage};
-use model::{ImageTag, NodeId, TagChange, TagLookup};
+use model::{ImageTag, NodeId, ResolvedImage, TagChange, TagLookup, Timestamp};
 
 use crate::cluster_tags::archive;
-use crate::support::TestStore;
+use crate::support::{Registry, RegistryMode, TestStore};
 
 const SHOP: &str = "localhost:1/shop:1";
 
@@ -18,6 +18,8 @@ const SHOP: &str = "localhost:1/shop:1";
 struct Log {
     tag: Mutex<ImageTag>,
     has_leader: AtomicBool,
+    is_format4: AtomicBool,
+    resolved: Mutex<Option<Digest>>,
 }
 
 impl Log {
@@ -33,8 +35,18 @@ impl Peers for Log {
     }
 
     async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+        if !self.has_leader.load(Ordering::Relaxed) {
+            return Err(NoLeader);
+        }
+        let resolved = *self.resolved.lock().unwrap();
         let targets = self.tag.lock().unwrap().targets.clone();
-        Ok(Some(TagLookup { targets, holders: vec!["w2".into()], ..TagLookup::default() }))
+        Ok(Some(TagLookup {
+            targets,
+            resolved,
+            is_kept: true,
+            holders: vec!["w2".into()],
+            ..TagLookup::default()
+        }))
     }
 
     async fn publish_tags(
@@ -44,14 +56,23 @@ impl Peers for Log {
         if !self.has_leader.load(Ordering::Relaxed) {
             return Err(NoLeader);
         }
+        if self.is_format4.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
         let Some(change) = tags.get(SHOP) else { return Ok(Some(Vec::new())) };
         self.tag.lock().unwrap().apply(NodeId::from_bits(1), change);
+        self.tag.lock().unwrap().remove_withdrawn();
         let differs = matches!(change, TagChange::Offer(target) if self.image() != Some(target.image));
         Ok(Some(Vec::from_iter(differs.then(|| SHOP.to_owned()))))
     }
 
+    async fn record_resolution(&self, _name: &Reference, resolved: ResolvedImage) -> Result<bool, NoLeader> {
+        *self.resolved.lock().unwrap() = Some(resolved.image);
+        Ok(true)
+    }
+
     async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        Err(NoLeader)
+        Ok(None)
     }
 
     async fn announce(&self) -> bool {
@@ -61,7 +82,12 @@ impl Peers for Log {
 
 /// Returns a node that has joined and loaded an image.
 async fn node() -> (Arc<Log>, TestStore) {
-    let log = Arc::new(Log { tag: Mutex::new(ImageTag::new(SHOP)), has_leader: AtomicBool::new(true) });
+    let log = Arc::new(Log {
+        tag: Mutex::new(ImageTag::new(SHOP)),
+        has_leader: AtomicBool::new(true),
+        is_format4: AtomicBool::new(false),
+        resolved: Mutex::default(),
+    });
     let store = TestStore::open_with(|config| config.peers = log.clone()).await;
     store.images.offer_tags("w1").await.unwrap();
     store.load(archive(SHOP, "old")).await.unwrap();
@@ -106,4 +132,36 @@ async fn lost_image_is_an_error_although_the_node_has_an_older_one() {
     let error = store.images.pull_for_task(&SHOP.parse().unwrap(), None).await.unwrap_err();
 
     assert!(error.to_string().ends_with("was last on w2"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn later_build_that_the_conversion_has_missed_is_reported() {
+    for (converted_at, reported) in [(0, 1), (i64::MAX, 0)] {
+        let (log, store) = node().await;
+        log.is_format4.store(true, Ordering::Relaxed);
+        store.load(archive(SHOP, "new")).await.unwrap();
+
+        log.tag.lock().unwrap().targets[0].tagged_at = Timestamp(converted_at);
+        log.is_format4.store(false, Ordering::Relaxed);
+
+        assert_eq!(store.images.offer_tags("w1").await.unwrap().len(), reported);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resolution_without_a_leader_is_recorded_later_unless_the_name_has_moved() {
+    let registry = Registry::start(RegistryMode::Plain);
+    registry.push(&archive("shop:1", "new"), "shop:1", &[]);
+    let name: Reference = format!("{}/shop:1", registry.address).parse().unwrap();
+    for meanwhile in [None, Some(Digest::of(b"later"))] {
+        let (log, store) = node().await;
+        log.has_leader.store(false, Ordering::Relaxed);
+        let pulled = store.images.pull_for_task(&name, None).await.unwrap().id;
+
+        *log.resolved.lock().unwrap() = meanwhile;
+        log.has_leader.store(true, Ordering::Relaxed);
+        store.images.offer_tags("w1").await.unwrap();
+
+        assert_eq!(*log.resolved.lock().unwrap(), meanwhile.or(Some(pulled)));
+    }
 }
