@@ -47,14 +47,24 @@ class Services(TestCase):
         self.assertEqual(details["PreviousSpec"]["TaskTemplate"]["ContainerSpec"]["Env"], ["VERSION=1"])
         self.assertEqual([listed.name for listed in manager.services.list(filters={"name": "web"})], ["web"])
 
-    def test_pinned_service_stays_pinned(self) -> None:
+    def test_update_is_pinned_only_on_request(self) -> None:
         pinned = f"{IMAGE}@{manager.images.get(IMAGE).id}"
         service = self.remove_later(manager.services.create(pinned, name="pinned", mode=ServiceMode("replicated", 0)))
 
         service.update(image=IMAGE)
 
         service.reload()
-        self.assertEqual(service.attrs["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], pinned)
+        self.assertEqual(service.attrs["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], IMAGE)
+        for query in ["resolveImage=true", "rollback=none"]:
+            spec = service.attrs["Spec"]
+            service.update(image="drover/whoami")
+            service.reload()
+            spec["TaskTemplate"]["ContainerSpec"]["Image"] = IMAGE
+
+            send(manager, "POST", f"/services/{service.id}/update?version={service.version}&{query}", json=spec)
+
+            service.reload()
+            self.assertEqual(service.attrs["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"], pinned)
 
     def test_global_service_logs_its_secret_and_config_on_every_node(self) -> None:
         secret = self.remove_later(manager.secrets.create(name="password", data=b"hidden"))

@@ -136,12 +136,11 @@ enum UpdateKind {
     Rollback,
 }
 
-/// The side that resolves the tags of an update.
+/// Whether the daemon may give a forced update a rebuilt image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Resolver {
-    /// The daemon stores the images as they are sent.
-    Client,
-    Daemon,
+enum Renewal {
+    Allowed,
+    Suppressed,
 }
 
 /// Submits a service's spec, and prints the daemon's warnings.
@@ -150,7 +149,7 @@ async fn submit_update(
     service: &Service,
     spec: &ServiceSpec,
     kind: UpdateKind,
-    resolver: Resolver,
+    renewal: Renewal,
 ) -> Result<()> {
     let route = Route::new(format!("/services/{}/update", service.id))
         .with("version", service.version.index.to_string());
@@ -161,7 +160,7 @@ async fn submit_update(
         }
         UpdateKind::Rollback => route.with("registryAuthFrom", "previous-spec").with("rollback", "previous"),
     };
-    let route = if resolver == Resolver::Client { route.with("resolveImage", "false") } else { route };
+    let route = if renewal == Renewal::Suppressed { route.with("resolveImage", "false") } else { route };
     let response: ServiceUpdated = context.engine.post(route, spec).await?;
     response.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
     Ok(())

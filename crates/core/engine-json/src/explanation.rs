@@ -63,6 +63,8 @@ pub struct Finding {
 impl Finding {
     /// The state of an update that waits until a node has its image.
     pub const AWAITING_IMAGE: &str = "waiting for image";
+    /// The state of an update that ignores failures, and has completed although no node can get its image.
+    pub const UPDATE_NOT_APPLIED: &str = "update not applied";
 }
 
 /// The reason why a node rejects a task.

@@ -54,11 +54,11 @@ paths:
         - name: rollback
           in: query
           schema: {type: string}
-          description: '`previous` restores the previous spec instead.'
+          description: '`previous` restores the previous spec instead. `none` is an alias of `resolveImage=true`.'
         - name: resolveImage
           in: query
           schema: {type: boolean}
-          description: 'An extension of Drover. `false` stores images as they are sent. Otherwise a pinned image stays pinned, and a forced update takes a rebuilt image.'
+          description: 'An extension of Drover. `true` pins a changed tag of the container. `false` keeps a forced update from taking a rebuilt image.'
         - {$ref: '#/components/parameters/registryAuth'}
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ServiceSpec'}}}}
       responses:

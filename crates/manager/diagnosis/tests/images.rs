@@ -28,10 +28,12 @@ fn cluster(text: &str, states: &str) -> View {
 }
 
 #[test]
-fn missing_copy_is_a_problem_only_after_a_failure() {
+fn missing_copy_is_a_problem_with_its_reason() {
     for (text, states, expected) in [
         (IDLE, "HH", ""),
-        (IDLE, "HW", ""),
+        (IDLE, "HW", "has not finished"),
+        ("node a | node b drain | web x0", "H", "drained"),
+        ("node a down | node b drain | web x0", "H", "is lost; it was last on a"),
         (IDLE, "FWH", ""),
         ("node a | web x0", "H", ""),
         (IDLE, "HF", "image-single-copy: only a keeps"),
@@ -72,4 +74,31 @@ fn removal_of_the_only_holder_has_a_warning() {
     let warns = ["HW", "HH", "WH"].map(|states| last_copy_warning(&cluster(IDLE, states), &node).is_some());
 
     assert_eq!(warns, [true, false, false]);
+}
+
+#[test]
+fn lost_image_of_a_revision_is_a_problem() {
+    let mut view = parse(IDLE);
+    let service = view.service_by_name("web").unwrap();
+    let mut revision = model::Revision {
+        id: model::RevisionId { service: service.id, number: 1 },
+        meta: model::Meta::default(),
+        stack_number: 0,
+        at: NOW,
+        user: String::new(),
+        deployment: String::new(),
+        action: model::RevisionAction::Create,
+        restored_stack_number: None,
+        outcome: model::RevisionOutcome::Pending,
+        spec: model::ServiceSpec::clone(&service.spec),
+        registry_auth: None,
+    };
+    revision.spec.task.container.image = "old:1".into();
+    let image = KeptImage { last_holders: vec!["c".into()], ..KeptImage::new("old:1", service.id).unwrap() };
+    view.apply_unchecked(&Change::Put(revision.into()));
+    view.apply_unchecked(&Change::Put(image.into()));
+
+    let found = diagnosis::service_problems::problems(&view, &Reports::new(), NOW);
+
+    assert_eq!(found[0].problem.cause, "its earlier image old:1 is lost; it was last on c");
 }

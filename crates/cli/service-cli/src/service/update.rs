@@ -10,7 +10,7 @@ use flags::service::UpdateFlags;
 
 use super::create::network_id;
 use super::{
-    ConvergeOptions, RegistryOptions, Resolver, UpdateKind, converge, environment_variable, fetch_existing,
+    ConvergeOptions, RegistryOptions, Renewal, UpdateKind, converge, environment_variable, fetch_existing,
     image, mounted_image, rollback, secret, submit_update,
 };
 
@@ -90,13 +90,9 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     }
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
-    // New names are resolved here, since the daemon may not get the user's credentials.
-    let resolver = if is_forced && !is_literal && unresolved_image.is_none() {
-        Resolver::Daemon
-    } else {
-        Resolver::Client
-    };
-    submit_update(context, service, &spec, kind, resolver).await?;
+    let keeps_digest = is_literal || unresolved_image.is_some();
+    let renewal = if is_forced && keeps_digest { Renewal::Suppressed } else { Renewal::Allowed };
+    submit_update(context, service, &spec, kind, renewal).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     Ok(())
 }

@@ -224,9 +224,7 @@ async fn write_service(
     let route = writer
         .route(format!("/services/{}/update", current.id))
         .with("version", current.version.index.to_string())
-        .with("registryAuthFrom", "spec")
-        // The plan has applied `--resolve-image`.
-        .with("resolveImage", "false");
+        .with("registryAuthFrom", "spec");
     let updated: Result<ServiceUpdated, Error> = engine.post(authorized(route, &spec), &spec).await;
     let warnings = updated.map_err(|error| failed(&name, "update", error))?.warnings;
     let line = format!("Updating service {name} (id: {})", current.id);

@@ -104,7 +104,7 @@ async fn changed_secret_gets_a_new_version() {
 
     assert_eq!(outcome.out, "Creating secret shop_key.2\nUpdating service shop_web (id: s1)\n");
     let (route, spec) = write_requests(&outcome)[2];
-    assert_eq!(route, "POST /services/s1/update?version=7&registryAuthFrom=spec&resolveImage=false");
+    assert_eq!(route, "POST /services/s1/update?version=7&registryAuthFrom=spec");
     assert_eq!(spec["TaskTemplate"]["ContainerSpec"]["Secrets"][0]["SecretName"], json!("shop_key.2"));
     assert_eq!(spec["Mode"]["Replicated"]["Replicas"], json!(5), "a scale by hand stays");
 }
@@ -320,4 +320,24 @@ async fn each_command_reports_a_misspelled_label_once() {
 
         assert_eq!(outcome.err.matches(warning).count(), 1, "{line}: {}", outcome.err);
     }
+}
+
+#[tokio::test]
+async fn deployment_fails_if_an_update_completes_without_its_image() {
+    let service = json!({"ID": "s1", "UpdateStatus": {"State": "completed"},
+        "Spec": {"Name": "shop_web", "Labels": {"com.docker.stack.namespace": "shop"},
+            "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec": {"Image": "old"}}}});
+    let why = json!({"Name": "web", "Findings": [{"State": "update not applied", "Reason": "no image"}]});
+    let mut fake_responses = manager();
+    fake_responses.extend(responses([
+        ("GET /services", json!([service])),
+        ("GET /nodes", json!([])),
+        ("POST /services/s1/update", json!({})),
+        ("GET /drover/services/s1/why", why),
+    ]));
+
+    let outcome = run(&format!("{DEPLOY} --detach=false"), SHOP, fake_responses).await;
+
+    assert_eq!(outcome.code, 1);
+    assert!(outcome.err.contains("shop_web is not updated: no image"), "{}", outcome.err);
 }

@@ -196,7 +196,7 @@ async fn until_converged(
         let mut progress = summary(&services, &tasks, &active, warnings.len());
         progress.lines.extend(images.lines(context, &services, &tasks).await);
         display.draw(&mut context.console, &progress)?;
-        if let Some(failure) = progress.failure {
+        if let Some(failure) = progress.failure.take().or(images.failure.take()) {
             bail!(failure);
         }
         let stable_period = services

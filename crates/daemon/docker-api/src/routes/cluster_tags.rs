@@ -28,8 +28,7 @@ pub(super) fn routes() -> Routes {
 async fn list(app: App, query: Query) -> RouteResult {
     let patterns = NamePatterns::globs(&query.filters(&["reference"])?, "reference")?;
     let view = view_with_tags(&app).await?;
-    let holders = holders(&app, &view).await;
-    let mut entries = Vec::new();
+    let mut entries: Vec<json::ClusterTag> = Vec::new();
     for tag in view.image_tags() {
         let name = familiar(&tag.name);
         if patterns.is_empty() || patterns.is_match(&name) || patterns.is_match(&familiar_name(&name)) {
@@ -39,8 +38,14 @@ async fn list(app: App, query: Query) -> RouteResult {
                 image: target.image.to_string(),
                 node: target.nodes.first().map(|node| node_name(&view, *node)).unwrap_or_default(),
                 tagged_at: target.tagged_at.into(),
-                holders: holders.get(&target.image.to_string()).cloned().unwrap_or_default(),
+                holders: Vec::new(),
             }));
+        }
+    }
+    if !entries.is_empty() {
+        let holders = holders(&app, &view).await;
+        for entry in &mut entries {
+            entry.holders = holders.get(&entry.image).cloned().unwrap_or_default();
         }
     }
     entries.sort_by(|a, b| (&a.name, &a.architecture).cmp(&(&b.name, &b.architecture)));

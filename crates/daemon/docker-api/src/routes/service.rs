@@ -157,7 +157,7 @@ async fn update(
     let service = find::service(&view, &id)?;
     let id = service.id;
     let mut warnings = match query.text("rollback") {
-        "" | "none" => {
+        rollback @ ("" | "none") => {
             let lacks_replicas = spec.mode.replicated.is_none_or(|mode| mode.replicas.is_none());
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
             if lacks_replicas
@@ -169,8 +169,14 @@ async fn update(
             resolve_networks(&app, &mut spec).await?;
             let mut warnings = control::spec_warnings(&view, &spec);
             warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
-            if query.text("resolveImage").is_empty() || query.strict_flag("resolveImage")? {
-                warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await?);
+            let is_requested = query.strict_flag("resolveImage")?;
+            if is_requested || query.text("resolveImage").is_empty() {
+                service_image::authorize(&app, &view, service)?;
+                warnings.extend(service_image::renew(&app, &view, service, &mut spec, &credentials).await);
+                // `rollback=none` is an alias of `resolveImage=true`.
+                if is_requested || rollback == "none" {
+                    warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await);
+                }
             }
             control.update_service(id, based_on, spec).await?;
             warnings

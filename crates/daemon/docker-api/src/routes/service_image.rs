@@ -1,11 +1,11 @@
-//! The digests of an update, for every client: a pinned image stays pinned, and a forced update takes a rebuilt image.
+//! The digests of an update: a tag is pinned on request, and a forced update takes a rebuilt image.
 
 mod rule;
 
 use std::sync::Arc;
 
 use authorization::Operation;
-use engine_json::{self as json, RegistryAuth};
+use engine_json::RegistryAuth;
 use image_reference::{Digest, Reference};
 use model::{MountKind, Service, ServiceSpec};
 use store::View;
@@ -13,21 +13,62 @@ use store::View;
 use super::registry_login::{IMAGE_CONFIG, distribution};
 use crate::ApiError;
 use crate::request::App;
-use rule::{Pinning, Update};
+use rule::{Renewal, Update};
 
-/// Sets the digests of the container and its mounts. Returns warnings if tasks may not get the current image of a tag.
-pub(super) async fn pin(
-    app: &App,
-    view: &View,
-    service: &Arc<Service>,
-    new: &mut ServiceSpec,
-    auth: RegistryAuth,
-) -> Result<Vec<String>, ApiError> {
+/// Fails unless the user may edit the service, whose credentials a resolution uses.
+pub(super) fn authorize(app: &App, view: &View, service: &Arc<Service>) -> Result<(), ApiError> {
     if let Some(principal) = &app.principal {
         authorization::authorize(view, principal.find(view)?, Operation::Edit(&Arc::clone(service).into()))?;
     }
+    Ok(())
+}
+
+/// Pins a changed image to its digest. Returns a warning if tasks may not get the current image of the tag.
+pub(super) async fn pin(
+    app: &App,
+    view: &View,
+    service: &Service,
+    new: &mut ServiceSpec,
+    auth: RegistryAuth,
+) -> Option<String> {
     let current = service.requested_spec();
-    let mut warnings = Vec::from_iter(unchanged_warning(current, new));
+    let (current_image, tag) = (&current.task.container.image, new.task.container.image.clone());
+    if tag.contains('@') {
+        return None;
+    }
+    // The update may be one without `--image`.
+    if tag == *current_image {
+        return ((&current.task, &current.mode) == (&new.task, &new.mode)).then(|| {
+            format!("the service has no digest, and its tasks keep their image even if {tag} has changed: use drover service update --image")
+        });
+    }
+    let only_tasks_have_credentials = auth.is_anonymous()
+        && view.template(service.template_id()).is_some_and(|spec| spec.registry_auth.is_some());
+    let error = match distribution(app, &tag, &auth).await {
+        Ok(found) => {
+            new.task.container.image = format!("{tag}@{}", found.descriptor.digest);
+            return None;
+        }
+        Err(error) => error.message,
+    };
+    // Otherwise the update would stop tasks whose replacements cannot pull the tag.
+    if !only_tasks_have_credentials && current_image.starts_with(&format!("{tag}@")) {
+        new.task.container.image.clone_from(current_image);
+        return Some(format!("the service keeps {current_image}, since its tag cannot be resolved: {error}"));
+    }
+    Some(format!("{tag} cannot be resolved, so that tasks may get an earlier image of their node: {error}"))
+}
+
+/// Gives the container and the mounts of a forced update their rebuilt images. Returns the warnings.
+pub(super) async fn renew(
+    app: &App,
+    view: &View,
+    service: &Service,
+    new: &mut ServiceSpec,
+    auth: &RegistryAuth,
+) -> Vec<String> {
+    let current = service.requested_spec();
+    let mut warnings = Vec::new();
     let update = Update {
         is_forced: new.task.force_update > current.task.force_update,
         platforms: new.task.placement.as_ref().map(|it| it.platforms.clone()).unwrap_or_default(),
@@ -35,7 +76,7 @@ pub(super) async fn pin(
     let registry = registry_of(&new.task.container.image);
     for (before, image) in image_pairs(current, new) {
         let tag = rule::tag_of(image).and_then(|name| view.image_tag(&name));
-        let Some(pinning) =
+        let Some(Renewal { pinned, rebuilt }) =
             update.decide(before, image, tag.map(|tag| tag.targets.as_slice()).unwrap_or_default())
         else {
             continue;
@@ -45,17 +86,12 @@ pub(super) async fn pin(
         } else {
             stored_auth(view, service, image).unwrap_or_default()
         };
-        let answer = match pinning {
-            Pinning::Resolve => distribution(app, image, &auth).await.map(|found| found.descriptor.digest),
-            Pinning::Renew { pinned, rebuilt } => is_from_node(app, view, image, pinned, &auth)
-                .await
-                .map(|is_from_node| if is_from_node { rebuilt.to_string() } else { pinned.to_string() }),
-        };
-        let (stored, warning) = rule::conclude(before, image, answer.as_deref());
+        let origin = is_from_node(app, view, image, pinned, &auth).await;
+        let (stored, warning) = rule::conclude(image, rebuilt, origin);
         *image = stored;
         warnings.extend(warning);
     }
-    Ok(warnings)
+    warnings
 }
 
 /// Pairs the images of a new spec with those that they replace. Mounts correspond by their targets.
@@ -101,19 +137,4 @@ fn stored_auth(view: &View, service: &Service, image: &str) -> Option<RegistryAu
 
 fn registry_of(image: &str) -> Option<String> {
     Some(Reference::parse_normalized(image).ok()?.registry().to_owned())
-}
-
-/// Warns of an update that only repeats a tag. Jobs run again, and deployments of stacks repeat all their services.
-fn unchanged_warning(current: &ServiceSpec, new: &ServiceSpec) -> Option<String> {
-    let tag = &new.task.container.image;
-    let is_futile = !tag.contains('@')
-        && rule::tag_of(tag).is_some()
-        && !new.mode.is_job()
-        && !new.labels.to_map().contains_key(model::STACK_LABEL)
-        && json::ServiceSpec::from(current) == json::ServiceSpec::from(new);
-    is_futile.then(|| {
-        format!(
-            "the service has no digest, and its tasks keep their image even if {tag} has changed: use --force"
-        )
-    })
 }

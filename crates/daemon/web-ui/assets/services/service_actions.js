@@ -110,7 +110,6 @@ async function changeImage(app, service) {
     },
     // Not in the preview, which would ask registries for each half-typed name.
     finish: async (spec) => (options.pin ? withDigest(spec) : spec),
-    resolveImage: false,
     command: () => commandLine("service", "update", "--image", values.image.trim(), ...(options.pin ? [] : ["--no-resolve-image"]), service.Name),
   });
 }

@@ -17,7 +17,6 @@ import { hasRoundedNumber } from "./spec_edits.js";
  * @property {string} [effect] A sentence for the preview.
  * @property {(spec: Spec) => unknown} edit Changes a copy of the current specification.
  * @property {(spec: Spec) => Promise<Spec>} [finish] Completes the specification once it is confirmed.
- * @property {boolean} [resolveImage] `false` keeps the manager from resolving tags.
  */
 
 /** Disables the confirmation without a message, as long as there is nothing to confirm. */
@@ -30,7 +29,7 @@ export class NoInput extends Error {}
  * @param {Service} service
  * @param {Update & Omit<import("../components/dialog.js").Change, "preview" | "apply">} update
  */
-export function openUpdateDialog(app, { ID, UpdateState }, { effect, edit, finish, resolveImage = true, ...change }) {
+export function openUpdateDialog(app, { ID, UpdateState }, { effect, edit, finish, ...change }) {
   const prepare = async () => {
     const current = await readService(ID);
     if (hasRoundedNumber(current.Spec)) throw new Error("The specification has a number that a browser would round: use the command line.");
@@ -51,9 +50,8 @@ export function openUpdateDialog(app, { ID, UpdateState }, { effect, edit, finis
     preview: async () => (await (prepared = prepare())).effects,
     apply: async () => {
       const { version, spec, effects } = await prepared;
-      const query = `version=${version}${resolveImage ? "" : "&resolveImage=false"}`;
       /** @type {{ Warnings?: string[] }} */
-      const { Warnings } = await request("POST", `/services/${ID}/update?${query}`, (await finish?.(spec)) ?? spec);
+      const { Warnings } = await request("POST", `/services/${ID}/update?version=${version}`, (await finish?.(spec)) ?? spec);
       for (const text of Warnings ?? []) if (!effects.includes(`Warning: ${text}`)) app.showError(`Warning: ${text}`);
     },
   });

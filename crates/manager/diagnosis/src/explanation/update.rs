@@ -5,7 +5,7 @@ use store::View;
 
 use crate::explanation::{Finding, advice};
 
-/// Returns the finding for an update that is pending, in progress or paused.
+/// Returns the finding for an update that is pending, in progress, paused, or completed without its image.
 pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {
     if let Some(pending) = &service.pending {
         return Some(pending_finding(&service.spec.name, pending));
@@ -24,7 +24,7 @@ pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {
         UpdateState::RollbackPaused => {
             ("rollback paused", format!("fix the cause and continue with `drover service update {name}`"))
         }
-        UpdateState::Completed | UpdateState::RollbackCompleted => return None,
+        UpdateState::Completed | UpdateState::RollbackCompleted => return unapplied_finding(view, service),
     };
     let since = status.started_at.unwrap_or(service.meta.updated_at);
     let mut finding =
@@ -37,6 +37,19 @@ pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {
         finding.help = format!("{}. Then {}", advice(failure.cause, name, &failure.node), finding.help);
     }
     Some(finding)
+}
+
+fn unapplied_finding(view: &View, service: &Service) -> Option<Finding> {
+    let image = orchestrator::awaited_image(view, service)?;
+    let failure = image.failure?;
+    Some(Finding {
+        tasks: Vec::new(),
+        state: engine_json::Finding::UPDATE_NOT_APPLIED,
+        since: service.meta.updated_at,
+        reason: format!("the old tasks still run because {}", failure.describe(&image.name)),
+        help: advice(failure.cause, &service.spec.name, &failure.node),
+        nodes: Vec::new(),
+    })
 }
 
 fn pending_finding(name: &str, pending: &PendingUpdate) -> Finding {

@@ -1,12 +1,12 @@
-//! Images of services that their keepers cannot get.
+//! Images of services that too few nodes hold.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{KeeperState, KeptImage, KeptImageId, Service};
+use model::{KeptImage, KeptImageId, Service};
 use orchestrator::Copies;
 use problem::{Detected, Object, Remedy, Severity, name_some};
-use store::View;
+use store::{ImageNeed, View};
 
 use crate::explanation::advice;
 use crate::service_problems::kind;
@@ -15,54 +15,76 @@ use crate::service_problems::kind;
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The time in which a keeper that has failed gets a successor.
 const LOST_DELAY: Duration = Duration::from_secs(5);
+/// The time after which a copy in progress counts as stalled.
+const COPY_DELAY: Duration = Duration::from_secs(600);
 
-/// Returns the problems of images. A service with one of the `other` problems gets only that of a lost image.
+/// Returns the problems of images. One of the `other` problems of a service explains an image that cannot be pulled.
 pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
     let affected: BTreeSet<&String> = other.iter().map(|found| &found.problem.object.id).collect();
+    let wanted = view.nodes().take(KeptImage::COPIES).count();
     let mut found = Vec::new();
-    for image in view.kept_images().filter(|image| image.keepers.values().any(KeeperState::is_failed)) {
-        let ids = view.services_with_image(image.id);
-        found.extend(ids.filter_map(|id| examine(view, view.service(id)?, image)));
+    for image in view.kept_images() {
+        if image.holders().filter(|node| view.is_node_up(*node)).count() < wanted {
+            let ids = view.services_with_image(image.id);
+            found.extend(ids.filter_map(|id| examine(view, view.service(id)?, image)));
+        }
     }
-    found.retain(|it| it.problem.kind == kind::IMAGE_LOST || !affected.contains(&it.problem.object.id));
+    found
+        .retain(|it| it.problem.kind != kind::IMAGE_UNAVAILABLE || !affected.contains(&it.problem.object.id));
     found
 }
 
 fn examine(view: &View, service: &Service, image: &KeptImage) -> Option<Detected> {
-    let Copies { holders, is_copying, failure } = Copies::of(view, image);
-    let failure = failure.filter(|_| !is_copying)?;
-    let is_image = |name: &str| KeptImageId::of_image(name) == Some(image.id);
-    let name = service.images().find(|name| is_image(name))?;
-    let is_current = service.spec.task.images().chain(service.requested_spec().task.images()).any(is_image);
-    let subject = format!("its {}image {name}", if is_current { "" } else { "previous " });
-    let (kind, delay, cause, text) = match holders.as_slice() {
-        [] if !image.last_holders.is_empty() => (
+    let copies = Copies::of(view, image);
+    let (name, need) = view
+        .needed_images(service.id)
+        .into_iter()
+        .filter(|(name, _)| KeptImageId::of_image(name) == Some(image.id))
+        .max_by_key(|(_, need)| *need)?;
+    let subject = match need {
+        ImageNeed::Spec => format!("its image {name}"),
+        ImageNeed::Rollback => format!("its previous image {name}"),
+        ImageNeed::Task | ImageNeed::Revision => format!("its earlier image {name}"),
+        ImageNeed::History => return None,
+    };
+    let (kind, delay, cause, text) = match (copies.holders.first(), &copies.failure) {
+        (Some(holder), _) => {
+            let (delay, reason, text) = single_copy(&copies);
+            (kind::IMAGE_SINGLE_COPY, delay, format!("only {holder} keeps {subject}, since {reason}"), text.to_owned())
+        }
+        (None, _) if copies.is_copying => return None,
+        (None, failure) if !image.last_holders.is_empty() && (failure.is_some() || !image.is_in_registry) => (
             kind::IMAGE_LOST,
-            LOST_DELAY,
+            if failure.is_some() { LOST_DELAY } else { RETRY_DELAY },
             format!("{subject} is lost; it was last on {}", name_some(&image.last_holders)),
             "start one of these nodes, make the same image available again with `drover load` or in its registry, or \
-             deploy another image".to_owned(),
+             deploy another image. An earlier image is reported as long as a revision has it".to_owned(),
         ),
-        [] if is_current => (
+        (None, Some(failure)) if need == ImageNeed::Spec => (
             kind::IMAGE_UNAVAILABLE,
             RETRY_DELAY,
             format!("{subject} cannot be pulled"),
             advice(failure.cause, &service.spec.name, &failure.node),
         ),
-        [holder] => (
-            kind::IMAGE_SINGLE_COPY,
-            RETRY_DELAY,
-            format!("only {holder} keeps {subject}"),
-            format!("fix the error of {}, which keeps trying, or add a node", failure.node),
-        ),
-        _ => return None,
+        (None, _) => return None,
     };
     let remedy = Remedy::new(text, "none, unless another image is deployed, which replaces the tasks");
     let detected = Detected::new(kind, Severity::Warning, Object::service(service), cause, remedy);
-    Some(
-        detected
-            .key(image.id)
-            .evidence([format!("last on {}: {}", failure.node, failure.message)])
-            .delay(delay),
-    )
+    let evidence = copies.failure.map(|failure| format!("last on {}: {}", failure.node, failure.message));
+    Some(detected.key(image.id).evidence(evidence).delay(delay))
+}
+
+/// Returns the delay, the reason and the remedy for an image with one holder.
+fn single_copy(copies: &Copies) -> (Duration, &'static str, &'static str) {
+    if copies.is_copying {
+        (COPY_DELAY, "the second copy has not finished", "check the network with `drover network doctor`")
+    } else if copies.failure.is_some() {
+        (RETRY_DELAY, "the second copy has failed", "fix the error of the other node, or add a node")
+    } else {
+        (
+            RETRY_DELAY,
+            "the other nodes are down, drained, paused, short of disk space or of another platform",
+            "make another node available, or add one",
+        )
+    }
 }

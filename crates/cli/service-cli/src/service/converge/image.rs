@@ -21,6 +21,8 @@ const EXPLAIN_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) struct AwaitedImages {
     asked_at: Option<Instant>,
     lines: Vec<TaskLine>,
+    /// Set once an update has completed without its image.
+    pub(crate) failure: Option<String>,
 }
 
 impl AwaitedImages {
@@ -34,23 +36,27 @@ impl AwaitedImages {
         if self.asked_at.get_or_insert_with(Instant::now).elapsed() >= EXPLAIN_INTERVAL {
             self.lines.clear();
             for service in services {
-                self.lines.extend(line(context, service, tasks).await);
+                self.examine(context, service, tasks).await;
             }
             self.asked_at = Some(Instant::now());
         }
         self.lines.clone()
     }
-}
 
-async fn line(context: &Context, service: &Service, tasks: &[Task]) -> Option<TaskLine> {
-    let is_started = |task: &Task| task.service_id == service.id && task.desired_state == "running";
-    if service.update_status.is_none() || tasks.iter().any(is_started) {
-        return None;
+    async fn examine(&mut self, context: &Context, service: &Service, tasks: &[Task]) {
+        if tasks.iter().any(|task| task.service_id == service.id && task.desired_state == "running") {
+            return;
+        }
+        let name = &service.spec.name;
+        for Finding { state, reason, .. } in explain(context, service).await {
+            if state == Finding::AWAITING_IMAGE {
+                let stage = LineStatus::Failing(ellipsize(&reason, ERROR_CHARACTERS_MAX));
+                self.lines.push(TaskLine { label: name.clone(), stage });
+            } else if state == Finding::UPDATE_NOT_APPLIED {
+                self.failure = Some(format!("service {name} is not updated: {}", escape::line(&reason)));
+            }
+        }
     }
-    let findings = explain(context, service).await;
-    let finding = findings.iter().find(|finding| finding.state == Finding::AWAITING_IMAGE)?;
-    let stage = LineStatus::Failing(ellipsize(&finding.reason, ERROR_CHARACTERS_MAX));
-    Some(TaskLine { label: service.spec.name.clone(), stage })
 }
 
 /// Waits until two nodes hold the images of these services, and otherwise warns.
@@ -59,8 +65,14 @@ pub(crate) async fn wait_for_copies(context: &mut Context, services: &[&str], is
     for service in services {
         loop {
             // Docker's daemon lacks the route.
-            let Explanation { name, missing_copies, .. } =
+            let Explanation { name, missing_copies, findings, .. } =
                 poll::explanation(context, service).await.unwrap_or_default();
+            if let Some(finding) = findings.iter().find(|it| it.state == Finding::UPDATE_NOT_APPLIED) {
+                context
+                    .console
+                    .write_error_line(&format!("WARNING: {name}: {}", escape::line(&finding.reason)));
+                break;
+            }
             if !missing_copies.iter().any(|copy| copy.in_progress) || started.elapsed() >= COPY_TIMEOUT {
                 for copy in missing_copies {
                     context

@@ -287,3 +287,14 @@ async fn command_waits_for_the_copies_of_its_image_or_warns() {
         assert_eq!((outcome.code, outcome.err.as_str()), (0, warning));
     }
 }
+
+#[tokio::test]
+async fn update_that_completes_without_its_image_warns() {
+    let mut fake_responses = cluster(json!({"State": "completed"}));
+    let why = json!({"Name": "web", "Findings": [{"State": "update not applied", "Reason": "no image"}]});
+    fake_responses.insert("GET /drover/services/web/why".to_owned(), (200, why));
+
+    let outcome = fake::run("service update -q --force web", fake_responses).await;
+
+    assert_eq!((outcome.code, outcome.err.as_str()), (0, "WARNING: web: no image\n"));
+}

@@ -17,10 +17,7 @@ async fn update_sends_the_version_it_read() {
     let outcome = fake::run("service update -d --label-add a=b web", fake_responses).await;
 
     assert_eq!((outcome.out.as_str(), outcome.err.as_str()), ("web\n", "careful\n"));
-    assert_eq!(
-        outcome.requests[1].0,
-        "POST /services/abc/update?version=7&registryAuthFrom=spec&resolveImage=false"
-    );
+    assert_eq!(outcome.requests[1].0, "POST /services/abc/update?version=7&registryAuthFrom=spec");
     assert_eq!(outcome.requests[1].1["Labels"], json!({"a": "b"}));
 }
 

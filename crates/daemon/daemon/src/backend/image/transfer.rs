@@ -178,7 +178,7 @@ impl Transfer {
         for name in names {
             let Ok(tag) = parse(name) else { continue };
             if tag.digest().is_none() && self.images.find(name).is_none() {
-                let image = self.images.cluster_image(&tag).await.map_err(|error| image_error(&error))?;
+                let image = missing_without_leader(self.images.cluster_image(&tag).await)?;
                 copies.extend(image.map(|image| (name.clone(), image.id)));
             }
         }
@@ -277,4 +277,26 @@ fn bar(current: u64, total: u64) -> String {
     let done = usize::try_from(current.min(total).saturating_mul(WIDTH as u64) / total).unwrap_or(WIDTH);
     let (full, rest) = ("=".repeat(done.saturating_sub(1)), " ".repeat(WIDTH - done));
     format!("[{full}>{rest}] {:.1}MB/{:.1}MB", current as f64 / 1e6, total as f64 / 1e6)
+}
+
+/// Without a leader, a node answers from its own images.
+fn missing_without_leader<T>(found: Result<Option<T>, ::image::Error>) -> Result<Option<T>, ApiError> {
+    if matches!(found, Err(::image::Error::NoLeader(_))) {
+        return Ok(None);
+    }
+    found.map_err(|error| image_error(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::missing_without_leader;
+
+    #[test]
+    fn only_the_lack_of_a_leader_counts_as_a_missing_image() {
+        let errors = [::image::Error::NoLeader(::image::NoLeader), ::image::Error::TagWithDigest];
+
+        let found = errors.map(|error| missing_without_leader::<()>(Err(error)).ok());
+
+        assert_eq!(found, [Some(None), None]);
+    }
 }

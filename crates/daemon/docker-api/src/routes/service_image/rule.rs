@@ -1,4 +1,4 @@
-//! The decision which digest an image gets in an update.
+//! The decision which digest an image gets in a forced update.
 
 use image_reference::{Digest, Reference, familiar, without_digest};
 use model::{Platform, TagTarget};
@@ -12,28 +12,23 @@ pub(super) struct Update {
     pub platforms: Vec<Platform>,
 }
 
-/// The way in which an image gets its digest.
+/// The image of the cluster's tag replaces the pinned one, if that came from a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pinning {
-    /// The tag is resolved as for `/distribution`.
-    Resolve,
-    /// The image of the cluster's tag replaces the pinned one, if that came from a node.
-    Renew { pinned: Digest, rebuilt: Digest },
+pub(super) struct Renewal {
+    pub pinned: Digest,
+    pub rebuilt: Digest,
 }
 
 impl Update {
     /// Returns `None` if an image is stored as requested. `targets` are the images of its tag in the cluster.
-    pub(super) fn decide(&self, current: &str, requested: &str, targets: &[TagTarget]) -> Option<Pinning> {
+    pub(super) fn decide(&self, current: &str, requested: &str, targets: &[TagTarget]) -> Option<Renewal> {
         let pinned = current.parse::<Reference>().ok()?.digest()?;
         tag_of(requested)?;
-        if !requested.contains('@') {
-            return Some(Pinning::Resolve);
-        }
         if !self.is_forced || requested != current || targets.iter().any(|target| target.image == pinned) {
             return None;
         }
         let rebuilt = targets.iter().rfind(|target| self.allows(&target.architecture))?.image;
-        Some(Pinning::Renew { pinned, rebuilt })
+        Some(Renewal { pinned, rebuilt })
     }
 
     fn allows(&self, architecture: &str) -> bool {
@@ -42,31 +37,25 @@ impl Update {
     }
 }
 
-/// Returns the image to store, and a warning if no digest was found.
+/// Returns the image to store, and a warning unless it keeps the digest of a registry.
 pub(super) fn conclude(
     current: &str,
-    requested: &str,
-    digest: Result<&str, &ApiError>,
+    rebuilt: Digest,
+    is_from_node: Result<bool, ApiError>,
 ) -> (String, Option<String>) {
-    let (name, is_same_tag) = (familiar(&without_digest(requested)), tag_of(current) == tag_of(requested));
-    match digest {
-        // Another spelling of the same image would replace the tasks.
-        Ok(digest) if is_same_tag && current.ends_with(digest) => (current.to_owned(), None),
-        Ok(digest) => (format!("{name}@{digest}"), None),
+    let name = familiar(&without_digest(current));
+    match is_from_node {
+        Ok(false) => (current.to_owned(), None),
+        Ok(true) => {
+            let warning = format!("the forced update replaces {current} by the tag's new image {rebuilt}");
+            (format!("{name}@{rebuilt}"), Some(warning))
+        }
         Err(error) => {
-            let (stored, effect) = if requested == current {
-                (
-                    current,
-                    format!(
-                        "the service keeps {current}, which cannot be found; --image {name} takes the tag's new image"
-                    ),
-                )
-            } else if is_same_tag {
-                (current, format!("the service keeps {current}, since its tag cannot be resolved"))
-            } else {
-                (requested, format!("{name} cannot be resolved, so the service is no longer pinned"))
-            };
-            (stored.to_owned(), Some(format!("{effect}: {}", error.message)))
+            let warning = format!(
+                "the service keeps {current}, which cannot be found; --image {name} takes the tag's new image: {}",
+                error.message
+            );
+            (current.to_owned(), Some(warning))
         }
     }
 }
@@ -107,11 +96,11 @@ mod tests {
     }
 
     #[test]
-    fn pinned_image_stays_pinned_and_is_renewed_only_by_force() {
-        let renew = Some(Pinning::Renew { pinned: digest("a"), rebuilt: digest("b") });
+    fn pinned_image_is_renewed_only_by_force() {
+        let renew = Some(Renewal { pinned: digest("a"), rebuilt: digest("b") });
         for (current, requested, is_forced, targets, expected) in [
-            ("shop:1@a", "shop:1", false, "", Some(Pinning::Resolve)),
-            ("shop:1@a", "other", false, "", Some(Pinning::Resolve)),
+            ("shop:1@a", "shop:1", true, "b", None),
+            ("shop:1@a", "other", true, "b", None),
             ("shop:1@a", "0123456789ab", false, "", None),
             ("shop:1@a", "shop:{{.Task.Slot}}", false, "", None),
             ("shop:1", "shop:2", true, "b", None),
@@ -128,28 +117,22 @@ mod tests {
             let update = Update { is_forced, platforms };
             let images: Vec<_> = targets.split_whitespace().map(target).collect();
 
-            let pinning = update.decide(&image(current), &image(requested), &images);
+            let renewal = update.decide(&image(current), &image(requested), &images);
 
-            assert_eq!(pinning, expected, "{current} {requested} {is_forced} {targets}");
+            assert_eq!(renewal, expected, "{current} {requested} {is_forced} {targets}");
         }
     }
 
     #[test]
-    fn failure_keeps_only_the_digest_of_the_same_tag() {
-        for (requested, found, expected) in [
-            ("shop", Some("a"), "shop:latest@a"),
-            ("shop", Some("b"), "shop:latest@b"),
-            ("shop:latest@a", Some("b"), "shop:latest@b"),
-            ("shop:2", Some("a"), "shop:2@a"),
-            ("shop", None, "shop:latest@a"),
-            ("shop:latest@a", None, "shop:latest@a"),
-            ("shop:2", None, "shop:2"),
+    fn digest_is_never_replaced_without_a_warning() {
+        for (is_from_node, expected, warns) in [
+            (Ok(true), "shop:1@b", true),
+            (Ok(false), "shop:1@a", false),
+            (Err(ApiError::internal("down")), "shop:1@a", true),
         ] {
-            let answer = found.map(|word| digest(word).to_string()).ok_or_else(|| ApiError::internal("down"));
+            let (stored, warning) = conclude(&image("shop:1@a"), digest("b"), is_from_node);
 
-            let (stored, warning) = conclude(&image("shop:latest@a"), &image(requested), answer.as_deref());
-
-            assert_eq!((stored, warning.is_some()), (image(expected), found.is_none()), "{requested}");
+            assert_eq!((stored, warning.is_some()), (image(expected), warns));
         }
     }
 }
