@@ -175,6 +175,14 @@ impl View {
             })
     }
 
+    /// Returns `true` if the spec of a task names this image with its digest.
+    pub fn is_pinned_to(&self, task: &model::Task, image: &KeptImage) -> bool {
+        image.is_pinned()
+            && self.template(task.template_id()).is_some_and(|template| {
+                template.task.images().any(|name| KeptImageId::of_image(name) == Some(image.id))
+            })
+    }
+
     /// Returns the best state among the keepers that are up, which decides whether updates wait.
     pub(crate) fn best_keeper_state(&self, id: KeptImageId) -> Option<&KeeperState> {
         let live = self.kept_image_by_id(id)?.keepers.iter().filter(|(node, _)| self.is_node_up(**node));

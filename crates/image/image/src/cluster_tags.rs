@@ -18,6 +18,8 @@ use crate::{format4, timestamp};
 const RESOLUTIONS_MAX: usize = 3;
 /// The time for which a task waits for a registry if a node has an image with its tag.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which the error of a pull waits for the last holders of its image.
+const HOLDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What this node and the cluster know about a tag.
 #[derive(Debug, Default)]
@@ -142,6 +144,14 @@ impl ImageStore {
         self.pull_without_tag(name, source).await.map(Some)
     }
 
+    /// Adds the last holders of the pinned image of a service to the error of its pull.
+    pub async fn with_last_holders(&self, name: &Reference, error: Error) -> Error {
+        match tokio::time::timeout(HOLDERS_TIMEOUT, self.inner.config.peers.look_up_tag(name)).await {
+            Ok(Ok(Some(lookup))) => KnownTag { lookup, ..KnownTag::default() }.lost(error),
+            Ok(Ok(None) | Err(NoLeader)) | Err(_) => error,
+        }
+    }
+
     /// Returns the first credentials with which a registry shows a tag. Without a choice, it is not asked.
     pub async fn credentials_for_tag<'a>(
         &self,
@@ -212,7 +222,8 @@ impl ImageStore {
                 }
             }
         };
-        self.record_copy(name, tagged, known.remembered).await?;
+        // The candidate may be the digest of a manifest.
+        self.record_copy(name, TaggedImage { id: image.id, ..tagged }, known.remembered).await?;
         Ok(image)
     }
 

@@ -102,3 +102,23 @@ fn lost_image_of_a_revision_is_a_problem() {
 
     assert_eq!(found[0].problem.cause, "its earlier image old:1 is lost; it was last on c");
 }
+
+#[test]
+fn update_that_has_paused_for_its_image_says_how_to_continue() {
+    for (states, cause) in
+        [("FF", "denied"), ("HH", "is available now"), ("WW", "is paused: node a cannot get image")]
+    {
+        let mut view = cluster("node a | node b | web v2 previous=v1 status=paused : 1→a running v1", states);
+        let mut service = model::Service::clone(view.service_by_name("web").unwrap());
+        service.previous.as_mut().unwrap().0.task.container.image = "old".into();
+        service.update_status.as_mut().unwrap().message =
+            "update paused because node a cannot get image".into();
+        view.apply_unchecked(&Change::Put(service.into()));
+
+        let found = diagnosis::service_problems::problems(&view, &Reports::new(), NOW);
+
+        let problem = &found.iter().find(|it| it.problem.kind == "update-paused").unwrap().problem;
+        assert!(problem.cause.ends_with(cause), "{}", problem.cause);
+        assert!(problem.remedy.text.contains("`drover service update web` continues"), "{states}");
+    }
+}

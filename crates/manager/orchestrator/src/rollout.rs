@@ -23,12 +23,16 @@ use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
-pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
+pub use image::{AwaitedImage, CANNOT_GET_IMAGE, Copies, FetchFailure, awaited_image};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
 pub(crate) use progress::{monitor, running_since};
 pub use version::{has_unfinished_update, start_version};
+
+/// The shortest duration of a rollback for a missing image. The docker client polls every 200 ms, and does not report a
+/// rollback that it first sees as completed after its tasks have converged.
+const ROLLBACK_DURATION_MIN: Duration = Duration::from_secs(1);
 
 /// Finishes slots whose new task runs, updates further slots within the parallelism limit, and maintains the update
 /// status.
@@ -43,7 +47,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
-    if awaited_image(service_plan.view(), &service_plan.service).is_some() {
+    if image::must_wait(service_plan) {
         return;
     }
     if awaits_silent_node(service_plan, &config) {
@@ -216,7 +220,7 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
     }
     let slots = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
     let dirty: Vec<SlotKey> = slots.map(|(key, _)| key).collect();
-    if !dirty.is_empty() && awaited_image(service_plan.view(), &service_plan.service).is_some() {
+    if !dirty.is_empty() && image::must_wait(service_plan) {
         return;
     }
     for key in dirty {
@@ -290,11 +294,18 @@ fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progr
             progress.last_outcome.map(|outcome| outcome.plus(progress::final_monitor(config)))
         }
     };
-    if let Some(time) = watched_until.filter(|time| *time > now) {
+    // No failed task shows the cause of a rollback for a missing image.
+    let missing_image = service_plan.service.update_status.as_ref().and_then(|status| {
+        let reason = status.message.strip_prefix("update rolled back because ")?;
+        let end = status.started_at?.plus(ROLLBACK_DURATION_MIN);
+        reason.contains(image::CANNOT_GET_IMAGE).then(|| (format!(": {reason}"), end))
+    });
+    let (detail, shown_until) = missing_image.unzip();
+    if let Some(time) = watched_until.max(shown_until).filter(|time| *time > now) {
         service_plan.wake_at(time);
         return;
     }
-    set_completed(service_plan, "");
+    set_completed(service_plan, &detail.unwrap_or_default());
 }
 
 /// Ends the update or rollback; `detail` is appended to the message.

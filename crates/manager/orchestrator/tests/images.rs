@@ -65,7 +65,7 @@ fn update_without_its_image_ends_by_its_failure_action_with_all_old_tasks() {
         ("", UpdateState::Paused),
         ("global", UpdateState::Paused),
         ("ratio=0.5", UpdateState::Paused),
-        ("on-failure=rollback", UpdateState::RollbackCompleted),
+        ("on-failure=rollback", UpdateState::RollbackStarted),
         ("status=rollback_started/10s", UpdateState::RollbackPaused),
         ("on-failure=continue", UpdateState::Completed),
         ("ratio=1", UpdateState::Completed),
@@ -84,4 +84,40 @@ fn update_that_has_completed_without_its_image_keeps_its_parallelism() {
     plan(&mut cluster, "FF");
 
     assert_eq!(plan(&mut cluster, "HF"), (UpdateState::Updating, 1));
+}
+
+#[test]
+fn rollback_for_a_lost_image_lasts_a_second_and_names_the_last_holders() {
+    let mut cluster = updating("on-failure=rollback", "new");
+    let image =
+        KeptImage { last_holders: vec!["c".into()], ..KeptImage::new("new", web(&cluster).id).unwrap() };
+    cluster.edit(|draft| draft.put(image));
+    assert_eq!(plan(&mut cluster, "FFH"), (UpdateState::RollbackStarted, 0));
+
+    cluster.advance_clock(std::time::Duration::from_secs(1));
+    cluster.run_stage(orchestrator::plan);
+
+    let status = web(&cluster).update_status.unwrap();
+    assert_eq!(status.state, UpdateState::RollbackCompleted);
+    assert!(status.message.ends_with("denied; it was last on c"), "{}", status.message);
+}
+
+#[test]
+fn update_does_not_rely_on_silent_holders() {
+    let mut cluster = updating("", "new");
+    let mut image = KeptImage::new("new", web(&cluster).id).unwrap();
+    image.keepers.insert(testkit::notation::node("b").id, KeeperState::Held);
+    cluster.edit(|draft| draft.put(image));
+
+    cluster.run_stage(|draft, touched, env| {
+        let silent_since = |_| Some(testkit::notation::NOW);
+        orchestrator::plan(
+            draft,
+            touched,
+            &mut store::Env { now: env.now, next_id: env.next_id, silent_since: &silent_since },
+        );
+    });
+
+    assert!(cluster.view.tasks().all(|task| !task.desired_state.is_stop()));
+    assert_eq!(plan(&mut cluster, "WH"), (UpdateState::Updating, 1));
 }

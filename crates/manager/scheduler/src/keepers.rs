@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Availability, FormatVersion, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, Service,
-    ServiceId, Version,
+    Availability, FormatVersion, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, ResolvedImage,
+    Service, ServiceId, Version,
 };
 use store::{Draft, Env, ImageNeed, ServiceExtent, Touched, View};
 
@@ -22,7 +22,7 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
     let mut images = BTreeSet::new();
     for service in affected_services(draft.view(), touched) {
         images.extend(reconcile_service(draft, service));
-        resolve_again(draft, service, env);
+        confirm_copies(draft, service, env);
     }
     let is_deleted = |id: &KeptImageId| draft.view().kept_image_by_id(*id).is_none();
     if !matches!(touched, Touched::Only { .. }) || images.iter().any(is_deleted) {
@@ -38,6 +38,7 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
         };
         let mut image = KeptImage::clone(stored);
         renew_request(view, &mut image);
+        record_lost_builders(view, &mut image);
         release_keepers(view, &mut image);
         add_keepers(view, &mut image, env);
         if image != **stored {
@@ -73,7 +74,8 @@ fn reconcile_service(draft: &mut Draft, service: ServiceId) -> Vec<KeptImageId> 
     let view = draft.view().clone();
     let copied = copied_images(&view, service);
     let missing = copied.iter().filter(|(id, _)| view.kept_image_by_id(**id).is_none());
-    for image in missing.filter_map(|(_, name)| KeptImage::new(name, service)) {
+    for mut image in missing.filter_map(|(_, name)| KeptImage::new(name, service)) {
+        inherit_digest(&view, &mut image);
         draft.put(KeptImage { requested_at: Version(view.index()), ..image });
     }
     for image in view.images_kept_for(service).filter(|image| !copied.contains_key(&image.id)) {
@@ -88,17 +90,38 @@ fn reconcile_service(draft: &mut Draft, service: ServiceId) -> Vec<KeptImageId> 
     copied.into_keys().chain(view.images_kept_for(service).map(|image| image.id)).collect()
 }
 
-/// Lets keepers resolve the names without a digest when an update has tasks to replace, since a tag may have moved.
-fn resolve_again(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
+/// Lets a tag mean the image of a registry that its service was pinned to, until that registry answers.
+fn inherit_digest(view: &View, image: &mut KeptImage) {
+    let Some(service) = view.service(image.service).filter(|_| view.image_tag(&image.name).is_none()) else {
+        return;
+    };
+    let pinned = service.images().filter_map(|name| view.kept_image(name)).find_map(|kept| {
+        let (tag, digest) = kept.name.split_once('@')?;
+        let resolved = ResolvedImage { image: digest.parse().ok()?, based_on: Version(0) };
+        (tag == image.name && kept.is_in_registry).then_some((kept, resolved))
+    });
+    let Some((pinned, resolved)) = pinned else { return };
+    let nodes = view.nodes_of_service(service.id).map(|(node, _)| node).chain(pinned.holders());
+    for description in nodes.filter_map(|node| view.node(node)?.description.as_ref()) {
+        let architecture = model::Platform::canonical_architecture(&description.platform.architecture);
+        image.resolved.insert(architecture, resolved);
+    }
+    image.last_holders.clone_from(&pinned.last_holders);
+}
+
+/// Lets keepers report again when an update replaces tasks that may have another image: a tag may have moved, and a
+/// holder may have failed too recently to count as silent.
+fn confirm_copies(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
     let view = draft.view().clone();
     let Some(service) = view.service(service).filter(|service| !service.spec.mode.is_job()) else { return };
     for stored in service.spec.task.images().filter_map(|name| view.kept_image(name)) {
-        if !stored.is_pinned()
-            && let Some(written_at) = requested_at(&view, service, stored.id)
+        if let Some(written_at) = requested_at(&view, service, stored.id)
             && written_at > stored.requested_at
-            && view
-                .tasks_of_service(service.id)
-                .any(|task| task.is_live() && task.spec_version != service.spec_version)
+            && view.tasks_of_service(service.id).any(|task| {
+                task.is_live()
+                    && task.spec_version != service.spec_version
+                    && !view.is_pinned_to(task, stored)
+            })
         {
             let requested_at = written_at.max(Version(view.index()));
             let mut image = KeptImage { service: service.id, requested_at, ..KeptImage::clone(stored) };
@@ -166,9 +189,24 @@ fn release_keepers(view: &View, image: &mut KeptImage) {
         image.keepers.retain(|node, _| reliable.contains(node));
         image.last_holders = reliable.iter().filter_map(|node| Some(view.node(*node)?.name())).collect();
     }
-    image.keepers.retain(|node, state| {
-        view.is_node_up(*node) || (*state == KeeperState::Held && view.node(*node).is_some())
+    let is_pinned = image.is_pinned();
+    image.keepers.retain(|id, state| {
+        let has_copy = |node: &Arc<Node>| match state {
+            KeeperState::Held => true,
+            // It has not confirmed its copy.
+            KeeperState::Wanted => is_pinned && image.last_holders.contains(&node.name()),
+            KeeperState::Failed { .. } => false,
+        };
+        view.is_node_up(*id) || view.node(*id).is_some_and(has_copy)
     });
+}
+
+/// Records the nodes that have tagged an image and were lost before any keeper held it.
+fn record_lost_builders(view: &View, image: &mut KeptImage) {
+    if image.is_pinned() && image.last_holders.is_empty() {
+        let lost = nodes_with_tag(view, &image.name).into_iter().filter(|node| !view.is_node_up(*node));
+        image.last_holders = lost.filter_map(|node| Some(view.node(node)?.name())).collect();
+    }
 }
 
 fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {

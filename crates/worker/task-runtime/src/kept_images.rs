@@ -15,12 +15,14 @@ impl Runtime {
             Some(digest) => self.image(&format!("{name}@{digest}"), &credentials).await.ok(),
             None => None,
         };
+        // The digest may be that of a manifest, which a fetch by it has verified.
+        let unverified = assigned.resolved.filter(|_| resolved.is_none());
         let image = match resolved {
             Some(image) => image,
             None => self.image(&name, &credentials).await?,
         };
         // If the tag has moved, its new resolution has outdated this request, and managers ignore the failure.
-        if let Some(digest) = assigned.resolved.filter(|digest| *digest != image.id) {
+        if let Some(digest) = unverified.filter(|digest| *digest != image.id) {
             let message = format!("{name} means image {}, which is not available", digest.short());
             return Err(RuntimeError::with_cause(model::EndCause::ImageUnavailable, message));
         }

@@ -396,7 +396,7 @@ impl Runtime {
             let is_refused = !credentials.is_empty() && error.is_refusal();
             RuntimeError::with_cause(
                 if is_refused { EndCause::CredentialsRefused } else { EndCause::ImageUnavailable },
-                match self.images.find(&tagged) {
+                match self.images.find(&tagged).filter(|_| !matches!(error, image::Error::Lost { .. })) {
                     Some(_) => {
                         format!("{message}; {tagged} is another image here: load the same one on every node")
                     }

@@ -35,5 +35,8 @@ pub(crate) async fn with_credentials(
             }
         }
     }
-    result
+    match result {
+        Ok(image) => Ok(image),
+        Err(error) => Err(images.with_last_holders(name, error).await),
+    }
 }

@@ -41,9 +41,6 @@ fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
     if slots.iter().any(|(_, slot)| progress::is_dirty(slot, service)) {
         // The image of a rollback may be missing too.
         check_images(service_plan);
-    } else if service.has_update_in_progress() {
-        // The rollback has nothing to replace, and no failed task shows its cause.
-        set_completed(service_plan, &format!(": {reason}"));
     }
 }
 

@@ -1,15 +1,16 @@
 //! The images for which an update waits, so that it stops no task whose replacement could not start.
 
-use model::{
-    EndCause, FailureAction, KeeperState, KeptImage, KeptImageId, Service, Task, TaskState, UpdateState,
-};
-use store::View;
+use model::{EndCause, FailureAction, KeeperState, KeptImage, Service, Task, TaskState, UpdateState};
+use store::{Env, View};
 
 use super::{config_of, progress};
 use crate::service_plan::ServicePlan;
 
 /// Precedes the reason in the message of an update that has completed without its image.
 pub(super) const OLD_TASKS_REMAIN: &str = ", but the old tasks still run because";
+
+/// Part of the description of each [`FetchFailure`].
+pub const CANNOT_GET_IMAGE: &str = "cannot get image";
 
 /// An image of an update that no keeper holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub struct FetchFailure {
 impl FetchFailure {
     /// Returns a phrase with the node, the image and the error.
     pub fn describe(&self, image: &str) -> String {
-        format!("node {} cannot get image {image}: {}", self.node, self.message)
+        format!("node {} {CANNOT_GET_IMAGE} {image}: {}", self.node, self.message)
     }
 }
 
@@ -79,9 +80,35 @@ pub fn awaited_image(view: &View, service: &Service) -> Option<AwaitedImage> {
         let is_awaited = holders.is_empty()
             && (is_copying || failure.is_some())
             && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image));
-        is_awaited.then(|| AwaitedImage { name: name.to_owned(), failure: failure.filter(|_| !is_copying) })
+        let mut failure = failure.filter(|_| !is_copying);
+        // A keeper names the holders only if they were known at its first attempt.
+        if let Some(FetchFailure { message, .. }) = &mut failure
+            && !image.last_holders.is_empty()
+            && !message.contains("was last on")
+        {
+            *message = format!("{message}; it was last on {}", image.last_holders.join(", "));
+        }
+        is_awaited.then(|| AwaitedImage { name: name.to_owned(), failure })
     });
     awaited.max_by_key(|image| image.failure.is_some())
+}
+
+/// Returns `true` while an update has an [`awaited_image`], or needs one that only silent nodes hold.
+pub(super) fn must_wait(service_plan: &mut ServicePlan<'_, '_>) -> bool {
+    let (view, service) = (service_plan.view(), &*service_plan.service);
+    if awaited_image(view, service).is_some() {
+        return true;
+    }
+    let is_silent = service.spec.task.images().filter_map(|name| view.kept_image(name)).any(|image| {
+        let mut holders = image.holders().filter(|node| view.is_node_up(*node)).peekable();
+        holders.peek().is_some()
+            && holders.all(|node| (service_plan.env.silent_since)(node).is_some())
+            && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image))
+    });
+    if is_silent {
+        service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
+    }
+    is_silent
 }
 
 /// Returns `true` if an update completes although all its tasks fail.
@@ -105,8 +132,5 @@ fn runs_without(view: &View, service: &Service, task: &Task, image: &KeptImage) 
     task.spec_version != service.spec_version
         && task.is_live()
         && task.status.state == TaskState::Running
-        && view.template(task.template_id()).is_some_and(|template| {
-            !image.is_pinned()
-                || template.task.images().all(|name| KeptImageId::of_image(name) != Some(image.id))
-        })
+        && !view.is_pinned_to(task, image)
 }

@@ -163,3 +163,54 @@ fn format_4_has_no_keepers() {
 
     assert!(cluster.plan(reconcile_images).is_empty());
 }
+
+/// Pins one version of `web` to an image of a registry that a and b hold, and returns the name of that image.
+fn pin(cluster: &mut TestCluster, version: u32) -> String {
+    let (mut service, name) = (web(cluster), format!("img:latest@sha256:{}", "1".repeat(64)));
+    let mut template = notation::spec_at(&service, SpecVersion(version));
+    template.task.container.image.clone_from(&name);
+    match service.previous.as_mut().filter(|previous| previous.1 == SpecVersion(version)) {
+        Some(previous) => previous.0.task.container.image.clone_from(&name),
+        None => service.spec.task.container.image.clone_from(&name),
+    }
+    let image = KeptImage {
+        keepers: keepers("a+ b+"),
+        last_holders: vec!["a".into(), "b".into()],
+        is_in_registry: true,
+        ..KeptImage::new(&name, service.id).expect("the name is valid")
+    };
+    cluster.edit(|draft| {
+        draft.put(service);
+        draft.put(template);
+        if draft.view().kept_image(&name).is_none() {
+            draft.put(image);
+        }
+    });
+    name
+}
+
+#[test]
+fn holders_confirm_an_image_that_is_new_to_the_tasks_of_an_update() {
+    for (is_used, expected) in [(false, "a? b?"), (true, "a+ b+")] {
+        let mut cluster = TestCluster::parse("node a | node b | web v2 previous=v1 : 1→a running v1");
+        let name = pin(&mut cluster, 2);
+        if is_used {
+            pin(&mut cluster, 1);
+        }
+
+        cluster.run_stage(reconcile_images);
+
+        assert_eq!(cluster.view.kept_image(&name).unwrap().keepers, keepers(expected));
+    }
+}
+
+#[test]
+fn service_that_loses_its_digest_falls_back_to_it() {
+    let mut cluster = TestCluster::parse("node a | node b | web v2 previous=v1 : 1→a running v1");
+    let name = pin(&mut cluster, 1);
+
+    cluster.run_stage(reconcile_images);
+
+    let resolved = image(&cluster).resolved.into_values().map(|it| format!("img:latest@{}", it.image));
+    assert_eq!(Vec::from_iter(resolved), [name]);
+}
