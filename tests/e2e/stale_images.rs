@@ -34,12 +34,8 @@ fn registry_that_fails_is_an_error_or_a_warning() {
     let registry = DockerRegistry::start(&lab, "m1", "0.0.0.0:5055", dir.path());
     let ([manager, _], [worker, _]) = (Client::both(&lab, "m1"), Client::both(&lab, "w1"));
     worker.load("busybox");
-    let publish = |release| {
-        let id = build_release(worker, IMAGE, release);
-        worker.run(&format!("push {IMAGE}")).success();
-        id
-    };
-    publish(1);
+    build_release(worker, IMAGE, 1);
+    worker.run(&format!("push {IMAGE}")).success();
     Service::create(
         &lab,
         "m1",
@@ -47,7 +43,13 @@ fn registry_that_fails_is_an_error_or_a_warning() {
         &format!("--no-resolve-image --constraint node.role==manager {IMAGE}"),
     );
     wait_for_release(manager, "web", 1);
-    let id = publish(2);
+    let id = build_release(worker, IMAGE, 2);
+    for client in Client::both(&lab, "m1") {
+        let create = format!("service create --detach --replicas 0 --name unpushed {IMAGE}");
+        assert_warns(client.run(&create), "built on w1, not pushed");
+        client.run("service rm unpushed").success();
+    }
+    worker.run(&format!("push {IMAGE}")).success();
     manager.run("service update --detach --force web").success();
     wait_for_release(manager, "web", 2);
 

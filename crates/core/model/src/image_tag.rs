@@ -30,6 +30,10 @@ pub struct TagTarget {
     pub tagged_at: Timestamp,
     /// `true` if the image was pulled from the repository of its name, or pushed to it.
     pub is_from_registry: bool,
+    /// For a build, the id of the last image that the name was known to have in its registry before.
+    pub superseded: Option<Digest>,
+    /// `true` once a task has taken this build, or an earlier one, instead of the superseded image.
+    pub has_run: bool,
 }
 
 /// What a command has done to a tag of its node.
@@ -122,6 +126,19 @@ impl ImageTag {
 }
 
 impl TagTarget {
+    /// Returns `true` if this build is known to be later than an image of the registry.
+    pub fn supersedes(&self, image: Digest) -> bool {
+        self.superseded == Some(image) && self.image != image
+    }
+
+    /// Records what this target supersedes, given the one before it and the last resolution of the name.
+    pub fn succeed(&mut self, old: Option<&Self>, resolved: Option<Digest>) {
+        let answer = resolved.filter(|image| old.is_none_or(|old| old.image != *image));
+        let earlier = old.and_then(|old| old.is_from_registry.then_some(old.image).or(old.superseded));
+        self.superseded = answer.or(earlier).filter(|_| !self.is_from_registry);
+        self.has_run = old.is_some_and(|old| old.has_run && old.superseded == self.superseded);
+    }
+
     fn replaces(&self, other: &Self) -> bool {
         self.architecture == other.architecture || self.image == other.image
     }
@@ -139,6 +156,8 @@ mod tests {
             nodes: Vec::new(),
             tagged_at: Timestamp(time),
             is_from_registry: false,
+            superseded: None,
+            has_run: false,
         }
     }
 

@@ -43,7 +43,7 @@ pub enum TagUse {
 pub enum TagSource {
     /// No registry is asked.
     Nodes(TagCandidate),
-    /// The registry, or the fallback if that fails.
+    /// The registry, or the fallback if that fails or, for a task, [`TagLookup::is_outdated`].
     Registry { fallback: Option<TagCandidate> },
 }
 
@@ -53,6 +53,21 @@ impl TagLookup {
         self.targets.iter().find(|target| target.architecture == architecture).or(self.targets.last())
     }
 
+    /// Returns `true` if no task gets this answer of the registry, since a later build has run.
+    pub fn is_outdated(&self, answer: Digest, architecture: &str) -> bool {
+        self.targets.iter().any(|it| it.architecture == architecture && it.has_run && it.supersedes(answer))
+    }
+
+    /// Returns `true` if a task that takes this image instead of the registry's has to record that.
+    pub fn is_first_run(&self, image: Digest, architecture: &str) -> bool {
+        let target = self.targets.iter().find(|it| it.architecture == architecture && it.image == image);
+        self.is_kept
+            && target.is_some_and(|it| {
+                let is_latest = self.resolved.is_none_or(|last| last == image || it.supersedes(last));
+                it.superseded.is_some() && !it.has_run && is_latest
+            })
+    }
+
     /// Decides where a node of this architecture gets the image. `own` has the name on that node.
     pub fn source(&self, purpose: TagUse, own: Option<TagCandidate>, architecture: &str) -> TagSource {
         // All managers pin the same image, whatever their architecture.
@@ -60,11 +75,17 @@ impl TagLookup {
         let tagged =
             target.map(|it| TagCandidate { digest: it.image, is_from_registry: it.is_from_registry });
         let resolved = self.resolved.filter(|_| !mutant::is_active("resolution-forgotten"));
-        // A command that moves the tag also moves the resolution, so one that differs is the later of the two.
-        let later = resolved.filter(|digest| tagged.is_none_or(|tagged| tagged.digest != *digest));
-        let latest = later.map(|digest| TagCandidate { digest, is_from_registry: true }).or(tagged).or(own);
         let is_built = |image: &TagCandidate| !image.is_from_registry;
         let hides_registry = own.as_ref().is_some_and(is_built) && tagged.as_ref().is_none_or(is_built);
+        // A command that moves the tag also moves the resolution, so one that differs was recorded later. A builder
+        // follows it only if the registry is known to have moved on.
+        let later = resolved.filter(|digest| {
+            target.is_none_or(|it| {
+                let has_moved = it.superseded.is_some_and(|old| old != *digest);
+                it.image != *digest && (has_moved || !hides_registry)
+            })
+        });
+        let latest = later.map(|digest| TagCandidate { digest, is_from_registry: true }).or(tagged).or(own);
         let (image, skips_registry) = match purpose {
             // An earlier pull does not replace the answer of the registry, where the tag may have moved.
             TagUse::Pin => (tagged.or(own).filter(is_built), hides_registry),
@@ -97,6 +118,8 @@ mod tests {
             nodes: Vec::new(),
             tagged_at: Timestamp(0),
             is_from_registry,
+            superseded: None,
+            has_run: false,
         })
     }
 
@@ -122,7 +145,7 @@ mod tests {
             ("A", "B", "C", ["?", "?C", "?"]),
             ("", "B", "C", ["?", "?C", "?C"]),
             ("a", "", "C", ["a", "C", "?"]),
-            ("a", "b", "C", ["b", "C", "?b"]),
+            ("a", "b", "C", ["b", "b", "?b"]),
         ] {
             let lookup = TagLookup {
                 targets: Vec::from_iter(target("amd64", tagged)),
@@ -134,6 +157,33 @@ mod tests {
                 .map(|purpose| lookup.source(purpose, image(own), "amd64"));
 
             assert_eq!(sources, expected.map(source), "{own:?} {tagged:?} {resolved:?}");
+        }
+    }
+
+    #[test]
+    fn superseded_image_never_takes_a_builder_back() {
+        for (own, resolved, expected, is_first_run) in [
+            ("b", "", "b", true),
+            ("b", "b", "b", true),
+            ("b", "A", "b", true),
+            ("b", "C", "C", false),
+            ("", "A", "?A", true),
+        ] {
+            let mut build = target("amd64", "b").unwrap();
+            build.succeed(target("amd64", "A").as_ref(), None);
+            let lookup = TagLookup {
+                targets: vec![build],
+                resolved: image(resolved).map(|it| it.digest),
+                is_kept: true,
+                ..TagLookup::default()
+            };
+
+            assert_eq!(
+                lookup.source(TagUse::Task, image(own), "amd64"),
+                source(expected),
+                "{own} {resolved}"
+            );
+            assert_eq!(lookup.is_first_run(Digest::of(b"b"), "amd64"), is_first_run, "{resolved}");
         }
     }
 

@@ -311,6 +311,8 @@ fn image_tag() -> impl Strategy<Value = ImageTag> {
             nodes,
             tagged_at,
             is_from_registry,
+            superseded: (!is_from_registry).then(|| Digest::of(image.as_bytes())),
+            has_run: !is_from_registry,
         });
     (meta(), text(), vec(target, 0..3)).prop_map(|(meta, name, targets)| ImageTag {
         meta,

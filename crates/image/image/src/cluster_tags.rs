@@ -18,8 +18,6 @@ use crate::{format4, timestamp};
 const RESOLUTIONS_MAX: usize = 3;
 /// The time for which a task waits for a registry if a node has an image with its tag.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time for which the error of a pull waits for the last holders of its image.
-const HOLDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What this node and the cluster know about a tag.
 #[derive(Debug, Default)]
@@ -83,10 +81,13 @@ impl ImageStore {
                 self.locally_known_tag(name)
             });
             let source = match known.source(TagUse::Task) {
-                TagSource::Nodes(image) => return self.copy_for_task(name, image, &known, None).await,
+                TagSource::Nodes(image) => return self.take_build(name, image, &known).await,
                 TagSource::Registry { fallback: None } => self.resolve_in_registry(name, auth).await?,
                 TagSource::Registry { fallback: Some(fallback) } => {
                     match self.try_registry(name, auth, fallback).await {
+                        Ok(source) if known.lookup.is_outdated(source.id, &Platform::host().architecture) => {
+                            return self.copy_for_task(name, fallback, &known, None).await;
+                        }
                         Ok(source) => source,
                         Err(error) => return self.copy_for_task(name, fallback, &known, error).await,
                     }
@@ -110,6 +111,23 @@ impl ImageStore {
             }
         }
         Err(Error::Conflict(format!("the tag {} has moved during each pull", name.familiar())))
+    }
+
+    /// Returns the image of a task that asks no registry, and lets the tasks of other nodes follow.
+    async fn take_build(
+        &self,
+        name: &Reference,
+        build: TagCandidate,
+        known: &KnownTag,
+    ) -> Result<Image, Error> {
+        let image = self.copy_for_task(name, build, known, None).await?;
+        let resolved = ResolvedImage { image: image.id, based_on: known.lookup.version };
+        if known.lookup.is_first_run(image.id, &Platform::host().architecture)
+            && self.inner.config.peers.record_resolution(name, resolved).await.is_err()
+        {
+            self.inner.publication.defer_resolution(name, known.lookup.resolved, image.id);
+        }
+        Ok(image)
     }
 
     /// Pulls the image that a registry has named for the tag of a task.
@@ -142,14 +160,6 @@ impl ImageStore {
         let registry = PullSource::new(name, None, self.registry_config());
         let source = self.resolve_document(registry, config, id, None).await?;
         self.pull_without_tag(name, source).await.map(Some)
-    }
-
-    /// Adds the last holders of the pinned image of a service to the error of its pull.
-    pub async fn with_last_holders(&self, name: &Reference, error: Error) -> Error {
-        match tokio::time::timeout(HOLDERS_TIMEOUT, self.inner.config.peers.look_up_tag(name)).await {
-            Ok(Ok(Some(lookup))) => KnownTag { lookup, ..KnownTag::default() }.lost(error),
-            Ok(Ok(None) | Err(NoLeader)) | Err(_) => error,
-        }
     }
 
     /// Returns the first credentials with which a registry shows a tag. Without a choice, it is not asked.
@@ -222,8 +232,7 @@ impl ImageStore {
                 }
             }
         };
-        // The candidate may be the digest of a manifest.
-        self.record_copy(name, TaggedImage { id: image.id, ..tagged }, known.remembered).await?;
+        self.record_copy(name, tagged, known.remembered).await?;
         Ok(image)
     }
 

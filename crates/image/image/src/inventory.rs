@@ -38,7 +38,15 @@ impl TaggedImage {
     pub(crate) fn target(self, architecture: String) -> TagTarget {
         let Self { id: image, tagged_at_ms, is_from_registry } = self;
         let tagged_at = Timestamp(i64::try_from(tagged_at_ms).unwrap_or(0).saturating_mul(1_000_000));
-        TagTarget { architecture, image, nodes: Vec::new(), tagged_at, is_from_registry }
+        TagTarget {
+            architecture,
+            image,
+            nodes: Vec::new(),
+            tagged_at,
+            is_from_registry,
+            superseded: None,
+            has_run: false,
+        }
     }
 }
 

@@ -53,6 +53,8 @@ fn convert(view: &View, name: &str, images: &BTreeMap<NodeId, TaggedImage>) -> I
             nodes: Vec::new(),
             tagged_at: Timestamp(tagged_at_ms.saturating_mul(1_000_000)),
             is_from_registry,
+            superseded: None,
+            has_run: false,
         };
         tag.apply(node, &TagChange::Assign(target));
     }

@@ -63,10 +63,14 @@ impl ImageTags {
         resolved: ResolvedImage,
     ) -> Result<bool, Error> {
         let decide = |view: &View| {
-            let change = record(view, node, name, architecture, resolved);
-            Ok::<_, Error>(Vec::from_iter(change.filter(|_| may_resolve(view, node, name))))
+            let changes =
+                may_resolve(view, node, name).then(|| resolve(view, node, name, architecture, resolved));
+            Ok::<_, Error>(changes.unwrap_or_default())
         };
         let view = self.proposer.update(decide).await?;
+        if look_up(&view, name, architecture).is_outdated(resolved.image, architecture) {
+            return Ok(false);
+        }
         let last = view.kept_image(name).and_then(|kept| kept.resolved.get(architecture));
         Ok(last.is_none_or(|last| last.image == resolved.image || last.based_on <= resolved.based_on))
     }
@@ -129,6 +133,27 @@ fn has_room(kept: &KeptImage, architecture: &str) -> bool {
     kept.resolved.len() < ImageTag::ENTRIES_MAX || kept.resolved.contains_key(architecture)
 }
 
+/// Returns the changes for a resolution. A build outranks the image that it has superseded, in any order of reports.
+fn resolve(
+    view: &View,
+    node: NodeId,
+    name: &str,
+    architecture: &str,
+    resolved: ResolvedImage,
+) -> Vec<Change> {
+    let lookup = look_up(view, name, architecture);
+    if lookup.is_outdated(resolved.image, architecture) {
+        return Vec::new();
+    }
+    let Some(tag) = view.image_tag(name).filter(|_| lookup.is_first_run(resolved.image, architecture)) else {
+        return Vec::from_iter(record(view, node, name, architecture, resolved));
+    };
+    let mut tag = ImageTag::clone(tag);
+    tag.targets.iter_mut().for_each(|target| target.has_run |= target.image == resolved.image);
+    let kept = record(view, node, name, architecture, latest(view, resolved.image));
+    kept.into_iter().chain([Change::Put(tag.into())]).collect()
+}
+
 fn record(
     view: &View,
     node: NodeId,
@@ -167,6 +192,11 @@ fn publish(
                 target.nodes.retain(|other| *other == node || view.node(*other).is_some());
             }
             new.apply(node, change);
+            if let (TagChange::Assign(_), Some(target)) = (change, new.targets.last_mut()) {
+                let before = old.targets.iter().find(|it| it.architecture == target.architecture);
+                let resolved = view.kept_image(name).and_then(|kept| kept.resolved.get(&target.architecture));
+                target.succeed(before, resolved.map(|it| it.image));
+            }
             if *change == TagChange::Withdraw
                 && !needed.get_or_insert_with(|| view.needed_tags()).contains(name.as_str())
             {
@@ -283,6 +313,8 @@ mod tests {
             nodes: Vec::new(),
             tagged_at: NOW,
             is_from_registry: false,
+            superseded: None,
+            has_run: false,
         })
     }
 
@@ -318,6 +350,38 @@ mod tests {
         change(&mut view, SHOP, assign(b"built"));
         assert!(report(&view, b"slow", before_build).is_none());
         assert_eq!(look_up(&view, SHOP, "amd64").resolved, Some(Digest::of(b"built")));
+    }
+
+    #[test]
+    fn build_that_has_run_outranks_only_the_superseded_image() {
+        // `+` builds an image. The others are resolutions, of the registry in upper case.
+        for (steps, expected) in [
+            ("A +b A", "A"),
+            ("A +b b A", "b"),
+            ("A +b A b A", "b"),
+            ("A +b b +c A", "c"),
+            ("A +b b C", "C"),
+            ("A +b b C +d C", "C"),
+            ("+b b A", "A"),
+        ] {
+            let mut view = cluster();
+
+            for step in steps.split(' ') {
+                if let Some(image) = step.strip_prefix('+') {
+                    change(&mut view, SHOP, assign(image.as_bytes()));
+                } else {
+                    let changes =
+                        resolve(&view, node(), SHOP, "amd64", latest(&view, Digest::of(step.as_bytes())));
+                    commit(&mut view, changes);
+                }
+            }
+
+            assert_eq!(
+                look_up(&view, SHOP, "amd64").resolved,
+                Some(Digest::of(expected.as_bytes())),
+                "{steps}"
+            );
+        }
     }
 
     #[test]

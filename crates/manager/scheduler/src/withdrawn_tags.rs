@@ -36,6 +36,8 @@ mod tests {
             nodes: Vec::new(),
             tagged_at: NOW,
             is_from_registry: false,
+            superseded: None,
+            has_run: false,
         };
         let (mut draft, id) = (Draft::new(parse("node a")), kept.id);
         draft.put(ImageTag { targets: vec![target], ..ImageTag::new(name) });

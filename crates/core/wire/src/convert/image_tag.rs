@@ -34,13 +34,16 @@ impl TryFrom<pb::ImageTag> for ImageTag {
 
 impl From<&TagTarget> for pb::TagTarget {
     fn from(target: &TagTarget) -> Self {
-        let TagTarget { architecture, image, nodes, tagged_at, is_from_registry } = target;
+        let TagTarget { architecture, image, nodes, tagged_at, is_from_registry, superseded, has_run } =
+            target;
         Self {
             architecture: architecture.clone(),
             image: image.as_bytes().to_vec().into(),
             nodes: nodes.iter().copied().map(Into::into).collect(),
             tagged_at: tagged_at.0,
             is_from_registry: *is_from_registry,
+            superseded: superseded.map(|image| image.as_bytes().to_vec()).unwrap_or_default().into(),
+            has_run: *has_run,
         }
     }
 }
@@ -49,13 +52,18 @@ impl TryFrom<pb::TagTarget> for TagTarget {
     type Error = Error;
 
     fn try_from(target: pb::TagTarget) -> Result<Self, Error> {
-        let pb::TagTarget { architecture, image, nodes, tagged_at, is_from_registry } = target;
+        let pb::TagTarget { architecture, image, nodes, tagged_at, is_from_registry, superseded, has_run } =
+            target;
         Ok(Self {
             architecture,
             image: convert_digest(&image, "image")?,
             nodes: nodes.into_iter().map(Into::into).collect(),
             tagged_at: Timestamp(tagged_at),
             is_from_registry,
+            superseded: (!superseded.is_empty())
+                .then(|| convert_digest(&superseded, "superseded"))
+                .transpose()?,
+            has_run,
         })
     }
 }

@@ -135,6 +135,7 @@ async fn create(
     let mut warnings = control::spec_warnings(&control.view(), &spec);
     warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
     let id = control.create_service(spec).await?;
+    warnings.extend(service_image::unpushed_warnings(&app, &control.view(), id, None).await);
     warnings.extend(placement_warning(&control, id).await);
     warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
     let created =
@@ -179,6 +180,8 @@ async fn update(
                 }
             }
             control.update_service(id, based_on, spec).await?;
+            let before = Some(service.requested_spec());
+            warnings.extend(service_image::unpushed_warnings(&app, &control.view(), id, before).await);
             warnings
         }
         "previous" => {

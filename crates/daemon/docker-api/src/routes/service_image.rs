@@ -1,19 +1,20 @@
-//! The digests of an update: a tag is pinned on request, and a forced update takes a rebuilt image.
-
-mod rule;
+//! The digests of an update: a tag is pinned on request, and a forced update resolves it again.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use authorization::Operation;
 use engine_json::RegistryAuth;
-use image_reference::{Digest, Reference};
-use model::{MountKind, Service, ServiceSpec};
+use image_reference::{Digest, Reference, without_digest};
+use model::{ImageTag, MountKind, Platform, Service, ServiceId, ServiceSpec, TagTarget};
 use store::View;
 
 use super::registry_login::{IMAGE_CONFIG, distribution};
 use crate::ApiError;
 use crate::request::App;
-use rule::{Renewal, Update};
+
+/// The time for which a warning waits for a registry.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Fails unless the user may edit the service, whose credentials a resolution uses.
 pub(super) fn authorize(app: &App, view: &View, service: &Arc<Service>) -> Result<(), ApiError> {
@@ -39,7 +40,9 @@ pub(super) async fn pin(
     // The update may be one without `--image`.
     if tag == *current_image {
         return ((&current.task, &current.mode) == (&new.task, &new.mode)).then(|| {
-            format!("the service has no digest, and its tasks keep their image even if {tag} has changed: use drover service update --image")
+            format!(
+                "the service has no digest, so only new tasks resolve {tag} again: --force replaces all tasks"
+            )
         });
     }
     let only_tasks_have_credentials = auth.is_anonymous()
@@ -56,10 +59,10 @@ pub(super) async fn pin(
         new.task.container.image.clone_from(current_image);
         return Some(format!("the service keeps {current_image}, since its tag cannot be resolved: {error}"));
     }
-    Some(format!("{tag} cannot be resolved, so that tasks may get an earlier image of their node: {error}"))
+    Some(format!("{tag} cannot be resolved, so that tasks get the image that it meant last, if any: {error}"))
 }
 
-/// Gives the container and the mounts of a forced update their rebuilt images. Returns the warnings.
+/// Resolves the pinned tags of a forced update as `/distribution` does. Returns the warnings.
 pub(super) async fn renew(
     app: &App,
     view: &View,
@@ -69,29 +72,104 @@ pub(super) async fn renew(
 ) -> Vec<String> {
     let current = service.requested_spec();
     let mut warnings = Vec::new();
-    let update = Update {
-        is_forced: new.task.force_update > current.task.force_update,
-        platforms: new.task.placement.as_ref().map(|it| it.platforms.clone()).unwrap_or_default(),
-    };
+    if new.task.force_update <= current.task.force_update {
+        return warnings;
+    }
+    let platforms = new.task.placement.as_ref().map(|it| it.platforms.clone()).unwrap_or_default();
     let registry = registry_of(&new.task.container.image);
     for (before, image) in image_pairs(current, new) {
-        let tag = rule::tag_of(image).and_then(|name| view.image_tag(&name));
-        let Some(Renewal { pinned, rebuilt }) =
-            update.decide(before, image, tag.map(|tag| tag.targets.as_slice()).unwrap_or_default())
-        else {
+        // Without a tag of the cluster, the name would mean an earlier build of this manager.
+        let Some((tag, target, Some(pinned))) = cluster_tag(view, image) else { continue };
+        // Until a keeper has reported, any image may be that of an outside registry.
+        let is_outside =
+            view.kept_image(image).is_none_or(|kept| kept.is_in_registry || kept.last_holders.is_empty());
+        if before != image.as_str() || tag.has_image(pinned) || (is_outside && target.is_from_registry) {
             continue;
-        };
+        }
         let auth = if !auth.is_anonymous() && registry_of(image) == registry {
             auth.clone()
         } else {
             stored_auth(view, service, image).unwrap_or_default()
         };
-        let origin = is_from_node(app, view, image, pinned, &auth).await;
-        let (stored, warning) = rule::conclude(image, rebuilt, origin);
-        *image = stored;
-        warnings.extend(warning);
+        let name = without_digest(image);
+        let answer = distribution(app, &name, &auth).await.map(|found| found.descriptor.digest);
+        if answer.as_ref().is_ok_and(|digest| *digest == pinned.to_string()) {
+            continue;
+        }
+        match answer.map_err(|error| error.message).and_then(|digest| accept(digest, target, &platforms)) {
+            Ok(digest) => {
+                warnings.push(format!("the forced update replaces {image} by the tag's new image {digest}"));
+                *image = format!("{name}@{digest}");
+            }
+            Err(cause) => warnings.push(format!("the service keeps {image}: {cause}")),
+        }
     }
     warnings
+}
+
+/// Returns a resolved digest, or the reason why a forced update does not take it.
+fn accept(digest: String, target: &TagTarget, platforms: &[Platform]) -> Result<String, String> {
+    let mut allowed = platforms.iter().map(|it| Platform::canonical_architecture(&it.architecture));
+    if !platforms.is_empty() && !allowed.any(|it| it.is_empty() || it == target.architecture) {
+        return Err(format!("the tag's new image is for {}", target.architecture));
+    }
+    if !target.is_from_registry && digest != target.image.to_string() {
+        return Err("the registry's image may be older, and the tag's last build is not pushed".to_owned());
+    }
+    Ok(digest)
+}
+
+/// Warns of builds that a service may not get, after its creation or an update from the spec `before`.
+pub(super) async fn unpushed_warnings(
+    app: &App,
+    view: &View,
+    id: ServiceId,
+    before: Option<&ServiceSpec>,
+) -> Vec<String> {
+    let Some(service) = view.service(id) else { return Vec::new() };
+    let (new, mut warnings) = (service.requested_spec(), Vec::new());
+    // An update without a change may have set the same image.
+    let before = before.filter(|old| {
+        old.task.force_update == new.task.force_update && (&old.task, &old.mode) != (&new.task, &new.mode)
+    });
+    let images: Vec<_> = new
+        .task
+        .images()
+        .filter(|image| before.is_none_or(|old| old.task.images().all(|it| it != *image)))
+        .collect();
+    for image in images {
+        let Some((tag, build, pinned)) = cluster_tag(view, image) else { continue };
+        let Some(node) = build.nodes.first().filter(|_| !build.is_from_registry) else { continue };
+        let resolved = view.kept_image(image).and_then(|kept| kept.resolved.get(&build.architecture));
+        let may_miss = match (pinned, build.superseded) {
+            (Some(pinned), _) if tag.has_image(pinned) => false,
+            (Some(_), Some(old)) => build.supersedes(old),
+            (Some(pinned), None) => is_manifest(app, image, pinned, stored_auth(view, service, image)).await,
+            (None, old) => {
+                resolved.is_some_and(|it| it.image != build.image)
+                    || (!build.has_run && old.is_some_and(|old| build.supersedes(old)))
+            }
+        };
+        if may_miss {
+            let node = view.node(*node).map_or_else(|| node.to_string(), |node| node.name());
+            let (name, gets) = (
+                without_digest(image),
+                if pinned.is_some() { "gets another" } else { "may get the registry's" },
+            );
+            warnings.push(format!(
+                "{name} was built on {node}, not pushed, and the service {gets} image: run `drover push {name}` on {node}, \
+                 and deploy it again"
+            ));
+        }
+    }
+    warnings
+}
+
+/// Returns the cluster's tag for an image of a spec, its last target, and the digest in the spec.
+fn cluster_tag<'a>(view: &'a View, image: &str) -> Option<(&'a ImageTag, &'a TagTarget, Option<Digest>)> {
+    let reference = image.parse::<Reference>().ok()?;
+    let tag = view.image_tag(&format!("{}:{}", reference.name(), reference.tag()?))?;
+    Some((tag.as_ref(), tag.targets.last()?, reference.digest()))
 }
 
 /// Pairs the images of a new spec with those that they replace. Mounts correspond by their targets.
@@ -108,25 +186,14 @@ fn image_pairs<'a>(current: &'a ServiceSpec, new: &'a mut ServiceSpec) -> Vec<(&
     pairs
 }
 
-/// Returns `true` if an image is pinned to its id, and `false` if to a manifest of its registry.
-async fn is_from_node(
-    app: &App,
-    view: &View,
-    image: &str,
-    pinned: Digest,
-    auth: &RegistryAuth,
-) -> Result<bool, ApiError> {
+/// Returns `true` if an image is known to be pinned to a manifest of its registry, and not to its id.
+async fn is_manifest(app: &App, image: &str, pinned: Digest, auth: Option<RegistryAuth>) -> bool {
     if let Ok(local) = app.backend.image(image).await {
-        return Ok(local.id == pinned.to_string());
+        return local.id != pinned.to_string();
     }
-    let was_only_on_nodes =
-        view.kept_image(image).is_some_and(|kept| !kept.is_in_registry && !kept.last_holders.is_empty());
-    match distribution(app, image, auth).await {
-        Ok(found) => Ok(found.descriptor.media_type == IMAGE_CONFIG),
-        // A rebuild replaces a lost image.
-        Err(_) if was_only_on_nodes => Ok(true),
-        Err(error) => Err(error),
-    }
+    let answer =
+        tokio::time::timeout(WARNING_TIMEOUT, distribution(app, image, &auth.unwrap_or_default())).await;
+    matches!(answer, Ok(Ok(found)) if found.descriptor.media_type != IMAGE_CONFIG)
 }
 
 /// Returns the credentials of a service, if they are for the registry of this image.
@@ -137,4 +204,34 @@ fn stored_auth(view: &View, service: &Service, image: &str) -> Option<RegistryAu
 
 fn registry_of(image: &str) -> Option<String> {
     Some(Reference::parse_normalized(image).ok()?.registry().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forced_update_never_prefers_a_registry_to_an_unpushed_build() {
+        for (answer, is_from_registry, architecture, is_taken) in [
+            ("build", false, "amd64", true),
+            ("build", false, "arm64", false),
+            ("manifest", false, "amd64", false),
+            ("manifest", true, "amd64", true),
+        ] {
+            let target = TagTarget {
+                architecture: architecture.to_owned(),
+                image: Digest::of(b"build"),
+                nodes: Vec::new(),
+                tagged_at: model::Timestamp(0),
+                is_from_registry,
+                superseded: None,
+                has_run: false,
+            };
+            let platforms = [Platform { architecture: "x86_64".to_owned(), os: "linux".to_owned() }];
+
+            let result = accept(Digest::of(answer.as_bytes()).to_string(), &target, &platforms);
+
+            assert_eq!(result.is_ok(), is_taken, "{answer} {target:?}");
+        }
+    }
 }

@@ -36,6 +36,8 @@ impl NodeImages {
             nodes: Vec::new(),
             tagged_at: Timestamp(0).plus(clock::wall()),
             is_from_registry: false,
+            superseded: None,
+            has_run: false,
         });
         let request = pb::TagChanges { changes: vec![(&BUILT.to_owned(), &change).into()] };
         self.call(request, |mut client, request| async move { client.publish(request).await }).await;
