@@ -10,6 +10,12 @@ pub type Labels = BTreeMap<String, String>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Version(pub u64);
 
+impl Version {
+    /// The number of log indexes that a restore skips. The former cluster went on after the backup, and agents and clients
+    /// remember its log indexes and versions, which must not be used again for something else.
+    pub const RESTORE_GAP: u64 = 1_000_000_000;
+}
+
 /// A time in nanoseconds since 1970-01-01 UTC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(pub i64);

@@ -210,6 +210,11 @@ impl Peers for ContentExchange {
         }
     }
 
+    fn take_session_change(&self) -> bool {
+        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        connection.as_mut().is_some_and(|connection| connection.leader.borrow_and_update().has_changed())
+    }
+
     async fn look_up_tag(&self, name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
         let Some(connection) = self.connection() else { return Ok(None) };
         connection.look_up_tag(name).await

@@ -16,6 +16,11 @@ pub trait Peers: Debug + Send + Sync {
     /// Asks for content: a manifest, an image configuration or an uncompressed layer.
     fn request(&self, digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest>;
 
+    /// Returns `true` if the session with the leader has changed since the last call.
+    fn take_session_change(&self) -> bool {
+        false
+    }
+
     /// Returns what the log says about a name, or `None` without a log that has tags.
     async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
         Ok(None)

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use model::{ResolvedImage, TagChange, TagTarget};
+use model::{ResolvedImage, TagChange, TagTarget, Version};
 use registry_client::{Digest, Platform, Reference};
 use tokio::sync::Semaphore;
 
@@ -32,6 +32,8 @@ pub(crate) struct Publication {
     /// One call at a time, so that the log gets the changes of this node in their order.
     turn: Semaphore,
     unconverted_calls: AtomicU32,
+    /// The number of restores that the log has gone through, if it was read in this session.
+    restores: Mutex<Option<u64>>,
     resolutions: Mutex<Vec<DeferredResolution>>,
 }
 
@@ -46,7 +48,7 @@ struct DeferredResolution {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Backlog {
-    /// The node as which this host has offered its tags; empty if it was never part of a cluster.
+    /// The node as which this host has offered its tags, and the number of restores, if any; empty if it was never part of a cluster.
     node: String,
     names: BTreeSet<String>,
 }
@@ -61,8 +63,13 @@ impl Publication {
             backlog: Mutex::new(backlog),
             turn: Semaphore::new(1),
             unconverted_calls: AtomicU32::new(0),
+            restores: Mutex::default(),
             resolutions: Mutex::default(),
         }
+    }
+
+    fn restores(&self) -> MutexGuard<'_, Option<u64>> {
+        self.restores.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn resolutions(&self) -> MutexGuard<'_, Vec<DeferredResolution>> {
@@ -99,14 +106,18 @@ impl Publication {
 }
 
 impl ImageStore {
-    /// Offers the tags of a node that has joined a cluster, and later those that were changed without a leader. Returns
+    /// Offers the tags of a node after a join or a restore, and later those that were changed without a leader. Returns
     /// those of the latter that do not mean this node's image in the cluster. Also records deferred resolutions.
-    pub async fn offer_tags(&self, node: &str) -> Result<Vec<String>, NoLeader> {
+    pub async fn offer_tags(&self, id: &str) -> Result<Vec<String>, NoLeader> {
         self.record_deferred_resolutions().await?;
+        let node = match self.count_restores().await? {
+            0 => id.to_owned(),
+            count => format!("{id} {count}"),
+        };
         let publication = &self.inner.publication;
         let _turn = publication.turn.acquire().await;
         let Backlog { node: former, mut names } = publication.backlog().clone();
-        let is_unconverted = former.strip_suffix(UNCONVERTED) == Some(node);
+        let is_unconverted = former.strip_suffix(UNCONVERTED) == Some(node.as_str());
         if is_unconverted
             && names.is_empty()
             && !publication
@@ -123,16 +134,30 @@ impl ImageStore {
         let (node, differing) = match self.inner.config.peers.publish_tags(&changes).await? {
             None => (format!("{node}{UNCONVERTED}"), Vec::new()),
             Some(differing) if former == node => (former, differing),
-            Some(differing) if is_unconverted => {
-                (node.to_owned(), self.later_builds(differing, &changes).await?)
+            Some(differing) if former.split(' ').next() == Some(id) => {
+                (node, self.later_builds(differing, &changes).await?)
             }
-            Some(_) => (node.to_owned(), Vec::new()),
+            Some(_) => (node, Vec::new()),
         };
         publication.replace(Backlog { node, names: differing.iter().cloned().collect() }).await;
         Ok(differing)
     }
 
-    /// Returns the names whose offers would have won the conversion from format 4, which orders tags by time.
+    /// Derives the number of restores from the index of the log, once in each session.
+    async fn count_restores(&self) -> Result<u64, NoLeader> {
+        let (publication, peers) = (&self.inner.publication, &self.inner.config.peers);
+        let has_changed = peers.take_session_change();
+        let mut count = publication.restores().take().filter(|_| !has_changed);
+        // The lookup of any name returns the index.
+        if let (None, Ok(name)) = (count, "scratch".parse::<Reference>()) {
+            let lookup = peers.look_up_tag(&name).await?.unwrap_or_default();
+            count = Some(lookup.version.0 / Version::RESTORE_GAP);
+        }
+        *publication.restores() = count;
+        Ok(count.unwrap_or_default())
+    }
+
+    /// Returns the names with builds that a backup or the conversion from format 4 has missed, judging by their times.
     async fn later_builds(
         &self,
         names: Vec<String>,
@@ -171,6 +196,7 @@ impl ImageStore {
         let publication = &self.inner.publication;
         let _turn = publication.turn.acquire().await;
         publication.resolutions().clear();
+        *publication.restores() = None;
         publication.replace(Backlog { node: String::new(), names: BTreeSet::new() }).await;
     }
 

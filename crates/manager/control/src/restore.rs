@@ -6,10 +6,6 @@ use store::{Change, Conflict, View};
 use crate::cluster::admitted_node;
 use crate::former_node::is_manager;
 
-/// The number of log indexes that a restore skips. The former cluster went on after the backup, and agents and clients
-/// remember its log indexes and versions, which must not be used again for something else.
-const INDEX_BUMP: u64 = 1_000_000_000;
-
 /// The only manager of a restored cluster.
 #[derive(Debug, Clone)]
 pub struct NewManager {
@@ -23,7 +19,7 @@ pub struct NewManager {
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
 /// down: their removal would release the copies to which replicas are bound.
 pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Result<View, Conflict> {
-    let index = view.index().saturating_add(INDEX_BUMP);
+    let index = view.index().saturating_add(model::Version::RESTORE_GAP);
     let NewManager { id, availability, description } = manager;
     let new_node =
         Node { description: description.map(Box::new), ..admitted_node(id, Role::Manager, availability) };
@@ -125,6 +121,6 @@ mod tests {
             view.objects().filter(|object| !matches!(object, Object::Node(_) | Object::Cluster(_))).collect()
         };
         assert_eq!(others(&restored), others(&backup));
-        assert_eq!(restored.index(), backup.index() + INDEX_BUMP);
+        assert_eq!(restored.index(), backup.index() + model::Version::RESTORE_GAP);
     }
 }

@@ -391,9 +391,10 @@ impl Runtime {
             return Ok(image);
         }
         pulled.map_err(|error| {
-            let message = format!("No such image: {name}: {}", error.error_chain());
-            let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));
             let is_refused = !credentials.is_empty() && error.is_refusal();
+            let summary = if is_refused { "cannot pull" } else { "No such image:" };
+            let message = format!("{summary} {name}: {}", error.error_chain());
+            let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));
             RuntimeError::with_cause(
                 if is_refused { EndCause::CredentialsRefused } else { EndCause::ImageUnavailable },
                 match self.images.find(&tagged).filter(|_| !matches!(error, image::Error::Lost { .. })) {

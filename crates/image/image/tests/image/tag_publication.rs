@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use image::{ContentRequest, Digest, Fallback, Force, NoLeader, NoRequest, Peers, Reference, TaggedImage};
-use model::{ImageTag, NodeId, ResolvedImage, TagChange, TagLookup, Timestamp};
+use model::{ImageTag, NodeId, ResolvedImage, TagChange, TagLookup, Timestamp, Version};
 
 use crate::cluster_tags::archive;
 use crate::support::{Registry, RegistryMode, TestStore};
@@ -19,6 +19,7 @@ struct Log {
     tag: Mutex<ImageTag>,
     has_leader: AtomicBool,
     is_format4: AtomicBool,
+    version: Mutex<Version>,
     resolved: Mutex<Option<Digest>>,
 }
 
@@ -34,6 +35,10 @@ impl Peers for Log {
         Box::new(NoRequest(fallback))
     }
 
+    fn take_session_change(&self) -> bool {
+        true
+    }
+
     async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
         if !self.has_leader.load(Ordering::Relaxed) {
             return Err(NoLeader);
@@ -45,7 +50,7 @@ impl Peers for Log {
             resolved,
             is_kept: true,
             holders: vec!["w2".into()],
-            ..TagLookup::default()
+            version: *self.version.lock().unwrap(),
         }))
     }
 
@@ -86,6 +91,7 @@ async fn node() -> (Arc<Log>, TestStore) {
         tag: Mutex::new(ImageTag::new(SHOP)),
         has_leader: AtomicBool::new(true),
         is_format4: AtomicBool::new(false),
+        version: Mutex::default(),
         resolved: Mutex::default(),
     });
     let store = TestStore::open_with(|config| config.peers = log.clone()).await;
@@ -163,5 +169,18 @@ async fn resolution_without_a_leader_is_recorded_later_unless_the_name_has_moved
         store.images.offer_tags("w1").await.unwrap();
 
         assert_eq!(*log.resolved.lock().unwrap(), meanwhile.or(Some(pulled)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tags_are_offered_again_after_a_restore_but_not_after_an_election() {
+    let (log, store) = node().await;
+
+    for (index, is_offered) in [(9, false), (Version::RESTORE_GAP, true), (Version::RESTORE_GAP + 9, false)] {
+        log.tag.lock().unwrap().targets.clear();
+        *log.version.lock().unwrap() = Version(index);
+        store.images.offer_tags("w1").await.unwrap();
+
+        assert_eq!(log.image().is_some(), is_offered, "{index}");
     }
 }

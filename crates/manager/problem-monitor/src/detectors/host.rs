@@ -59,8 +59,7 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
 
 fn unpublished_tags(node: &Node, tags: &[String]) -> Option<Detected> {
     let first = tags.first()?.as_str();
-    let cause =
-        "tags were assigned without a leader or above the limit, and services do not get their images";
+    let cause = "tags were assigned without a leader, after a restored backup or above the limit, and services do not get their images";
     let remedy = Remedy::new(
         "assign each tag again on this node, or remove it there with `drover rmi`",
         "the tag then means the image of this node, even if another node has built a later one",
