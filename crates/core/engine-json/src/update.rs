@@ -127,7 +127,7 @@ pub struct UpdateStatus {
 
 impl From<&model::UpdateStatus> for UpdateStatus {
     fn from(status: &model::UpdateStatus) -> Self {
-        let model::UpdateStatus { state, started_at, completed_at, message } = status;
+        let model::UpdateStatus { state, started_at, completed_at, message, image_error: _ } = status;
         let state = match state {
             UpdateState::Updating => "updating",
             UpdateState::Paused => "paused",

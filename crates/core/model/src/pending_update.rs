@@ -102,7 +102,7 @@ impl PendingUpdate {
             }
             false => (UpdateState::Updating, format!("update {}", Blocker::describe(&self.blockers))),
         };
-        UpdateStatus { state, started_at: Some(self.since), completed_at: None, message }
+        UpdateStatus { state, started_at: Some(self.since), completed_at: None, message, image_error: None }
     }
 }
 

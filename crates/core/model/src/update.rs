@@ -70,6 +70,8 @@ pub struct UpdateStatus {
     pub completed_at: Option<Timestamp>,
     /// A description of the last event, in Swarm's words.
     pub message: String,
+    /// Set if the update has failed because no node could get one of its images.
+    pub image_error: Option<String>,
 }
 
 /// The state of an update.

@@ -553,7 +553,13 @@ fn update_status(text: &str) -> UpdateStatus {
         "rollback_completed" => UpdateState::RollbackCompleted,
         _ => panic!("update status: {state}"),
     };
-    UpdateStatus { state, started_at: Some(time_before_now(age)), completed_at: None, message: String::new() }
+    UpdateStatus {
+        state,
+        started_at: Some(time_before_now(age)),
+        completed_at: None,
+        message: String::new(),
+        image_error: None,
+    }
 }
 
 fn port(text: &str, mode: PublishMode) -> PortSpec {

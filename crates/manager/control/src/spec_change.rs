@@ -76,6 +76,7 @@ impl Control {
             started_at: Some((self.clock)()),
             completed_at: None,
             message: "manually requested rollback".into(),
+            image_error: None,
         });
         self.changes(view, service, next)
     }

@@ -23,7 +23,7 @@ use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
-pub use image::{AwaitedImage, CANNOT_GET_IMAGE, Copies, FetchFailure, awaited_image};
+pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
@@ -208,7 +208,10 @@ pub(crate) fn start_from_zero(service_plan: &mut ServicePlan<'_, '_>) {
 fn start(service_plan: &mut ServicePlan<'_, '_>) {
     let (state, message) = (UpdateState::Updating, "update in progress".into());
     let started_at = Some(service_plan.env.now);
-    set_status(service_plan, UpdateStatus { state, started_at, completed_at: None, message });
+    set_status(
+        service_plan,
+        UpdateStatus { state, started_at, completed_at: None, message, image_error: None },
+    );
 }
 
 /// Updates slots that a finished update skipped because they had no room, or their nodes were unavailable. All are
@@ -296,9 +299,9 @@ fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progr
     };
     // No failed task shows the cause of a rollback for a missing image.
     let missing_image = service_plan.service.update_status.as_ref().and_then(|status| {
-        let reason = status.message.strip_prefix("update rolled back because ")?;
+        let reason = status.image_error.as_ref()?;
         let end = status.started_at?.plus(ROLLBACK_DURATION_MIN);
-        reason.contains(image::CANNOT_GET_IMAGE).then(|| (format!(": {reason}"), end))
+        Some((format!(": {reason}"), end))
     });
     let (detail, shown_until) = missing_image.unzip();
     if let Some(time) = watched_until.max(shown_until).filter(|time| *time > now) {
@@ -355,8 +358,13 @@ pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
         && !service_plan.view().tasks_of_service(service.id).any(|task| task.is_live())
     {
         let (now, message) = (Some(service_plan.env.now), "update completed: no node is eligible".into());
-        let status =
-            UpdateStatus { state: UpdateState::Completed, started_at: now, completed_at: now, message };
+        let status = UpdateStatus {
+            state: UpdateState::Completed,
+            started_at: now,
+            completed_at: now,
+            message,
+            image_error: None,
+        };
         set_status(service_plan, status);
     }
 }

@@ -38,12 +38,13 @@ impl TryFrom<pb::UpdateConfig> for UpdateConfig {
 
 impl From<&UpdateStatus> for pb::UpdateStatus {
     fn from(status: &UpdateStatus) -> Self {
-        let UpdateStatus { state, started_at, completed_at, message } = status;
+        let UpdateStatus { state, started_at, completed_at, message, image_error } = status;
         Self {
             state: pb::UpdateState::from(*state).into(),
             started_at: started_at.map(|time| time.0),
             completed_at: completed_at.map(|time| time.0),
             message: message.clone(),
+            image_error: image_error.clone().unwrap_or_default(),
         }
     }
 }
@@ -52,12 +53,13 @@ impl TryFrom<pb::UpdateStatus> for UpdateStatus {
     type Error = Error;
 
     fn try_from(status: pb::UpdateStatus) -> Result<Self, Error> {
-        let pb::UpdateStatus { state, started_at, completed_at, message } = status;
+        let pb::UpdateStatus { state, started_at, completed_at, message, image_error } = status;
         Ok(Self {
             state: convert_enum(state, "state")?,
             started_at: started_at.map(Timestamp),
             completed_at: completed_at.map(Timestamp),
             message,
+            image_error: Some(image_error).filter(|error| !error.is_empty()),
         })
     }
 }

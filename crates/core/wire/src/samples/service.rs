@@ -90,7 +90,8 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
     use UpdateState::*;
     let state = select(vec![Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted]);
     (state, maybe(time()), maybe(time()), text()).prop_map(|(state, started_at, completed_at, message)| {
-        UpdateStatus { state, started_at, completed_at, message }
+        let image_error = (state == Paused).then(|| format!("{message}!"));
+        UpdateStatus { state, started_at, completed_at, message, image_error }
     })
 }
 

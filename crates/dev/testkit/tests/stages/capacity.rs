@@ -161,8 +161,13 @@ fn rollback_to_larger_reservations_ends_with_the_replicas_that_fit() {
         apply_event(cluster, "service api x4 cpu=2");
         let mut api = Service::clone(cluster.view.service_by_name("api").unwrap());
         let (state, started_at) = (UpdateState::RollbackStarted, Some(cluster.now));
-        api.update_status =
-            Some(UpdateStatus { state, started_at, completed_at: None, message: String::new() });
+        api.update_status = Some(UpdateStatus {
+            state,
+            started_at,
+            completed_at: None,
+            message: String::new(),
+            image_error: None,
+        });
         cluster.edit(|draft| draft.put(api));
     });
 

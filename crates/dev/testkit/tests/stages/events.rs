@@ -195,6 +195,7 @@ pub fn roll_back(service: &mut Service, now: Timestamp) {
         started_at: Some(now),
         completed_at: None,
         message: "manually requested rollback".into(),
+        image_error: None,
     });
 }
 

@@ -160,6 +160,7 @@ async fn network_in_use_error_names_its_user() {
         started_at: None,
         completed_at: None,
         message: String::new(),
+        image_error: None,
     });
     cluster.put(vec![Change::Put(updating.into())]).await;
     assert_eq!(refused("back").await, "network back is in use by service web");

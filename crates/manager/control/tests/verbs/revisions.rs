@@ -138,6 +138,7 @@ async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
         started_at: None,
         completed_at: None,
         message: String::new(),
+        image_error: None,
     });
     cluster.put(vec![Change::Put(web.into())]).await;
 

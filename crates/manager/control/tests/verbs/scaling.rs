@@ -121,8 +121,13 @@ fn set_label(name: &str, text: &str) -> impl FnOnce(&mut ServiceSpec) {
 async fn cluster_in(state: UpdateState) -> Cluster {
     let cluster = cluster_with("image=good").await;
     update(&cluster, cluster.service("web"), |spec| spec.task.container.image = "bad".into()).await.unwrap();
-    let update_status =
-        Some(UpdateStatus { state, started_at: None, completed_at: None, message: "".into() });
+    let update_status = Some(UpdateStatus {
+        state,
+        started_at: None,
+        completed_at: None,
+        message: "".into(),
+        image_error: None,
+    });
     cluster.put(vec![Change::Put(Service { update_status, ..cluster.service("web") }.into())]).await;
     cluster
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::{BlockReason, Blocker, RevisionOutcome, Service, Task, Timestamp, UpdateState};
-use orchestrator::{AwaitedImage, CANNOT_GET_IMAGE, Copies};
+use orchestrator::{AwaitedImage, Copies};
 use problem::node_report::Reports;
 use problem::{Detected, Remedy, Severity};
 
@@ -32,24 +32,17 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
             Some(AwaitedImage { name, failure: Some(failure) }) => {
                 (failure.describe(&name), advice(failure.cause, replicas.name(), &failure.node))
             }
-            None if has_image_again(replicas, &status.message) => {
+            None if status.image_error.is_some() && has_images(replicas) => {
                 ("its image was missing, and is available now".to_owned(), "resume it".to_owned())
             }
             Some(_) | None => {
-                let reason = status
-                    .message
-                    .split_once(" paused because ")
-                    .or(status.message.split_once(" paused due to "));
-                (
-                    reason.map_or(status.message.as_str(), |parts| parts.1).to_owned(),
-                    "fix the cause".to_owned(),
-                )
+                (status.image_error.as_ref().unwrap_or(&status.message).clone(), "fix the cause".to_owned())
             }
         },
     };
     let is_update = status.state == UpdateState::Paused;
     let remedy = match is_update && may_rollback_help(service) {
-        true if status.message.contains(CANNOT_GET_IMAGE) && updated().next().is_none() => Remedy::new(
+        true if status.image_error.is_some() && updated().next().is_none() => Remedy::new(
             format!(
                 "{advice}; `drover service update {0}` continues, and `drover service rollback {0}` cancels the update",
                 replicas.name()
@@ -84,11 +77,10 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
     })
 }
 
-/// Returns `true` if an update has paused with this message for an image that a node holds by now.
-fn has_image_again(replicas: &Replicas<'_>, message: &str) -> bool {
+/// Returns `true` if a node holds each image of the service.
+fn has_images(replicas: &Replicas<'_>) -> bool {
     let mut images = replicas.service.spec.task.images().filter_map(|name| replicas.view.kept_image(name));
-    message.contains(CANNOT_GET_IMAGE)
-        && images.all(|image| !Copies::of(replicas.view, image).holders.is_empty())
+    images.all(|image| !Copies::of(replicas.view, image).holders.is_empty())
 }
 
 /// Returns `true` if a rollback restores a different spec that may have worked.

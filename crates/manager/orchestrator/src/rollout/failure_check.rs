@@ -33,10 +33,13 @@ fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
         start(service_plan);
     }
     if image::ignores_failures(&service_plan.service) {
-        set_completed(service_plan, &format!("{} {reason}", image::OLD_TASKS_REMAIN));
-        return;
+        set_completed(service_plan, &format!(", but the old tasks still run because {reason}"));
+    } else {
+        fail(service_plan, &format!("because {reason}"));
     }
-    fail(service_plan, &format!("because {reason}"));
+    if let Some(status) = service_plan.service.update_status.clone() {
+        set_status(service_plan, UpdateStatus { image_error: Some(reason), ..status });
+    }
     let ServicePlan { service, slots, .. } = &*service_plan;
     if slots.iter().any(|(_, slot)| progress::is_dirty(slot, service)) {
         // The image of a rollback may be missing too.
@@ -74,7 +77,10 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
     let config = config_of(&service_plan.service);
     if status.state == UpdateState::RollbackStarted {
         let message = format!("rollback paused {due_to}");
-        set_status(service_plan, UpdateStatus { state: UpdateState::RollbackPaused, message, ..status });
+        set_status(
+            service_plan,
+            UpdateStatus { state: UpdateState::RollbackPaused, message, image_error: None, ..status },
+        );
     } else if config.failure_action == FailureAction::Rollback && service_plan.service.previous.is_some() {
         roll_back(service_plan, format!("update rolled back {due_to}"));
     } else {
@@ -145,5 +151,8 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
         service.spec_based_on = service.meta.version;
     }
     let state = UpdateState::RollbackStarted;
-    set_status(service_plan, UpdateStatus { state, started_at, completed_at: None, message });
+    set_status(
+        service_plan,
+        UpdateStatus { state, started_at, completed_at: None, message, image_error: None },
+    );
 }

@@ -6,12 +6,6 @@ use store::{Env, View};
 use super::{config_of, progress};
 use crate::service_plan::ServicePlan;
 
-/// Precedes the reason in the message of an update that has completed without its image.
-pub(super) const OLD_TASKS_REMAIN: &str = ", but the old tasks still run because";
-
-/// Part of the description of each [`FetchFailure`].
-pub const CANNOT_GET_IMAGE: &str = "cannot get image";
-
 /// An image of an update that no keeper holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AwaitedImage {
@@ -33,7 +27,7 @@ pub struct FetchFailure {
 impl FetchFailure {
     /// Returns a phrase with the node, the image and the error.
     pub fn describe(&self, image: &str) -> String {
-        format!("node {} {CANNOT_GET_IMAGE} {image}: {}", self.node, self.message)
+        format!("node {} cannot get image {image}: {}", self.node, self.message)
     }
 }
 
@@ -121,9 +115,11 @@ pub(super) fn ignores_failures(service: &Service) -> bool {
 /// slots would be updated all at once.
 pub(super) fn has_arrived_late(service_plan: &ServicePlan<'_, '_>) -> bool {
     let (view, service) = (service_plan.view(), &*service_plan.service);
-    service.update_status.as_ref().is_some_and(|status| {
-        status.state == UpdateState::Completed && status.message.contains(OLD_TASKS_REMAIN)
-    }) && service_plan.slots.iter().any(|(_, slot)| progress::is_dirty(slot, service))
+    service
+        .update_status
+        .as_ref()
+        .is_some_and(|status| status.state == UpdateState::Completed && status.image_error.is_some())
+        && service_plan.slots.iter().any(|(_, slot)| progress::is_dirty(slot, service))
         && awaited_image(view, service).is_none()
 }
 
