@@ -12,7 +12,8 @@ use crate::table::{RowDifference, Set, Table};
 /// The reason why a service needs an image, weakest first. Pruning keeps the image for each of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ImageNeed {
-    /// A revision has it, and an outside registry or no keeper. It is not copied, and may give way on a full disk.
+    /// A revision has it, and an outside registry or no keeper; or only a task of a removed service has it.
+    /// It is not copied, and may give way on a full disk.
     History,
     /// A revision has it, and it exists only in the cluster.
     Revision,
@@ -96,7 +97,11 @@ impl View {
             let mut tasks = self.tasks_of_service(id);
             if tasks.any(|task| task.spec_version == template.id.version && !task.status.state.is_terminal())
             {
-                needed.extend(template.task.images().map(|image| (image, ImageNeed::Task)));
+                // The tasks of a removed service get no replacements.
+                let need = if service.is_some() { ImageNeed::Task } else { ImageNeed::History };
+                for image in template.task.images() {
+                    needed.entry(image).and_modify(|other| *other = need.max(*other)).or_insert(need);
+                }
             }
         }
         if let Some(service) = service {

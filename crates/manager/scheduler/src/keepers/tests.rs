@@ -91,7 +91,7 @@ fn update_without_a_digest_lets_keepers_resolve_the_name_once() {
 
 #[test]
 fn image_is_kept_until_its_last_service_is_removed() {
-    let mut cluster = with_keepers("node a | web x0 | api x0", "a+");
+    let mut cluster = with_keepers("node a | web : 1→a running | api : 1→a running", "a+");
 
     for remaining in [1, 0] {
         let (before, service) = (cluster.view.clone(), image(&cluster).service);
