@@ -37,6 +37,9 @@ pub enum Command {
         /// Let the hosts reach what this machine reaches, such as public registries (TCP and DNS).
         #[arg(long)]
         egress: bool,
+        /// Hide a directory of this machine from the hosts, and give each its own at that path; repeatable.
+        #[arg(long = "private-dir", value_name = "DIR", value_parser = parse_directory)]
+        private_dirs: Vec<PathBuf>,
         /// The log level of the daemons.
         #[arg(long, default_value = "info")]
         log_level: String,
@@ -177,14 +180,25 @@ impl LabOptions {
 /// Runs a lab command.
 pub fn run(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Up { managers, workers, no_init, egress, log_level, insecure_registries, binary, which } => {
+        Command::Up {
+            managers,
+            workers,
+            no_init,
+            egress,
+            private_dirs,
+            log_level,
+            insecure_registries,
+            binary,
+            which,
+        } => {
             let mut flags = vec!["--log-level".to_owned(), log_level];
             for registry in insecure_registries {
                 flags.extend(["--insecure-registry".to_owned(), registry]);
             }
             let binary = binary.map_or_else(std::env::current_exe, Ok).context("find this program")?;
             let relay = egress.then(|| which.command("relay")).transpose()?;
-            let spec = LabSpec { directory: which.directory(), name: which.name, managers, workers, relay };
+            let directory = which.directory();
+            let spec = LabSpec { name: which.name, managers, workers, directory, relay, private_dirs };
             up(&spec, no_init, &binary, &flags)
         }
         Command::Down { which } => {
@@ -367,6 +381,12 @@ fn wait_until_ready(host: &LabHost) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns the canonical path of an existing directory.
+fn parse_directory(text: &str) -> std::io::Result<PathBuf> {
+    let path = Path::new(text).canonicalize()?;
+    if path.is_dir() { Ok(path) } else { Err(std::io::ErrorKind::NotADirectory.into()) }
+}
+
 fn parse_percent(text: &str) -> Result<f64, std::num::ParseFloatError> {
     text.strip_suffix('%').unwrap_or(text).parse()
 }
@@ -404,8 +424,10 @@ fn ps(lab: &Lab, format: Option<&str>) -> anyhow::Result<()> {
 }
 
 fn exec(lab: &Lab, host: &str, command: &[OsString]) -> anyhow::Result<()> {
-    // Commands on the host find this binary in their `PATH`.
+    // Commands on the host find this binary in their `PATH`, or that of the host if a private directory hides it.
     let program = std::env::current_exe().context("find this program")?;
+    let target = lab.host(host)?;
+    let program = if target.private_dir_of(&program).is_some() { target.binary() } else { program };
     let dir = program.parent().map(|dir| dir.display().to_string()).unwrap_or_default();
     let path = format!("{dir}:{}", std::env::var("PATH").unwrap_or_default());
     let status = lab.exec(host, command, &[("PATH".into(), path.into())])?;

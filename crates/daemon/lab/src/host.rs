@@ -26,6 +26,9 @@ pub struct LabHost {
     pub folder: PathBuf,
     /// The cgroup of all processes of the host, relative to the root of each hierarchy.
     pub cgroup: String,
+    /// The directories of the machine in whose place the host has its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub private_dirs: Vec<PathBuf>,
 }
 
 impl LabHost {
@@ -37,6 +40,16 @@ impl LabHost {
     /// Returns the daemon's data directory, which survives when the host is killed.
     pub fn data_dir(&self) -> PathBuf {
         self.folder.join("data")
+    }
+
+    /// Returns the private directory that contains a canonical path.
+    pub fn private_dir_of(&self, path: &Path) -> Option<&Path> {
+        self.private_dirs.iter().map(PathBuf::as_path).find(|dir| path.starts_with(dir))
+    }
+
+    /// Returns where the machine stores a path of a private directory.
+    pub(crate) fn backing_path(&self, path: &Path) -> PathBuf {
+        self.folder.join("private").join(path.strip_prefix("/").unwrap_or(path))
     }
 
     /// Returns the path of the daemon's binary.

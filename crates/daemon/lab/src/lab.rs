@@ -122,14 +122,16 @@ impl Lab {
         argv: &[S],
         env: &[(OsString, OsString)],
     ) -> Result<ExitStatus> {
-        let (host, command) = (self.running_host(host)?, command(argv)?);
+        let host = self.running_host(host)?;
+        let command = command(host, argv)?;
         let mut child = self.spawner.spawn_client(host, command, env)?;
         child.wait().map_err(Error::file("wait for", Path::new(argv[0].as_ref())))
     }
 
     /// Runs a command on a host, and returns its output.
     pub fn output<S: AsRef<OsStr>>(&self, host: &str, argv: &[S]) -> Result<Output> {
-        let (host, mut command) = (self.running_host(host)?, command(argv)?);
+        let host = self.running_host(host)?;
+        let mut command = command(host, argv)?;
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = self.spawner.spawn_client(host, command, &[])?;
         child.wait_with_output().map_err(Error::file("wait for", Path::new(argv[0].as_ref())))
@@ -333,7 +335,7 @@ fn create_host(spawner: &HostSpawner, host: &LabHost) -> Result<()> {
 }
 
 fn create_from_spec(spec: &LabSpec, progress: &mut dyn FnMut(Progress)) -> Result<Lab> {
-    let LabSpec { name, managers: _, workers: _, directory: dir, relay } = spec;
+    let LabSpec { name, managers: _, workers: _, directory: dir, relay, private_dirs: _ } = spec;
     let spawner = HostSpawner { namespaces: PinnedNamespaces::of(dir) };
     let mut state = State {
         name: name.clone(),
@@ -390,6 +392,7 @@ fn hosts(spec: &LabSpec, subnet: u8) -> Vec<LabHost> {
     let gateway = spec.relay.is_some().then(|| links::gateway(subnet));
     let create = |(name, role, byte)| LabHost {
         gateway,
+        private_dirs: spec.private_dirs.clone(),
         ..host(&spec.name, &spec.directory, name, role, links::address(subnet, byte))
     };
     spec.hosts().into_iter().map(create).collect()
@@ -402,26 +405,31 @@ pub(crate) fn host(lab: &str, dir: &Path, name: String, role: Role, address: Ipv
         cgroup: format!("drover-{lab}-{name}"),
         address,
         gateway: None,
+        private_dirs: Vec::new(),
         name,
         role,
     }
 }
 
 fn create_directories(host: &LabHost, names: &str) -> Result<()> {
-    let data = host.data_dir();
-    fs::create_dir_all(&data).map_err(Error::file("create directory", &data))?;
+    for dir in host.private_dirs.iter().map(|dir| host.backing_path(dir)).chain([host.data_dir()]) {
+        fs::create_dir_all(&dir).map_err(Error::file("create directory", &dir))?;
+    }
     let path = host.folder.join("hosts");
     fs::write(&path, format!("127.0.0.1 localhost\n::1 localhost\n{names}"))
         .map_err(Error::file("write", &path))
 }
 
-fn command<S: AsRef<OsStr>>(argv: &[S]) -> Result<Command> {
+fn command<S: AsRef<OsStr>>(host: &LabHost, argv: &[S]) -> Result<Command> {
     let (program, args) = argv.split_first().ok_or_else(|| Error::Spec("no command was given".to_owned()))?;
     let mut command = Command::new(program);
     command.args(args);
     // `setns` to a mount namespace changes the working directory to its root, and each host has its own `/run`.
     let working_dir = std::env::current_dir().ok().filter(|working_dir| !working_dir.starts_with("/run"));
-    command.current_dir(working_dir.unwrap_or_else(|| PathBuf::from("/")));
+    let working_dir = working_dir.unwrap_or_else(|| PathBuf::from("/"));
+    // The host may lack a subdirectory of a private directory.
+    let fallback = host.private_dir_of(&working_dir).filter(|_| !host.backing_path(&working_dir).is_dir());
+    command.current_dir(fallback.unwrap_or(&working_dir));
     Ok(command)
 }
 

@@ -219,8 +219,8 @@ fn unpin(path: &Path) -> Result<()> {
     }
 }
 
-/// Configures the new namespaces of the calling thread: mount propagation, a `/run` of its own, name resolution and the
-/// hostname.
+/// Configures the new namespaces of the calling thread: mount propagation, a `/run` of its own, private directories, name
+/// resolution and the hostname.
 fn configure_host(host: &LabHost) -> Result<()> {
     let none = None::<&str>;
     // Read while the machine's `/run` is visible.
@@ -244,6 +244,14 @@ fn configure_host(host: &LabHost) -> Result<()> {
     if let Some(docker) = docker_host::DockerHost::installed() {
         mount(Some(MOUNT_SOURCE), &docker.network_directory(), Some("tmpfs"), MsFlags::MS_RDONLY, none)
             .map_err(Error::system("hide the networks of the machine's dockerd"))?;
+    }
+    for dir in &host.private_dirs {
+        let source = host.backing_path(dir);
+        mount(Some(&source), dir, none, MsFlags::MS_BIND, none).map_err(Error::system(format!(
+            "bind {} to {}",
+            source.display(),
+            dir.display()
+        )))?;
     }
     let names = host.folder.join("hosts");
     mount(Some(&names), "/etc/hosts", none, MsFlags::MS_BIND, none)

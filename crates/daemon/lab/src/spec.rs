@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,8 @@ pub struct LabSpec {
     pub directory: PathBuf,
     /// For a lab with egress, a command that calls [`run_relay`](crate::run_relay).
     pub relay: Option<DaemonCommand>,
+    /// The canonical paths of directories in whose place each host has its own, which is empty at first.
+    pub private_dirs: Vec<PathBuf>,
 }
 
 /// The intended role of a host. The lab treats both alike.
@@ -94,7 +96,7 @@ pub fn list() -> Result<Vec<String>> {
 impl LabSpec {
     /// Returns an error if the specification is invalid.
     pub(crate) fn validate(&self) -> Result<()> {
-        let Self { name, managers, workers, directory: dir, relay: _ } = self;
+        let Self { name, managers, workers, directory: dir, relay: _, private_dirs } = self;
         check_name(name)?;
         let fail = |text: String| Err(Error::Spec(text));
         if *managers == 0 && *workers == 0 {
@@ -118,7 +120,7 @@ impl LabSpec {
                 dir.display()
             ));
         }
-        Ok(())
+        private_dirs.iter().try_for_each(|private| check_private_dir(private, dir))
     }
 
     /// Returns the name, role and last address byte of all hosts.
@@ -127,6 +129,24 @@ impl LabSpec {
         let workers = (1..=self.workers).map(|n| (format!("w{n}"), Role::Worker, WORKER_BASE + n));
         managers.chain(workers).collect()
     }
+}
+
+/// Returns an error if the hosts cannot have their own directory at a path.
+fn check_private_dir(dir: &Path, lab_dir: &Path) -> Result<()> {
+    let fail = |reason: &str| Err(Error::Spec(format!("the private directory {} {reason}", dir.display())));
+    if !dir.is_absolute() || dir.components().any(|part| part == Component::ParentDir) {
+        return fail("is not a canonical path");
+    }
+    // The state file is JSON.
+    if dir.to_str().is_none() {
+        return fail("is not valid UTF-8");
+    }
+    for needed in [lab_dir, Path::new("/run"), Path::new("/dev"), Path::new("/proc"), Path::new("/sys")] {
+        if dir.starts_with(needed) || needed.starts_with(dir) {
+            return fail(&format!("overlaps {}, which the hosts need", needed.display()));
+        }
+    }
+    Ok(())
 }
 
 /// Returns an error if a name cannot be part of paths and cgroup names.
@@ -147,12 +167,20 @@ mod tests {
     use super::*;
 
     fn spec(name: &str, managers: u8, workers: u8, dir: &str) -> LabSpec {
-        LabSpec { name: name.to_owned(), managers, workers, directory: PathBuf::from(dir), relay: None }
+        LabSpec {
+            name: name.to_owned(),
+            managers,
+            workers,
+            directory: PathBuf::from(dir),
+            relay: None,
+            private_dirs: Vec::new(),
+        }
     }
 
     #[test]
     fn invalid_lab_specs_are_refused_with_the_reason() {
         let long = format!("/{}", "x".repeat(100));
+        let private = |dir: &str| LabSpec { private_dirs: vec![dir.into()], ..spec("x", 1, 0, "/labs/x") };
         let cases = [
             (spec("", 1, 0, "/x"), "not a lab's name"),
             (spec("../etc", 1, 0, "/x"), "not a lab's name"),
@@ -165,6 +193,11 @@ mod tests {
             (spec("x", 1, 0, "x"), "absolute"),
             (spec("x", 1, 0, "/run/x"), "under /run"),
             (spec("x", 1, 0, &long), "too long"),
+            (private("project"), "not a canonical path"),
+            (private("/project/../labs"), "not a canonical path"),
+            (private("/labs"), "overlaps /labs/x"),
+            (private("/labs/x/hosts"), "overlaps /labs/x"),
+            (private("/run/project"), "overlaps /run"),
         ];
 
         for (spec, expected) in cases {

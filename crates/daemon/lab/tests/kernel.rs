@@ -27,6 +27,10 @@ struct TestLab {
 
 impl TestLab {
     fn create(managers: u8, workers: u8) -> Self {
+        Self::with_private_dirs(managers, workers, Vec::new())
+    }
+
+    fn with_private_dirs(managers: u8, workers: u8, private_dirs: Vec<PathBuf>) -> Self {
         assert!(
             nix::unistd::geteuid().is_root(),
             "this test makes namespaces and needs root: run it as root"
@@ -34,7 +38,14 @@ impl TestLab {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("t{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
         let dir = std::env::temp_dir().join(format!("lab-{name}"));
-        let spec = LabSpec { name: name.clone(), managers, workers, directory: dir.clone(), relay: None };
+        let spec = LabSpec {
+            name: name.clone(),
+            managers,
+            workers,
+            directory: dir.clone(),
+            relay: None,
+            private_dirs,
+        };
         let lab = Lab::create(&spec, &mut |_| {}).unwrap_or_else(|error| panic!("create a lab: {error:?}"));
         Self { name, dir, lab }
     }
@@ -270,6 +281,29 @@ fn each_host_has_its_own_run_and_data_directories() {
 }
 
 #[test]
+fn private_directory_belongs_to_one_host_and_survives_its_restart() {
+    let project = tempfile::tempdir().unwrap();
+    let dir = project.path().canonicalize().unwrap();
+    fs::write(dir.join("client"), "").unwrap();
+    let test_lab = TestLab::with_private_dirs(1, 1, vec![dir.clone()]);
+    test_lab.lab.spawn("w1", &sleeper()).unwrap();
+
+    for host in ["m1", "w1"] {
+        test_lab.run(host, &format!("touch {}/{host}", dir.display()));
+    }
+    test_lab.lab.kill("w1", KillTarget::Host).unwrap();
+    Lab::open(&test_lab.dir).unwrap().start("w1").unwrap();
+
+    for host in ["m1", "w1"] {
+        assert_eq!(test_lab.run(host, &format!("ls -A {}", dir.display())), host);
+    }
+    test_lab.down();
+    let names: Vec<_> = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    assert_eq!(names, ["client"]);
+    assert!(!test_lab.dir.exists());
+}
+
+#[test]
 fn invalid_input_is_named_in_the_error() {
     let test_lab = TestLab::create(1, 0);
     let argv = ["/no/such/program"];
@@ -291,6 +325,7 @@ fn invalid_input_is_named_in_the_error() {
         workers: 0,
         directory: test_lab.dir.clone(),
         relay: None,
+        private_dirs: Vec::new(),
     };
     assert!(matches!(Lab::create(&spec, &mut |_| {}), Err(Error::Exists { .. })));
     assert_eq!(test_lab.state("m1"), HostState::Running);
@@ -502,7 +537,14 @@ fn failed_creation_is_cleaned_up_and_reports_the_reason() {
     let existing_cgroup = Path::new(root.split(' ').nth(1).unwrap()).join(format!("drover-{name}-m2"));
     fs::create_dir(&existing_cgroup).unwrap();
 
-    let spec = LabSpec { name: name.clone(), managers: 2, workers: 0, directory: dir.clone(), relay: None };
+    let spec = LabSpec {
+        name: name.clone(),
+        managers: 2,
+        workers: 0,
+        directory: dir.clone(),
+        relay: None,
+        private_dirs: Vec::new(),
+    };
     let error = Lab::create(&spec, &mut |_| {}).unwrap_err().to_string();
 
     assert!(error.contains(existing_cgroup.to_str().unwrap()), "{error}");
