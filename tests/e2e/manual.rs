@@ -1,7 +1,7 @@
 //! `docs/tutorial.md`: runs the `console` blocks of the page in their order, and compares the output.
 //!
 //! The `sh` blocks install Drover and start a lab with access to public registries. The test starts the same lab without
-//! that access, and gives images of `tests/images` the names of the public ones.
+//! that access, and gives images of `tests/images` the names of the public ones. Only the client has the files of the example.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,8 +19,9 @@ const FAILURE: &str = "[exit 1]";
 #[test]
 fn commands_of_the_tutorial_print_what_it_shows() {
     assert!(code_blocks("sh").contains(LAB_UP));
-    let lab = Lab::start("tutorial", 1, 2);
-    let dir = prepare_example(&lab);
+    let dir = copy_example();
+    let lab = Lab::start_hiding("tutorial", 1, 2, &[dir.path()]);
+    prepare_cluster(&lab);
 
     for step in transcript::steps(&code_blocks("console")) {
         if step.command.split(' ').any(|word| QUERIES.contains(&word)) {
@@ -42,6 +43,11 @@ fn tutorial_shows_the_files_of_the_example() {
 
 /// Loads the images of the example on `m1`, and returns a copy of its files.
 pub fn prepare_example(lab: &Lab) -> tempfile::TempDir {
+    prepare_cluster(lab);
+    copy_example()
+}
+
+fn prepare_cluster(lab: &Lab) {
     let [drover, _] = Client::both(lab, "m1");
     for (image, public_name) in IMAGES {
         drover.load(image);
@@ -49,6 +55,9 @@ pub fn prepare_example(lab: &Lab) -> tempfile::TempDir {
     }
     // On a busy machine, a node that unpacks an image can miss heartbeats of a second.
     drover.run("swarm update --dispatcher-heartbeat 3s").success();
+}
+
+fn copy_example() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for file in fs::read_dir(example_dir()).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
@@ -70,7 +79,7 @@ fn code_blocks(language: &str) -> String {
 fn run(lab: &Lab, dir: &Path, step: &Step) -> Result<(), String> {
     let result = match step.command.split(' ').collect::<Vec<_>>().as_slice() {
         ["drover", "lab", verb, args @ ..] => lab.run_lab(verb, args),
-        _ => lab.sh(&step.host, &format!("cd {} && {}", dir.display(), step.command)),
+        _ => lab.workstation(&step.host, dir, &step.command),
     };
     let output = format!("{}\n{}", result.stdout, result.stderr);
     let (code, lines) = match step.output.split_last() {

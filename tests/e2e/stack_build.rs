@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Client, Lab, Site};
+use crate::support::{Client, Lab, Site, tests_dir};
 
 const COMPOSE_FILE: &str = r#"
 services:
@@ -48,17 +48,19 @@ CMD ["httpd", "-f", "-h", "/www"]
 
 #[test]
 fn stack_is_built_and_runs_on_all_nodes() {
-    let lab = Lab::start("stack-build", 1, 1);
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("stack-build", 1, 1, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
-    let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("base")).unwrap();
     let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
     write("compose.yaml", COMPOSE_FILE);
     write("dockerfile", DOCKERFILE);
     write("empty", "");
-    let stack =
-        |command: &str| drover.run(&format!("stack {command} -c {}/compose.yaml", dir.path().display()));
+    let stack = |command: &str| {
+        let line = format!("drover stack {command} -c {}/compose.yaml", dir.path().display());
+        lab.workstation("m1", &tests_dir(), &line)
+    };
     let deploy = |version: &str| {
         write("base/version", version);
         stack("deploy --build --resolve-image never --detach=false shop")

@@ -8,7 +8,7 @@ mod usage;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::{Client, CommandOutput, Lab, Site, eventually, format_duration, stack_dir};
+use crate::support::{Client, CommandOutput, Lab, Site, eventually, format_duration, stack_dir, tests_dir};
 
 /// The images that each host needs. Services with local volumes run on the manager.
 const IMAGES: [(&str, &[&str]); 2] = [
@@ -34,7 +34,10 @@ const WITH_DATABASE: [&str; 3] = ["blog", "guestbook", "voting"];
 
 #[test]
 fn stacks_are_deployed_updated_and_removed() {
-    let lab = Lab::start("stacks", 1, 1);
+    let shop_dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("stacks", 1, 1, &[&tests_dir().join("stacks"), shop_dir.path()]);
+    let listing = CommandOutput::run(lab.command_on("m1", &["ls", "-A"]).current_dir(stack_dir("echo")));
+    assert_eq!(listing.success(), "", "the hosts lack the files of the stacks");
     let started = Instant::now();
     let print_elapsed = |event: &str| println!("{event} after {}", format_duration(started.elapsed()));
     thread::scope(|hosts| {
@@ -63,7 +66,7 @@ fn stacks_are_deployed_updated_and_removed() {
     }
     usage::update_under_load(&stacks);
     print_elapsed("stacks were changed at work");
-    shop::changes(&lab);
+    shop::changes(&lab, shop_dir.path());
     print_elapsed("the shop has changed");
 
     let names: Vec<&str> = STACKS.iter().map(|(name, _)| *name).collect();
@@ -105,7 +108,7 @@ impl Stacks<'_> {
             "DOCKER_SOCKET='{}' STRICT_KEY=open {variables} {client} stack deploy --resolve-image never {files} {stack}",
             socket.display()
         );
-        self.lab.sh("m1", &line)
+        self.lab.workstation("m1", &tests_dir(), &line)
     }
 
     fn wait_for_database(&self, stack: &str) {

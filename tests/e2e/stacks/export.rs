@@ -40,10 +40,10 @@ pub fn deploy_export(lab: &Lab, stack: &str, flags: &str) -> String {
 #[test]
 fn deployment_of_an_exported_stack_changes_nothing() {
     const NEVER: &str = "--resolve-image never";
-    let lab = Lab::start("export", 1, 0);
-    Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     let dir = tempfile::tempdir().unwrap();
-    let sh = |line: &str| lab.sh("m1", &format!("cd {} && {line}", dir.path().display()));
+    let lab = Lab::start_hiding("export", 1, 0, &[dir.path()]);
+    Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+    let sh = |line: &str| lab.workstation("m1", dir.path(), line);
     std::fs::write(dir.path().join("compose.yaml"), FILE).unwrap();
     sh("drover stack export s").fails_with(&["stack s has no services"]);
 

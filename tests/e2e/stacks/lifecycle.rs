@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use crate::support::{CommandOutput, Lab, stack_dir};
 
-/// A lab of one manager, and a directory for compose files.
+/// A lab of one manager, and a directory for compose files that the manager does not see.
 struct Project {
     lab: Lab,
     dir: TempDir,
@@ -14,13 +14,14 @@ struct Project {
 
 impl Project {
     fn start(name: &str) -> Self {
-        Self { lab: Lab::start(name, 1, 0), dir: tempfile::tempdir().unwrap() }
+        let dir = tempfile::tempdir().unwrap();
+        Self { lab: Lab::start_hiding(name, 1, 0, &[dir.path()]), dir }
     }
 
     /// Runs a command line in the directory, with this content in `compose.yaml`.
     fn run(&self, file: impl AsRef<[u8]>, line: &str) -> CommandOutput {
         fs::write(self.dir.path().join("compose.yaml"), file).unwrap();
-        self.lab.sh("m1", &format!("cd {} && {line}", self.dir.path().display()))
+        self.lab.workstation("m1", self.dir.path(), line)
     }
 
     fn deploy(&self, file: &str, flags: &str) -> CommandOutput {

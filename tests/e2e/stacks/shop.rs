@@ -1,22 +1,22 @@
 //! Updates of a stack whose compose file and secret change.
 
 use std::fs;
+use std::path::Path;
 
 use crate::support::{Client, Lab, eventually, stack_dir};
 
 /// Tests `stack plan`, which lists changes in advance, and that `stack deploy` keeps manual changes such as a scaled
 /// service.
-pub(super) fn changes(lab: &Lab) {
+pub(super) fn changes(lab: &Lab, dir: &Path) {
     let drover = Client { lab, host: "m1", program: "drover" };
-    let copy = tempfile::tempdir().unwrap();
     for entry in fs::read_dir(stack_dir("shop")).unwrap() {
         let entry = entry.unwrap();
-        fs::copy(entry.path(), copy.path().join(entry.file_name())).unwrap();
+        fs::copy(entry.path(), dir.join(entry.file_name())).unwrap();
     }
     let with = |colour: &str, verb: &str| {
-        let file = copy.path().join("compose.yaml");
+        let file = dir.join("compose.yaml");
         let args = format!("--resolve-image never -c {} shop", file.display());
-        lab.sh("m1", &format!("SHOP_COLOUR={colour} drover stack {verb} {args}"))
+        lab.workstation("m1", dir, &format!("SHOP_COLOUR={colour} drover stack {verb} {args}"))
     };
 
     with("red", "deploy --detach=false")
@@ -26,7 +26,7 @@ pub(super) fn changes(lab: &Lab) {
     drover.run("service scale --detach shop_web=3").success();
     with("red", "deploy").prints(&["Keeping service shop_db", "Keeping service shop_api"]);
 
-    fs::write(copy.path().join("db-password.txt"), "another").unwrap();
+    fs::write(dir.join("db-password.txt"), "another").unwrap();
     let plan = with("blue", "plan").prints(&[
         "create secret shop_db-password.2",
         "restarts shop_db.1",
@@ -43,7 +43,6 @@ pub(super) fn changes(lab: &Lab) {
         if output == "another" { Ok(()) } else { Err(output) }
     });
 
-    fs::write(copy.path().join("compose.yaml"), "services: {web: {image: nginx, ports: ['8081:80']\n")
-        .unwrap();
+    fs::write(dir.join("compose.yaml"), "services: {web: {image: nginx, ports: ['8081:80']\n").unwrap();
     with("blue", "deploy").fails_with(&["compose.yaml:2:1:"]);
 }

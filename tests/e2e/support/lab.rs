@@ -41,6 +41,14 @@ impl Lab {
         Self::start_with(test, managers, workers, &[])
     }
 
+    /// Starts a lab whose hosts have their own, empty directories in place of those of projects, which must outlive the
+    /// lab. [`Lab::workstation`] sees the files of the projects.
+    pub fn start_hiding(test: &str, managers: u8, workers: u8, projects: &[&Path]) -> Self {
+        let flags: Vec<&str> =
+            projects.iter().flat_map(|dir| ["--private-dir", dir.to_str().unwrap()]).collect();
+        Self::start_with(test, managers, workers, &flags)
+    }
+
     /// Starts a lab with further flags of `lab up`.
     pub fn start_with(test: &str, managers: u8, workers: u8, flags: &[&str]) -> Self {
         Self::start_with_variables(test, managers, workers, flags, &[])
@@ -111,6 +119,13 @@ impl Lab {
     /// Runs a shell command on a host.
     pub fn sh(&self, host: &str, line: &str) -> CommandOutput {
         self.run(host, &["sh", "-c", line])
+    }
+
+    /// Runs a shell command in a directory, with the files of this machine, and the daemon and the network of a host.
+    pub fn workstation(&self, host: &str, dir: &Path, line: &str) -> CommandOutput {
+        let mounts = format!("--mount=/proc/{}/ns/mnt", std::process::id());
+        let script = format!("cd '{}' || exit; {line}", dir.display());
+        self.run(host, &["nsenter", &mounts, "sh", "-c", &script])
     }
 
     /// Runs `drover` on a host. Words are split like in a shell, with single quotes.
