@@ -22,7 +22,8 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
     sh(&lab, &format!("cp -r client outdated && drover logout {REGISTRY}")).success();
 
     log_in(&lab, 0, "--stack shop").fails_with(&["unauthorized"]);
-    log_in(&lab, 1, "").fails_with(&["--stack or --all-services"]);
+    let refusal = log_in(&lab, 1, "").fails_with(&["--stack or --all-services"]);
+    assert!(!refusal.contains("rpc error"), "{refusal}");
     log_in(&lab, 1, "--stack shop").prints(&["Login Succeeded", "shop"]);
     let web = create("web", SHOP);
     let other = create("other", "--label com.docker.stack.namespace=blog --restart-condition none");
@@ -48,6 +49,8 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
     create("pinned", &format!("{SHOP} --with-registry-auth")).wait_until_running(1);
     create("tag", &format!("{SHOP} --with-registry-auth --no-resolve-image")).wait_until_running(1);
     lab.drover("m1", "service inspect pinned").prints(&["pinned:1@sha256:"]);
+    create("mistyped", &format!("{SHOP} --with-registry-auth --restart-condition none"))
+        .wait_for_error("No such image");
 
     password_is_nowhere_in_plain_text(&lab);
     lab.drover("m1", &format!("registry logout --stack shop {REGISTRY}")).success();

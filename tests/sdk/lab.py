@@ -99,8 +99,8 @@ class TestCase(unittest.TestCase):
         container.reload()
         return container
 
-    def create_service(self, name: str, script: str = "sleep 1000", **options: Any) -> Service:
-        service = manager.services.create(IMAGE, ["sh", "-c", script], name=name, init=True, **options)
+    def create_service(self, name: str, script: str = "sleep 1000", image: str = IMAGE, **options: Any) -> Service:
+        service = manager.services.create(image, ["sh", "-c", script], name=name, init=True, **options)
         label = {"label": f"com.docker.swarm.service.id={service.id}"}
 
         def is_gone() -> bool:

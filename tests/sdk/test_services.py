@@ -13,6 +13,7 @@ from docker.types import (
     UpdateConfig,
 )
 
+from contract import Json
 from lab import IMAGE, TestCase, eventually, manager, running_tasks, send, worker
 
 
@@ -46,6 +47,28 @@ class Services(TestCase):
         details = manager.services.get("web", insert_defaults=True).attrs
         self.assertEqual(details["PreviousSpec"]["TaskTemplate"]["ContainerSpec"]["Env"], ["VERSION=1"])
         self.assertEqual([listed.name for listed in manager.services.list(filters={"name": "web"})], ["web"])
+
+    def test_new_task_of_an_unpinned_service_follows_a_moved_tag(self) -> None:
+        source = self.create()
+
+        def build(release: str) -> str:
+            # No registry listens on this port.
+            image = source.commit("localhost:1/moved", "1", message=release)
+            return str(image.id)
+
+        def image_of(task: Json) -> str:
+            client = manager if task["NodeID"] == manager.info()["Swarm"]["NodeID"] else worker
+            return str(client.api.inspect_container(task["Status"]["ContainerStatus"]["ContainerID"])["Image"])
+
+        first = build("first")
+        service = self.create_service("moved", image="localhost:1/moved:1")
+        running_tasks(service, 1)
+        second = build("second")
+
+        service.reload()
+        service.scale(3)
+
+        self.assertCountEqual([image_of(task) for task in running_tasks(service, 3)], [first, second, second])
 
     def test_update_is_pinned_only_on_request(self) -> None:
         pinned = f"{IMAGE}@{manager.images.get(IMAGE).id}"

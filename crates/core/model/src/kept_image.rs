@@ -36,7 +36,7 @@ pub struct KeptImage {
 pub struct ResolvedImage {
     /// The id of the image, or the digest of its manifest.
     pub image: Digest,
-    /// The log index that the node had read before, which orders resolutions.
+    /// In a report, the log index that the node had read before. In the log, the lowest one that may replace the image.
     pub based_on: Version,
 }
 
@@ -113,10 +113,12 @@ impl KeptImage {
     }
 
     /// Records what the node named `holder` has resolved and fetched, and lets the keepers fetch it. Returns `false`
-    /// without a change if the image is the recorded one, or a later resolution is recorded.
+    /// if a later resolution is recorded, or the same image, which then outranks the pulls that began earlier.
     pub fn record_resolution(&mut self, architecture: &str, resolved: ResolvedImage, holder: String) -> bool {
-        let last = self.resolved.get(architecture);
-        if last.is_some_and(|last| last.image == resolved.image || last.based_on > resolved.based_on) {
+        if let Some(last) = self.resolved.get_mut(architecture)
+            && (last.image == resolved.image || last.based_on > resolved.based_on)
+        {
+            last.based_on = last.based_on.max(resolved.based_on);
             return false;
         }
         self.resolved.insert(architecture.to_owned(), resolved);
@@ -153,7 +155,7 @@ mod tests {
         let mut kept = KeptImage::new("shop:1", ServiceId::from_bits(1)).unwrap();
 
         for (image, index, is_recorded) in
-            [(b"a", 5, true), (b"a", 6, false), (b"b", 4, false), (b"b", 7, true)]
+            [(b"a", 5, true), (b"a", 6, false), (b"b", 5, false), (b"b", 7, true)]
         {
             kept.keepers.insert(NodeId::from_bits(1), KeeperState::Held);
             let resolved = ResolvedImage { image: Digest::of(image), based_on: Version(index) };

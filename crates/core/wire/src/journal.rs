@@ -53,10 +53,12 @@ pub fn encode_entry(
     entry.encode_length_delimited_to_vec()
 }
 
+/// Leaves empty credentials in a template that had any, so that its tasks wait for them after a restart.
 fn redact_credentials(item: &AssignmentItem) -> pb::Item {
     let mut item = pb::Item::from(item);
     if let Some(pb::item::Kind::TaskTemplate(spec)) = &mut item.kind {
-        spec.registry_auth = None;
+        let has_credentials = spec.registry_auth.is_some() || !spec.registry_logins.is_empty();
+        spec.registry_auth = has_credentials.then(pb::RegistryAuth::default);
         spec.registry_logins.clear();
     }
     item
@@ -119,8 +121,10 @@ mod tests {
     use crate::samples;
 
     fn without_credentials(mut item: AssignmentItem) -> AssignmentItem {
-        if let AssignmentItem::TaskTemplate(spec) = &mut item {
-            Arc::make_mut(spec).registry_auth = None;
+        if let AssignmentItem::TaskTemplate(spec) = &mut item
+            && (spec.registry_auth.is_some() || !spec.registry_logins.is_empty())
+        {
+            Arc::make_mut(spec).registry_auth = Some(model::RegistryAuth(String::new()));
             Arc::make_mut(spec).registry_logins.clear();
         }
         item

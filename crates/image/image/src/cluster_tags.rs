@@ -18,6 +18,8 @@ use crate::{format4, timestamp};
 const RESOLUTIONS_MAX: usize = 3;
 /// The time for which a task waits for a registry if a node has an image with its tag.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which the error of a pull waits for the last holders of its image.
+const HOLDERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What this node and the cluster know about a tag.
 #[derive(Debug, Default)]
@@ -99,11 +101,12 @@ impl ImageStore {
             let is_current = match (has_leader, is_new) {
                 (false, _) => Err(NoLeader),
                 (true, false) => Ok(true),
+                (true, true) if self.has_returned(name, auth, &known.lookup).await => Ok(false),
                 (true, true) => self.inner.config.peers.record_resolution(name, resolved).await,
             };
             if is_current.is_err() {
                 let replaced = known.lookup.resolved.or(known.remembered.map(|last| last.id));
-                self.inner.publication.defer_resolution(name, replaced, image.id);
+                self.defer_resolution(name, replaced, image.id).await;
             }
             // A task starts also without a leader.
             if is_current.unwrap_or(true) {
@@ -111,6 +114,14 @@ impl ImageStore {
             }
         }
         Err(Error::Conflict(format!("the tag {} has moved during each pull", name.familiar())))
+    }
+
+    /// Returns `true` if the registry names the recorded image again. The log cannot show that, since tasks that find
+    /// the recorded image write nothing.
+    async fn has_returned(&self, name: &Reference, auth: Option<&Auth>, lookup: &TagLookup) -> bool {
+        let Some(recorded) = lookup.resolved else { return false };
+        let answer = tokio::time::timeout(REGISTRY_TIMEOUT, self.resolve_in_registry(name, auth)).await;
+        matches!(answer, Ok(Ok(source)) if source.id == recorded)
     }
 
     /// Returns the image of a task that asks no registry, and lets the tasks of other nodes follow.
@@ -125,7 +136,7 @@ impl ImageStore {
         if known.lookup.is_first_run(image.id, &Platform::host().architecture)
             && self.inner.config.peers.record_resolution(name, resolved).await.is_err()
         {
-            self.inner.publication.defer_resolution(name, known.lookup.resolved, image.id);
+            self.defer_resolution(name, known.lookup.resolved, image.id).await;
         }
         Ok(image)
     }
@@ -162,22 +173,34 @@ impl ImageStore {
         self.pull_without_tag(name, source).await.map(Some)
     }
 
-    /// Returns the first credentials with which a registry shows a tag. Without a choice, it is not asked.
+    /// Adds the last holders of the pinned image of a service to the error of its pull.
+    pub async fn with_last_holders(&self, name: &Reference, error: Error) -> Error {
+        match tokio::time::timeout(HOLDERS_TIMEOUT, self.inner.config.peers.look_up_tag(name)).await {
+            Ok(Ok(Some(lookup))) => KnownTag { lookup, ..KnownTag::default() }.lost(error),
+            Ok(Ok(None) | Err(NoLeader)) | Err(_) => error,
+        }
+    }
+
+    /// Returns the first credentials with which a registry shows a tag, or else the first that it does not refuse.
+    /// Without a choice, it is not asked.
     pub async fn credentials_for_tag<'a>(
         &self,
         name: &Reference,
         candidates: &'a [Auth],
     ) -> Option<&'a Auth> {
+        let mut accepted = None;
         if candidates.len() > 1 {
             for auth in candidates {
                 let registry = PullSource::new(name, Some(auth), self.registry_config());
                 let answer = tokio::time::timeout(REGISTRY_TIMEOUT, self.manifest_of_tag(&registry)).await;
-                if !matches!(answer, Ok(Err(error)) if error.may_depend_on_credentials()) {
-                    return Some(auth);
+                match answer {
+                    Ok(Err(error)) if error.is_refusal() => {}
+                    Ok(Err(error)) if error.may_depend_on_credentials() => accepted = accepted.or(Some(auth)),
+                    Ok(_) | Err(_) => return Some(auth),
                 }
             }
         }
-        candidates.first()
+        accepted.or(candidates.first())
     }
 
     /// Asks a registry for a limited time. If it fails, warns of a fallback that may be outdated.
@@ -232,7 +255,8 @@ impl ImageStore {
                 }
             }
         };
-        self.record_copy(name, tagged, known.remembered).await?;
+        // The candidate may be the digest of a manifest.
+        self.record_copy(name, TaggedImage { id: image.id, ..tagged }, known.remembered).await?;
         Ok(image)
     }
 

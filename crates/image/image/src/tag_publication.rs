@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::{ResolvedImage, TagChange, TagTarget, Version};
 use registry_client::{Digest, Platform, Reference};
+use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use crate::disk;
@@ -22,6 +23,8 @@ pub(crate) type ChangeKind = fn(TagTarget) -> TagChange;
 const UNCONVERTED: &str = " unconverted";
 /// Such a node makes one offer in this number of calls, since format 4 may be held for long.
 const CALLS_PER_UNCONVERTED_OFFER: u32 = 15;
+/// The file of the [`DeferredResolutions`], beside that of the backlog.
+const RESOLUTIONS_FILE: &str = "deferred-resolutions.json";
 
 /// What the cluster has not learned of the tags of this node.
 #[derive(Debug)]
@@ -34,13 +37,15 @@ pub(crate) struct Publication {
     unconverted_calls: AtomicU32,
     /// The number of restores that the log has gone through, if it was read in this session.
     restores: Mutex<Option<u64>>,
-    resolutions: Mutex<Vec<DeferredResolution>>,
+    resolutions: Mutex<DeferredResolutions>,
 }
 
+/// By complete reference.
+type DeferredResolutions = BTreeMap<String, DeferredResolution>;
+
 /// The answer of a registry that a task got without a leader.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct DeferredResolution {
-    name: Reference,
     /// What the name meant before. Any other image in the log may be a later one, and stays.
     replaced: Option<Digest>,
     image: Digest,
@@ -58,13 +63,14 @@ impl Publication {
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let mut lines = text.lines().map(str::to_owned);
         let backlog = Backlog { node: lines.next().unwrap_or_default(), names: lines.collect() };
+        let resolutions = std::fs::read(path.with_file_name(RESOLUTIONS_FILE)).unwrap_or_default();
         Self {
             path,
             backlog: Mutex::new(backlog),
             turn: Semaphore::new(1),
             unconverted_calls: AtomicU32::new(0),
             restores: Mutex::default(),
-            resolutions: Mutex::default(),
+            resolutions: Mutex::new(serde_json::from_slice(&resolutions).unwrap_or_default()),
         }
     }
 
@@ -72,16 +78,8 @@ impl Publication {
         self.restores.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn resolutions(&self) -> MutexGuard<'_, Vec<DeferredResolution>> {
+    fn resolutions(&self) -> MutexGuard<'_, DeferredResolutions> {
         self.resolutions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn defer_resolution(&self, name: &Reference, replaced: Option<Digest>, image: Digest) {
-        let mut resolutions = self.resolutions();
-        match resolutions.iter_mut().find(|earlier| earlier.name == *name) {
-            Some(earlier) => earlier.image = image,
-            None => resolutions.push(DeferredResolution { name: name.clone(), replaced, image }),
-        }
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
@@ -177,16 +175,45 @@ impl ImageStore {
         Ok(later)
     }
 
+    pub(crate) async fn defer_resolution(&self, name: &Reference, replaced: Option<Digest>, image: Digest) {
+        let name = name.to_string();
+        self.change_resolutions(move |all| {
+            all.entry(name).or_insert(DeferredResolution { replaced, image }).image = image;
+        })
+        .await;
+    }
+
+    /// If the file cannot be written, the change lasts until the daemon ends.
+    async fn change_resolutions(&self, change: impl FnOnce(&mut DeferredResolutions) + Send + 'static) {
+        let images = self.clone();
+        let saved = run_blocking(move || {
+            let publication = &images.inner.publication;
+            let mut resolutions = publication.resolutions();
+            let before = resolutions.clone();
+            change(&mut resolutions);
+            if *resolutions != before {
+                let json = serde_json::to_vec(&*resolutions).expect("strings are valid JSON");
+                disk::write_atomically(&publication.path.with_file_name(RESOLUTIONS_FILE), &json)?;
+            }
+            Ok(())
+        });
+        if let Err(error) = saved.await {
+            tracing::warn!(%error, "cannot save the deferred resolutions of tags");
+        }
+    }
+
     async fn record_deferred_resolutions(&self) -> Result<(), NoLeader> {
-        let (publication, peers) = (&self.inner.publication, &self.inner.config.peers);
-        let resolutions = publication.resolutions().clone();
-        for deferred in resolutions {
-            let lookup = peers.look_up_tag(&deferred.name).await?.unwrap_or_default();
+        let peers = &self.inner.config.peers;
+        let resolutions = self.inner.publication.resolutions().clone();
+        for (key, deferred) in resolutions {
+            let Ok(name) = key.parse::<Reference>() else { continue };
+            let lookup = peers.look_up_tag(&name).await?.unwrap_or_default();
             if lookup.is_kept && (lookup.resolved.is_none() || lookup.resolved == deferred.replaced) {
                 let resolved = ResolvedImage { image: deferred.image, based_on: lookup.version };
-                peers.record_resolution(&deferred.name, resolved).await?;
+                peers.record_resolution(&name, resolved).await?;
             }
-            publication.resolutions().retain(|other| *other != deferred);
+            self.change_resolutions(move |all| all.retain(|other, it| *other != key || *it != deferred))
+                .await;
         }
         Ok(())
     }
@@ -195,7 +222,7 @@ impl ImageStore {
     pub async fn forget_cluster(&self) {
         let publication = &self.inner.publication;
         let _turn = publication.turn.acquire().await;
-        publication.resolutions().clear();
+        self.change_resolutions(DeferredResolutions::clear).await;
         *publication.restores() = None;
         publication.replace(Backlog { node: String::new(), names: BTreeSet::new() }).await;
     }

@@ -346,9 +346,12 @@ mod tests {
         commit(&mut view, vec![pull]);
         assert!(report(&view, b"slow", before_pull).is_none());
 
-        let before_build = Version(view.index());
-        change(&mut view, SHOP, assign(b"built"));
-        assert!(report(&view, b"slow", before_build).is_none());
+        // The second command assigns the image that is recorded already.
+        for _ in 0..2 {
+            let before_build = Version(view.index());
+            change(&mut view, SHOP, assign(b"built"));
+            assert!(report(&view, b"slow", before_build).is_none());
+        }
         assert_eq!(look_up(&view, SHOP, "amd64").resolved, Some(Digest::of(b"built")));
     }
 

@@ -119,7 +119,7 @@ impl Runner {
     async fn prepare(&mut self) {
         let assignment = self.assignments.borrow().clone();
         if assignment.needs_manager() {
-            tracing::info!(task = %assignment.task.id, "waiting for a manager to confirm a task with secrets, configs or bound volumes");
+            tracing::info!(task = %assignment.task.id, "waiting for a manager to confirm a task with secrets, configs, registry credentials or bound volumes");
             let _withdrawn = self.assignments.changed().await;
             return;
         }

@@ -154,11 +154,12 @@ pub struct TaskAssignment {
 }
 
 impl TaskAssignment {
-    /// Returns `true` if the journal is not enough to prepare the task. It has no secrets and configs. And after a
-    /// power loss it may show a task as new that has ended since, and whose bound volumes may have moved.
+    /// Returns `true` if the journal is not enough to prepare the task. It has no secrets, configs and credentials. And
+    /// after a power loss it may show a task as new that has ended since, and whose bound volumes may have moved.
     pub(crate) fn needs_manager(&self) -> bool {
         let is_missing_secrets = self.secrets.len() < self.spec.task.container.secrets.len();
-        self.log_index == 0 && (is_missing_secrets || !self.task.volumes.is_empty())
+        self.log_index == 0
+            && (is_missing_secrets || self.spec.registry_auth.is_some() || !self.task.volumes.is_empty())
     }
 
     /// Returns the name of the task's container.

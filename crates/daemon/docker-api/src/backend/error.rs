@@ -63,6 +63,11 @@ impl ApiError {
         ))
     }
 
+    /// Converts an error without the prefix of gRPC that Docker's own routes have.
+    pub(crate) fn without_prefix(error: control::Error) -> Self {
+        Self { message: error.message.clone(), ..error.into() }
+    }
+
     /// Creates the error for an internal failure.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(Status::Internal, message)

@@ -20,7 +20,7 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn list(app: App) -> RouteResult {
-    let view = app.control()?.linearizable_view().await?;
+    let view = app.control()?.linearizable_view().await.map_err(ApiError::without_prefix)?;
     Ok(respond::ok(&to_json(view.registry_logins())))
 }
 
@@ -40,14 +40,20 @@ async fn log_in(app: App, Name(name): Name, Json(body): Json<RegistryLoginReques
     // An identity token of the response is not stored, since it may expire before the password.
     app.backend.login(auth).await?;
     let grants: Grants = stacks.into_iter().map(Some).chain(all_services.then_some(None)).collect();
-    let written = control.log_in_to_registry(&registry, &grants, username, encoded).await?;
+    let written = control
+        .log_in_to_registry(&registry, &grants, username, encoded)
+        .await
+        .map_err(ApiError::without_prefix)?;
     Ok(respond::ok(&to_json(&written)))
 }
 
 async fn log_out(app: App, Name(name): Name, query: Query) -> RouteResult {
     let all_services = query.strict_flag("all_services")?.then_some(None);
     let grants: Grants = query.all("stack").iter().cloned().map(Some).chain(all_services).collect();
-    app.control()?.log_out_of_registry(&parse_registry(&name)?, &grants).await?;
+    app.control()?
+        .log_out_of_registry(&parse_registry(&name)?, &grants)
+        .await
+        .map_err(ApiError::without_prefix)?;
     Ok(respond::no_content())
 }
 
@@ -75,7 +81,13 @@ pub(super) async fn distribution(
         if is_final {
             break;
         }
-        result = app.backend.distribution(image, auth).await.or(result);
+        result = match (result, app.backend.distribution(image, auth).await) {
+            // A refusal and a missing tag have the same status, and the user has to see both.
+            (Err(earlier), Err(error)) if !earlier.message.contains(&error.message) => {
+                Err(ApiError::new(earlier.status, format!("{earlier}; with other credentials: {error}")))
+            }
+            (earlier, next) => next.or(earlier),
+        };
     }
     result
 }

@@ -97,7 +97,8 @@ async fn roll_back_stack(control: RecordingControl, Name(name): Name, query: Que
 /// The response needs no masking: only those who may change the services get it.
 async fn plan(control: Control, target: RollbackTarget) -> RouteResult {
     let view = control.linearizable_view().await?;
-    let Rollback { to, latest, steps } = control.plan_rollback(&view, &target).map_err(plain_error)?;
+    let Rollback { to, latest, steps } =
+        control.plan_rollback(&view, &target).map_err(ApiError::without_prefix)?;
     let steps = steps.into_iter().map(|step| step_json(&view, step)).collect();
     Ok(respond::ok(&json::RollbackPlan { to, latest, steps }))
 }
@@ -130,11 +131,6 @@ async fn roll_back(control: Control, target: RollbackTarget, query: Query) -> Ro
     let based_on = query.number("latest")?;
     // In a task of its own, so that all services are written even if the client disconnects.
     let task = tokio::spawn(async move { control.roll_back(&target, based_on).await });
-    task.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(plain_error)?;
+    task.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(ApiError::without_prefix)?;
     Ok(respond::empty())
-}
-
-/// Converts an error without the prefix of gRPC that Docker's own routes have.
-fn plain_error(error: control::Error) -> ApiError {
-    ApiError { message: error.message.clone(), ..error.into() }
 }

@@ -96,7 +96,7 @@ pub(super) async fn renew(
         if answer.as_ref().is_ok_and(|digest| *digest == pinned.to_string()) {
             continue;
         }
-        match answer.map_err(|error| error.message).and_then(|digest| accept(digest, target, &platforms)) {
+        match answer.and_then(|digest| accept(digest, target, &platforms)) {
             Ok(digest) => {
                 warnings.push(format!("the forced update replaces {image} by the tag's new image {digest}"));
                 *image = format!("{name}@{digest}");
@@ -108,13 +108,15 @@ pub(super) async fn renew(
 }
 
 /// Returns a resolved digest, or the reason why a forced update does not take it.
-fn accept(digest: String, target: &TagTarget, platforms: &[Platform]) -> Result<String, String> {
+fn accept(digest: String, target: &TagTarget, platforms: &[Platform]) -> Result<String, ApiError> {
     let mut allowed = platforms.iter().map(|it| Platform::canonical_architecture(&it.architecture));
     if !platforms.is_empty() && !allowed.any(|it| it.is_empty() || it == target.architecture) {
-        return Err(format!("the tag's new image is for {}", target.architecture));
+        return Err(ApiError::bad_request(format!("the tag's new image is for {}", target.architecture)));
     }
     if !target.is_from_registry && digest != target.image.to_string() {
-        return Err("the registry's image may be older, and the tag's last build is not pushed".to_owned());
+        return Err(ApiError::bad_request(
+            "the registry's image may be older, and the tag's last build is not pushed",
+        ));
     }
     Ok(digest)
 }

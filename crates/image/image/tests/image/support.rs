@@ -192,6 +192,7 @@ pub fn incompressible_archive(name: &str) -> Vec<u8> {
 }
 
 /// Debian's docker-registry on a free loopback port.
+#[derive(Debug)]
 pub struct Registry {
     process: Child,
     pub address: String,

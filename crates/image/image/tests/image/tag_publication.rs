@@ -21,6 +21,8 @@ struct Log {
     is_format4: AtomicBool,
     version: Mutex<Version>,
     resolved: Mutex<Option<Digest>>,
+    /// An archive that is pushed as `shop:1` when the next download begins.
+    concurrent_push: Mutex<Option<(Arc<Registry>, Vec<u8>)>>,
 }
 
 impl Log {
@@ -32,6 +34,9 @@ impl Log {
 #[async_trait]
 impl Peers for Log {
     fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
+        if let Some((registry, image)) = self.concurrent_push.lock().unwrap().take() {
+            registry.push(&image, "shop:1", &[]);
+        }
         Box::new(NoRequest(fallback))
     }
 
@@ -93,6 +98,7 @@ async fn node() -> (Arc<Log>, TestStore) {
         is_format4: AtomicBool::new(false),
         version: Mutex::default(),
         resolved: Mutex::default(),
+        concurrent_push: Mutex::default(),
     });
     let store = TestStore::open_with(|config| config.peers = log.clone()).await;
     store.images.offer_tags("w1").await.unwrap();
@@ -155,7 +161,7 @@ async fn later_build_that_the_conversion_has_missed_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn resolution_without_a_leader_is_recorded_later_unless_the_name_has_moved() {
+async fn resolution_without_a_leader_is_recorded_after_a_restart_unless_the_name_has_moved() {
     let registry = Registry::start(RegistryMode::Plain);
     registry.push(&archive("shop:1", "new"), "shop:1", &[]);
     let name: Reference = format!("{}/shop:1", registry.address).parse().unwrap();
@@ -166,7 +172,9 @@ async fn resolution_without_a_leader_is_recorded_later_unless_the_name_has_moved
 
         *log.resolved.lock().unwrap() = meanwhile;
         log.has_leader.store(true, Ordering::Relaxed);
-        store.images.offer_tags("w1").await.unwrap();
+        let config = image::Config { root: store.root(), peers: log.clone(), ..image::Config::default() };
+        drop(store.images);
+        image::ImageStore::open(config).await.unwrap().offer_tags("w1").await.unwrap();
 
         assert_eq!(*log.resolved.lock().unwrap(), meanwhile.or(Some(pulled)));
     }
@@ -183,4 +191,20 @@ async fn tags_are_offered_again_after_a_restore_but_not_after_an_election() {
 
         assert_eq!(log.image().is_some(), is_offered, "{index}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn image_that_its_registry_takes_back_during_the_pull_is_not_recorded() {
+    let (registry, good) = (Arc::new(Registry::start(RegistryMode::Plain)), archive("shop:1", "good"));
+    let name: Reference = format!("{}/shop:1", registry.address).parse().unwrap();
+    let (log, store) = node().await;
+    log.tag.lock().unwrap().targets.clear();
+    registry.push(&good, "shop:1", &[]);
+    let expected = store.images.pull_for_task(&name, None).await.unwrap().id;
+    registry.push(&archive("shop:1", "broken"), "shop:1", &[]);
+
+    *log.concurrent_push.lock().unwrap() = Some((Arc::clone(&registry), good));
+    let pulled = store.images.pull_for_task(&name, None).await.unwrap().id;
+
+    assert_eq!((pulled, *log.resolved.lock().unwrap()), (expected, Some(expected)));
 }

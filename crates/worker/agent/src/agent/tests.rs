@@ -327,7 +327,6 @@ async fn restarted_agent_continues_without_a_manager() {
 
 #[tokio::test]
 async fn uncreated_task_with_a_secret_waits_for_a_manager_after_an_agent_restart() {
-    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let secret = model::Secret {
         id: model::SecretId::from_bits(3),
         meta: model::Meta::default(),
@@ -347,16 +346,36 @@ async fn uncreated_task_with_a_secret_waits_for_a_manager_after_an_agent_restart
     Arc::make_mut(&mut assigned.spec).task.container.secrets = vec![reference];
     let mut all_items = items_of(&assigned);
     all_items.push(AssignmentItem::Secret(secret.into()));
+
+    assert_waits_for_a_manager(&assigned, all_items).await;
+}
+
+#[tokio::test]
+async fn uncreated_task_waits_for_its_registry_login_after_an_agent_restart() {
+    let mut assigned = fake::assignment("1→a assigned");
+    Arc::make_mut(&mut assigned.spec).registry_logins.push(model::RegistryLogin {
+        registry: "docker.io".into(),
+        stack: None,
+        username: "ci".into(),
+        auth: model::RegistryAuth("password".into()),
+        updated_at: model::Timestamp(0),
+    });
+
+    assert_waits_for_a_manager(&assigned, items_of(&assigned)).await;
+}
+
+async fn assert_waits_for_a_manager(assigned: &TaskAssignment, all_items: Vec<AssignmentItem>) {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let items = all_items.iter().map(|item| (item.key(), item.clone())).collect();
     let (journal, _) = Journal::open(file_system::real(), dir.path()).unwrap();
     journal.write(&Arc::new(AgentState { items, ..AgentState::default() })).unwrap();
 
     let mut agent = open(&dir, &fake).await;
     agent.restore();
-    run_until(&mut agent, |agent| state(agent, &assigned) == Some(TaskState::Accepted)).await;
+    run_until(&mut agent, |agent| state(agent, assigned) == Some(TaskState::Accepted)).await;
     tokio::task::yield_now().await;
     assert!(!fake.calls().contains(&"prepare"), "the journal has no secrets");
     agent.on_assignment(assignment(0, all_items, vec![]));
 
-    run_until(&mut agent, |agent| state(agent, &assigned) == Some(TaskState::Running)).await;
+    run_until(&mut agent, |agent| state(agent, assigned) == Some(TaskState::Running)).await;
 }
