@@ -28,6 +28,7 @@ fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
 
     service_without_tasks_resolves_and_refuses_connections(drover);
     tasks_resolve_their_service_at_their_start(&lab, drover);
+    starting_tasks_reach_themselves_and_their_peers(&lab, drover);
     services_have_srv_records(drover);
     containers_and_tasks_get_the_defaults(&lab, drover);
     builds_get_the_defaults(&lab);
@@ -46,10 +47,37 @@ fn tasks_resolve_their_service_at_their_start(lab: &Lab, drover: Client<'_>) {
 
     Service::create(lab, "m1", "own", &format!("{flags} busybox sh -c '{script}'")).wait_until_running(3);
 
-    eventually(20, "each task has found the virtual IP", || {
+    eventually(20, "each task has found an address", || {
         let logs = drover.run("service logs --raw own").into_result()?;
         if logs.lines().eq(["1"; 3]) { Ok(()) } else { Err(logs) }
     });
+}
+
+fn starting_tasks_reach_themselves_and_their_peers(lab: &Lab, drover: Client<'_>) {
+    let flags = "--init --network net --replicas 2 --hostname peer-{{.Task.Slot}} --dns-search . \
+                 --health-interval 500ms --health-retries 10000 \
+                 --health-cmd 'test -e /go && wget -qO- http://peer/hostname | cmp - /etc/hostname'";
+    let peer = Service::create(lab, "m1", "peer", &format!("{flags} busybox httpd -f -h /etc"));
+    let exec = |slot: u32, command: &str| {
+        lab.sh("m1", &format!("drover exec $(drover ps -q -f name=peer.{slot}) {command}"))
+    };
+    let wait_for_page = |slot: u32, host: &str, page: &str| {
+        let command = format!("timeout 5 wget -qO- http://{host}/hostname | grep {page}");
+        eventually(60, &command, || exec(slot, &command).into_result());
+    };
+
+    wait_for_page(1, "peer-2", "peer-2");
+    wait_for_page(2, "peer", "peer-2");
+    drover.wait_for_output(20, "exec probe nc -w 5 peer 80", "Connection refused");
+
+    exec(1, "touch /go").success();
+    wait_for_page(2, "peer", "peer-1");
+
+    // The program of the second task reaches the first one, while its check passes only with its own page.
+    exec(2, "touch /go").success();
+    peer.wait_until_running(2);
+    wait_for_page(1, "peer", "peer-2");
+    drover.run("service rm peer").success();
 }
 
 fn services_have_srv_records(drover: Client<'_>) {

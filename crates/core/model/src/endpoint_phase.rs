@@ -5,7 +5,8 @@ use crate::{Task, TaskState};
 /// The phase of a task's endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EndpointPhase {
-    /// It gets no traffic yet. Once the task runs, its DNS names resolve, since peers may need them before they listen.
+    /// It gets no traffic yet. Its host name resolves, and once the task runs so does `tasks.NAME`, since peers may need
+    /// them to become ready.
     Starting,
     Serving,
     /// It has no DNS names and gets no new connections. Open ones continue.

@@ -132,7 +132,7 @@ pub struct AssignedEndpoint {
     pub node: NodeId,
     /// Accepts new connections and requests; `false` while the task drains.
     pub serving: bool,
-    /// The name of the task's container; empty until it runs, and in the ingress network, which has no DNS names.
+    /// The name of the task's container; empty in the ingress network, which has no DNS names.
     pub name: String,
     /// The host name set by the service; empty if none.
     pub hostname: String,
@@ -140,7 +140,8 @@ pub struct AssignedEndpoint {
     pub is_node_down: bool,
     /// It can answer connections with the address of a client.
     pub accepts_client_address: bool,
-    /// Set while the task waits for its ports: it is in DNS, but not a backend of the virtual IP.
+    /// Set while the task starts: its own names resolve, but it is no backend of the virtual IP. With `serving`, it runs and
+    /// waits for its ports.
     pub is_waiting: bool,
 }
 

@@ -13,6 +13,7 @@
 
 mod failed_lookups;
 mod forward;
+mod health_check;
 mod lookup;
 mod message;
 mod netns;
@@ -24,6 +25,7 @@ mod upstream;
 mod zone;
 
 pub use failed_lookups::FailedLookup;
+pub use health_check::HealthCheck;
 pub use lookup::{LookupResult, QueryKind, SrvRecord, look_up};
 pub use netns::EnterNetns;
 pub use server::{Client, Config, Error, Link, Server};

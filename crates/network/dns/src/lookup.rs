@@ -103,6 +103,29 @@ pub fn look_up(
     }
 }
 
+/// The process of a container that has sent a query.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sender {
+    Program,
+    HealthCheck,
+}
+
+/// Returns the one of a client's `addresses` that replaces the result of [`look_up`], if the client is a starting task
+/// and asks for a name of its service. Its program still reaches other replicas, which it may have to join.
+pub(crate) fn own_address(
+    zones: &[Arc<Zone>],
+    stack: Option<&str>,
+    addresses: &[Ipv4Addr],
+    name: &str,
+    sender: Sender,
+) -> Option<Ipv4Addr> {
+    let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
+    let own = addresses.iter().find(|address| zones.iter().any(|zone| zone.is_own_name(**address, &name)))?;
+    let (zone, targets) = find_targets(zones, &name, stack).or_else(|| find_targets(zones, &name, None))?;
+    let is_served = targets.iter().any(|target| target.is_serving && !zone.lacks_backends(target.address));
+    (sender == Sender::HealthCheck || !is_served).then_some(*own)
+}
+
 /// Returns the targets of a name in the first zone in which something serves it. Virtual IPs of services without tasks
 /// count only if nothing does, so that an alias of two services leads to the one that runs.
 fn find_targets<'a>(

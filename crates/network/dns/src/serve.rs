@@ -32,7 +32,10 @@ pub(crate) async fn serve_udp(socket: UdpSocket, resolver: Arc<Resolver>, served
                 Ok((bytes, from)) => match read(&bytes, Transport::Udp) {
                     Incoming::Ignored => {}
                     Incoming::Invalid(answer) => send(&socket, Some(answer), from).await,
-                    Incoming::Question(question) => match resolver.answer_from_zones(&served, &question) {
+                    Incoming::Question(question) => match resolver
+                        .answer_from_zones(&served, &question, Transport::Udp, from.port())
+                        .await
+                    {
                         Some(answer) => send(&socket, Some(answer), from).await,
                         None => {
                             let forwarding = forward(resolver.clone(), served.clone(), question, bytes);
@@ -101,15 +104,18 @@ pub(crate) async fn serve_tcp(listener: TcpListener, resolver: Arc<Resolver>, se
 
 /// Serves the queries of a connection, one after the other, until it ends or a timeout passes.
 async fn serve_connection(mut stream: TcpStream, resolver: Arc<Resolver>, served: Arc<ContainerState>) {
+    let Ok(from) = stream.peer_addr() else { return };
     let _ = stream.set_nodelay(true);
     while let Ok(Ok(bytes)) = timeout(CONNECTION_TIMEOUT, read_framed(&mut stream)).await {
         let answer = match read(&bytes, Transport::Tcp) {
             Incoming::Ignored => return,
             Incoming::Invalid(answer) => Some(answer),
-            Incoming::Question(question) => match resolver.answer_from_zones(&served, &question) {
-                Some(answer) => Some(answer),
-                None => forward(resolver.clone(), served.clone(), question, bytes).await,
-            },
+            Incoming::Question(question) => {
+                match resolver.answer_from_zones(&served, &question, Transport::Tcp, from.port()).await {
+                    Some(answer) => Some(answer),
+                    None => forward(resolver.clone(), served.clone(), question, bytes).await,
+                }
+            }
         };
         let Some(answer) = answer else { return };
         match timeout(CONNECTION_TIMEOUT, write_framed(&mut stream, &answer)).await {

@@ -13,12 +13,13 @@ use tokio::task::JoinSet;
 
 use crate::failed_lookups::{FailedLookup, FailedLookups};
 use crate::forward::{self, Timeouts};
-use crate::message::ClientQuery;
+use crate::lookup::{Sender, own_address};
+use crate::message::{ClientQuery, Transport};
 use crate::netns::{EnterNetns, Netns};
 use crate::serve::{serve_tcp, serve_udp};
 use crate::task_answers::{TASK_TTL_SECONDS, TaskAnswers};
 use crate::upstream::ResolvConf;
-use crate::{LookupResult, QueryKind, Upstream, Zone, look_up};
+use crate::{HealthCheck, LookupResult, QueryKind, Upstream, Zone, look_up};
 
 /// The limit of outstanding forwarded queries per container. The resolvers of C libraries send two at a time for each
 /// waiting thread.
@@ -59,6 +60,25 @@ pub struct Client {
     pub stack: Option<String>,
     /// The servers for names that are in no zone.
     pub upstream: Upstream,
+    /// The addresses of a task on overlays.
+    pub addresses: Vec<Ipv4Addr>,
+    pub health_check: Option<HealthCheck>,
+}
+
+impl Client {
+    fn zones(&self, all: &BTreeMap<String, Arc<Zone>>) -> Vec<Arc<Zone>> {
+        self.networks.iter().filter_map(|network| all.get(network).cloned()).collect()
+    }
+
+    fn own_answer(
+        &self,
+        zones: &[Arc<Zone>],
+        question: &ClientQuery,
+        sender: Sender,
+    ) -> Option<LookupResult> {
+        let address = own_address(zones, self.stack.as_deref(), &self.addresses, &question.name, sender)?;
+        (question.kind == QueryKind::Address).then(|| LookupResult::Addresses(vec![address]))
+    }
 }
 
 /// A name that only one container resolves: an alias for another name on one of its networks.
@@ -236,20 +256,42 @@ impl Server {
 }
 
 impl Resolver {
-    /// Answers a query from the zones; `None` if it has to be forwarded.
-    pub(crate) fn answer_from_zones(
+    /// Answers a query from the zones; `None` if it has to be forwarded. `port` is its source port.
+    pub(crate) async fn answer_from_zones(
         &self,
         served: &ContainerState,
         question: &ClientQuery,
+        transport: Transport,
+        port: u16,
     ) -> Option<Vec<u8>> {
+        let Some(check) = self.check_with_other_answer(&served.client(), question) else {
+            return self.answer(served, question, Sender::Program);
+        };
+        let is_check =
+            tokio::task::spawn_blocking(move || check.has_port(transport, port)).await.unwrap_or(false);
+        self.answer(served, question, if is_check { Sender::HealthCheck } else { Sender::Program })
+    }
+
+    /// Returns the health check of a client if it gets another answer than the program, since finding the sender is slow.
+    fn check_with_other_answer(&self, client: &Client, question: &ClientQuery) -> Option<HealthCheck> {
+        let zones = client.zones(&self.zones.read().unwrap_or_else(PoisonError::into_inner));
+        let is_own = |sender| client.own_answer(&zones, question, sender).is_some();
+        client
+            .health_check
+            .as_ref()
+            .filter(|_| is_own(Sender::HealthCheck) && !is_own(Sender::Program))
+            .cloned()
+    }
+
+    fn answer(&self, served: &ContainerState, question: &ClientQuery, sender: Sender) -> Option<Vec<u8>> {
         let seed = self.seed.fetch_add(1, Ordering::Relaxed);
         let linked = self.look_up_link(&served.id, question, seed);
         let client = served.client();
         // Held until the answer is recorded, so that whoever removes an address finds all answers with it.
         let all_zones = self.zones.read().unwrap_or_else(PoisonError::into_inner);
-        let zones: Vec<Arc<Zone>> =
-            client.networks.iter().filter_map(|network| all_zones.get(network).cloned()).collect();
+        let zones = client.zones(&all_zones);
         let result = linked
+            .or_else(|| client.own_answer(&zones, question, sender))
             .unwrap_or_else(|| look_up(&zones, client.stack.as_deref(), &question.name, question.kind, seed));
         let ttl_seconds = self.record_answer(&zones, &result);
         drop((zones, all_zones));

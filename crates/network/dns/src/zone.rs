@@ -20,6 +20,17 @@ pub struct Zone {
     member_names: BTreeMap<String, BTreeSet<Ipv4Addr>>,
     /// The IPv6 addresses of containers, by their IPv4 addresses.
     ipv6_addresses: BTreeMap<Ipv4Addr, Ipv6Addr>,
+    /// The tasks that are not ready, by address. Those that run are members too.
+    starting: BTreeMap<Ipv4Addr, StartingTask>,
+    /// Their names in lower case, with their addresses.
+    starting_names: BTreeSet<(String, Ipv4Addr)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct StartingTask {
+    names: Vec<String>,
+    /// The index of its service.
+    service: usize,
 }
 
 /// The addresses of a service.
@@ -64,7 +75,7 @@ pub(crate) struct Target<'a> {
     pub address: Ipv4Addr,
     /// The ports of the service; none if the name is that of a container.
     pub ports: &'a [Port],
-    /// `false` for the virtual IP of a service without tasks.
+    /// `false` for the virtual IP of a service without tasks, and for a task that does not run yet.
     pub is_serving: bool,
 }
 
@@ -109,6 +120,30 @@ impl Zone {
         }
     }
 
+    /// Adds a task that is not ready, with the index of its service. Its names resolve unless a service or a container
+    /// has them.
+    pub fn add_starting(&mut self, task: ContainerRecord, service: usize) {
+        let ContainerRecord { names, address } = task;
+        for name in names.iter().filter(|name| !name.is_empty()) {
+            self.starting_names.insert((name.to_ascii_lowercase(), address));
+        }
+        self.starting.insert(address, StartingTask { names, service });
+    }
+
+    /// Returns `true` if the address is that of a starting task, and the name, in lower case, one of its service.
+    pub(crate) fn is_own_name(&self, address: Ipv4Addr, name: &str) -> bool {
+        let Some(task) = self.starting.get(&address) else { return false };
+        let is_own = |name: &str| self.service_names.get(name).is_some_and(|all| all.contains(&task.service));
+        let mut names = std::iter::once(name).chain(self.strip_network(name));
+        names.any(|name| is_own(name) || name.strip_prefix(TASKS_PREFIX).is_some_and(is_own))
+    }
+
+    /// Returns `true` if the address is a virtual IP without a ready task.
+    pub(crate) fn lacks_backends(&self, address: Ipv4Addr) -> bool {
+        let service = self.services.iter().find(|service| service.virtual_ip == Some(address));
+        service.is_some_and(|service| service.tasks.iter().all(|task| self.starting.contains_key(task)))
+    }
+
     /// Adds the IPv6 address of the container with an IPv4 address.
     pub fn add_ipv6_address(&mut self, member: Ipv4Addr, address: Ipv6Addr) {
         self.ipv6_addresses.insert(member, address);
@@ -127,6 +162,9 @@ impl Zone {
     /// Removes the container with an address, also from its service.
     pub fn remove(&mut self, address: Ipv4Addr) {
         self.ipv6_addresses.remove(&address);
+        for name in self.starting.remove(&address).into_iter().flat_map(|task| task.names) {
+            self.starting_names.remove(&(name.to_ascii_lowercase(), address));
+        }
         for name in self.members.remove(&address).unwrap_or_default() {
             if let Entry::Occupied(mut named) = self.member_names.entry(name.to_ascii_lowercase()) {
                 named.get_mut().remove(&address);
@@ -143,10 +181,23 @@ impl Zone {
     /// Resolves a name in lower case, which may have the network's name as its suffix. Returns an empty list for a
     /// name that is known, but has no address. With a stack, only its services and their tasks count.
     pub(crate) fn targets(&self, name: &str, stack: Option<&str>) -> Option<Vec<Target<'_>>> {
-        self.targets_of(name, stack).or_else(|| {
-            let bare = name.strip_suffix(&self.network)?.strip_suffix('.')?;
-            self.targets_of(bare, stack)
-        })
+        self.targets_of(name, stack).or_else(|| self.targets_of(self.strip_network(name)?, stack))
+    }
+
+    fn strip_network<'n>(&self, name: &'n str) -> Option<&'n str> {
+        name.strip_suffix(&self.network)?.strip_suffix('.')
+    }
+
+    fn starting_targets(&self, name: &str, stack: Option<&str>) -> Option<Vec<Target<'_>>> {
+        let stack_of =
+            |address: Ipv4Addr| self.services.get(self.starting.get(&address)?.service)?.stack.as_deref();
+        let targets: Vec<Target<'_>> = self
+            .starting_names
+            .range((name.to_owned(), Ipv4Addr::UNSPECIFIED)..=(name.to_owned(), Ipv4Addr::BROADCAST))
+            .filter(|(_, address)| stack.is_none() || stack_of(*address) == stack)
+            .map(|(_, address)| Target { address: *address, ports: &[], is_serving: false })
+            .collect();
+        (!targets.is_empty()).then_some(targets)
     }
 
     fn targets_of(&self, name: &str, stack: Option<&str>) -> Option<Vec<Target<'_>>> {
@@ -164,7 +215,7 @@ impl Zone {
         let mut found: Vec<Target<'_>> =
             members.map(|address| Target { address: *address, ports: &[], is_serving: true }).collect();
         if found.is_empty() && services.is_empty() && task_services.is_empty() {
-            return None;
+            return self.starting_targets(name, stack);
         }
         for service in services {
             match service.virtual_ip {
@@ -178,13 +229,15 @@ impl Zone {
 
     /// Returns `true` if a task of a service has this address.
     pub(crate) fn has_task(&self, address: Ipv4Addr) -> bool {
-        self.members.contains_key(&address)
-            && self.services.iter().any(|service| service.tasks.contains(&address))
+        self.starting.contains_key(&address)
+            || self.members.contains_key(&address)
+                && self.services.iter().any(|service| service.tasks.contains(&address))
     }
 
     /// Returns the name of an address, with the network's name as its suffix.
     pub(crate) fn reverse_lookup(&self, address: Ipv4Addr) -> Option<String> {
-        let member = self.members.get(&address).and_then(|names| names.first());
+        let starting = || self.starting.get(&address).map(|task| &task.names);
+        let member = self.members.get(&address).or_else(starting).and_then(|names| names.first());
         let service = || self.services.iter().find(|serving| serving.virtual_ip == Some(address));
         let name =
             member.or_else(|| service().map(|serving| &serving.name)).filter(|name| !name.is_empty())?;

@@ -8,6 +8,9 @@ use format::duration::go_duration;
 
 use crate::Error;
 
+/// The entry in the environment of a task's probes by which the DNS server recognizes them.
+pub const PROBE_VARIABLE: &str = "DROVER_HEALTH_CHECK=1";
+
 /// The number of probe results to keep.
 const PROBE_RESULTS_MAX: usize = 5;
 /// The maximum size of a probe's output; the rest is truncated.

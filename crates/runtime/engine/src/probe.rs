@@ -188,7 +188,10 @@ impl Engine {
             attach_stderr: true,
             ..ExecBody::default()
         };
-        let process = process_spec(&containers.spec(&entry.id)?, &body);
+        let mut process = process_spec(&containers.spec(&entry.id)?, &body);
+        if matches!(entry.record().origin, Origin::Task) {
+            process.env.push(health::PROBE_VARIABLE.to_owned());
+        }
         containers.exec(&entry.id, id, &process).await
     }
 

@@ -286,7 +286,7 @@ impl Runtime for SimulatedHost {
 
     async fn change_networks(&self, change: NetworkChange) -> std::result::Result<(), RuntimeError> {
         // In both kinds of networks, the endpoint is added when the task starts to serve.
-        if change.overlays.values().any(|overlay| !overlay.endpoints.added.is_empty()) {
+        if change.overlays.values().any(|overlay| overlay.endpoints.added.iter().any(|it| it.is_running)) {
             self.events.update(|progress| {
                 progress.log_index = Some(
                     progress.log_index.map_or(change.log_index, |log_index| log_index.min(change.log_index)),

@@ -44,7 +44,7 @@ pub struct RoutingChange {
 pub struct OverlayChange {
     /// Tasks on other nodes.
     pub peers: EndpointDelta<Peer>,
-    /// Serving tasks, which have DNS names.
+    /// Starting and serving tasks, which have DNS names.
     pub endpoints: EndpointDelta<ServiceEndpoint>,
     /// The backends behind virtual IPs, by virtual IP.
     pub backends: BTreeMap<Ipv4Addr, EndpointDelta<Ipv4Addr>>,
@@ -170,7 +170,8 @@ impl NetworkChange {
         let peer = |endpoint| context.peer(endpoint);
         overlay.peers.add(old.and_then(peer), new.and_then(peer));
         self.lost_tasks.extend(new.filter(|endpoint| endpoint.is_node_down).map(|endpoint| endpoint.task));
-        let (old, new) = (old.filter(|endpoint| endpoint.serving), new.filter(|endpoint| endpoint.serving));
+        let [old, new] =
+            [old, new].map(|side| side.filter(|it| it.serving || it.is_waiting && !network.ingress));
         if network.ingress {
             if context.ingress() == Some(key) {
                 self.add_backends(context, old, new);

@@ -74,7 +74,7 @@ pub struct Overlay {
     pub ingress_peers: Vec<(u32, IpAddr)>,
     /// The services with DNS names in this network.
     pub services: Vec<NamedService>,
-    /// The serving tasks on all nodes, which have DNS names.
+    /// The starting and serving tasks on all nodes, which have DNS names.
     pub endpoints: Vec<ServiceEndpoint>,
     /// The endpoints of standalone containers on all nodes.
     pub attachments: Vec<Attachment>,
@@ -95,7 +95,7 @@ pub struct NamedService {
     pub ports: Vec<PortSpec>,
 }
 
-/// A task that serves in a network.
+/// A task that starts or serves in a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceEndpoint {
     pub task: TaskId,
@@ -105,6 +105,8 @@ pub struct ServiceEndpoint {
     pub name: String,
     /// The host name set by the service; empty if none.
     pub hostname: String,
+    /// It is among the addresses of `tasks.NAME`.
+    pub is_running: bool,
     /// It is a backend of the virtual IP.
     pub is_ready: bool,
 }
@@ -205,7 +207,7 @@ impl NetworkState {
                 endpoints: if network.ingress {
                     Vec::new()
                 } else {
-                    serving_endpoints(endpoints_on(network.id))
+                    named_endpoints(endpoints_on(network.id))
                 },
                 attachments: network.attachments.clone(),
             })
@@ -318,9 +320,9 @@ fn named_service(service: &AssignedService) -> NamedService {
     }
 }
 
-fn serving_endpoints(endpoints: &[&AssignedEndpoint]) -> Vec<ServiceEndpoint> {
-    let serving = endpoints.iter().filter(|endpoint| endpoint.serving);
-    serving.map(|endpoint| ServiceEndpoint::from_endpoint(endpoint)).collect()
+fn named_endpoints(endpoints: &[&AssignedEndpoint]) -> Vec<ServiceEndpoint> {
+    let named = endpoints.iter().filter(|endpoint| endpoint.serving || endpoint.is_waiting);
+    named.map(|endpoint| ServiceEndpoint::from_endpoint(endpoint)).collect()
 }
 
 impl ServiceEndpoint {
@@ -331,7 +333,7 @@ impl ServiceEndpoint {
             service,
             address,
             node: _,
-            serving: _,
+            serving,
             name,
             hostname,
             is_node_down: _,
@@ -339,7 +341,15 @@ impl ServiceEndpoint {
             is_waiting,
         } = endpoint;
         let (name, hostname) = (name.clone(), hostname.clone());
-        Self { task: *task, service: *service, address: *address, name, hostname, is_ready: !is_waiting }
+        Self {
+            task: *task,
+            service: *service,
+            address: *address,
+            name,
+            hostname,
+            is_running: *serving,
+            is_ready: !is_waiting,
+        }
     }
 }
 
@@ -518,7 +528,7 @@ mod tests {
     }
 
     #[test]
-    fn only_serving_tasks_have_dns_names_and_none_on_the_ingress_network() {
+    fn draining_tasks_and_the_ingress_network_have_no_dns_names() {
         let [ingress, back] = &state().overlays[..] else { panic!("there are two networks") };
 
         let names: Vec<&str> = back.endpoints.iter().map(|member| member.name.as_str()).collect();

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use agent::{EndpointDelta, NamedService, OverlayChange, ServiceEndpoint};
 use async_trait::async_trait;
+use container_config::health::PROBE_VARIABLE;
 use dataplane::{Dataplane, FdStore};
 use dns::{Client, Server, Upstream, Zone};
 use engine::{DnsDefaults, NetworkLink};
@@ -193,7 +194,10 @@ impl DnsServer {
         let overlays = attached.overlays.iter().map(|overlay| overlay.network_id.clone());
         let locals = local.interfaces.into_iter().map(|interface| interface.network);
         let stack = self.lock_stacks().get(id).cloned();
-        Client { networks: overlays.chain(locals).collect(), stack, upstream }
+        let addresses = attached.overlays.iter().map(|overlay| overlay.address).collect();
+        let health_check =
+            Some(dns::HealthCheck { namespace: attached.namespace.clone(), variable: PROBE_VARIABLE });
+        Client { networks: overlays.chain(locals).collect(), stack, upstream, addresses, health_check }
     }
 
     pub(crate) fn failed_lookups(&self) -> Vec<dns::FailedLookup> {
@@ -239,7 +243,7 @@ impl DnsServer {
                 endpoints.removed.iter().for_each(|endpoint| zone.remove(endpoint.address));
                 for endpoint in &endpoints.added {
                     let service = services.iter().position(|service| *service == endpoint.service);
-                    zone.add(dns_record(endpoint), service);
+                    add_task(zone, endpoint, service);
                 }
             });
         }
@@ -312,17 +316,14 @@ fn zone(
     endpoints: &[ServiceEndpoint],
     attachments: &[Attachment],
 ) -> Zone {
-    let mut tasks: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for endpoint in endpoints {
-        tasks.entry(endpoint.service).or_default().push(endpoint.address);
-    }
+    let indexes: BTreeMap<ServiceId, usize> = services.iter().map(|service| service.id).zip(0..).collect();
     let services: Vec<dns::Service> = services
         .iter()
         .map(|service| dns::Service {
             names: [std::slice::from_ref(&service.name), &service.aliases].concat(),
             stack: service.stack.clone(),
             virtual_ip: service.virtual_ip,
-            tasks: tasks.get(&service.id).cloned().unwrap_or_default(),
+            tasks: Vec::new(),
             ports: service.ports.iter().map(srv_port).collect(),
         })
         .collect();
@@ -330,8 +331,20 @@ fn zone(
         names: attachment.names.clone(),
         address: attachment.address,
     });
-    let records: Vec<dns::ContainerRecord> = endpoints.iter().map(dns_record).chain(standalone).collect();
-    Zone::new(network, &services, &records)
+    let mut zone = Zone::new(network, &services, &standalone.collect::<Vec<_>>());
+    for endpoint in endpoints {
+        add_task(&mut zone, endpoint, indexes.get(&endpoint.service).copied());
+    }
+    zone
+}
+
+fn add_task(zone: &mut Zone, endpoint: &ServiceEndpoint, service: Option<usize>) {
+    if endpoint.is_running {
+        zone.add(dns_record(endpoint), service);
+    }
+    if let Some(service) = service.filter(|_| !endpoint.is_ready) {
+        zone.add_starting(dns_record(endpoint), service);
+    }
 }
 
 fn srv_port(port: &PortSpec) -> dns::Port {

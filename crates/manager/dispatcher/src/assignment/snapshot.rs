@@ -158,12 +158,13 @@ impl Snapshot {
         let status = EndpointStatus::of(task)?;
         // All nodes get the endpoints of the ingress network, where only proxies open connections.
         let on = view.network(network).filter(|on| status.is_running || !on.spec.ingress)?;
-        let has_names = status.is_running && !on.spec.ingress;
+        let is_starting = status.phase == EndpointPhase::Starting;
+        let has_names = (status.is_running || is_starting) && !on.spec.ingress;
         let spec = has_names.then(|| view.template(task.template_id())).flatten();
         let is_node_live = self.is_live(host);
         let serving = is_node_live
             && match status.phase {
-                EndpointPhase::Starting => has_names,
+                EndpointPhase::Starting => has_names && status.is_running,
                 EndpointPhase::Serving => true,
                 EndpointPhase::Draining | EndpointPhase::Gone => false,
             };
@@ -174,7 +175,7 @@ impl Snapshot {
             address,
             node: host,
             serving,
-            is_waiting: serving && status.phase == EndpointPhase::Starting,
+            is_waiting: is_node_live && is_starting && has_names,
             name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
             is_node_down: !is_node_live,

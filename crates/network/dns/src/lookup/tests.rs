@@ -100,6 +100,67 @@ fn names_of_the_own_stack_come_first() {
     }
 }
 
+/// Adds starting tasks of the first service to a zone, each with its names and the last byte of its address.
+fn with_starting(text: &str, tasks: &[(&str, u8)]) -> [Arc<Zone>; 1] {
+    let mut zone = Arc::unwrap_or_clone(zone(text));
+    for (names, last) in tasks {
+        let names = names.split(',').map(str::to_owned).collect();
+        zone.add_starting(ContainerRecord { names, address: Ipv4Addr::new(10, 0, 1, *last) }, 0);
+    }
+    [Arc::new(zone)]
+}
+
+#[test]
+fn starting_task_resolves_its_service_to_itself_unless_its_program_can_reach_others() {
+    // The tasks 5 and 6 start. The results are for the program and for the health check.
+    for (service, client, name, expected) in [
+        ("=10.0.1.2>", 5, "API.", [true, true]),
+        ("=10.0.1.2>", 5, "s_api.back", [true, true]),
+        ("=10.0.1.2>", 5, "tasks.api.back", [true, true]),
+        ("=10.0.1.2>", 5, "db", [false, false]),
+        ("=10.0.1.2>", 9, "api", [false, false]),
+        ("=10.0.1.2>10.0.1.5+10.0.1.6", 5, "api", [true, true]),
+        ("=10.0.1.2>10.0.1.5+10.0.1.6", 5, "tasks.api", [false, true]),
+        ("=10.0.1.2>10.0.1.7", 5, "api", [false, true]),
+        ("=10.0.1.2>10.0.1.7", 7, "api", [false, false]),
+        (">", 5, "api", [true, true]),
+        (">10.0.1.7", 5, "api", [false, true]),
+        ("> | s_old,api>10.0.1.7", 5, "api", [false, true]),
+        ("> | other_api,api>10.0.1.7", 5, "api", [true, true]),
+    ] {
+        let zones = with_starting(&format!("back: s_api,api{service} | db>"), &[("a", 5), ("b", 6)]);
+        let own = Ipv4Addr::new(10, 0, 1, client);
+
+        let found = [Sender::Program, Sender::HealthCheck]
+            .map(|sender| own_address(&zones, Some("s"), &[own], name, sender));
+
+        assert_eq!(found, expected.map(|is_own| is_own.then_some(own)), "{service} {client} {name}");
+    }
+}
+
+#[test]
+fn others_find_a_starting_task_only_by_names_that_nothing_else_has() {
+    let text = "back: s_api,api> | @taken 10.0.1.7 | other_db,db>10.0.1.8";
+    let mut zones = with_starting(text, &[("Peer-1,api,taken,db,", 5)]);
+
+    for (question, expected) in [
+        ("peer-1", "10.0.1.5"),
+        ("other: peer-1.back", "10.0.1.5"),
+        ("5.1.0.10.in-addr.arpa PTR", "Peer-1.back"),
+        ("api", "nothing"),
+        ("s: tasks.api", "nothing"),
+        ("taken", "10.0.1.7"),
+        ("db", "10.0.1.8"),
+        ("s: db", "10.0.1.5"),
+        ("", "unknown"),
+    ] {
+        assert_eq!(answer_text(&zones, question), expected, "{question}");
+    }
+    assert!(zones[0].has_task(address("10.0.1.5")), "its answers have the short TTL");
+    Arc::make_mut(&mut zones[0]).remove(address("10.0.1.5"));
+    assert_eq!(zones, [zone(text)]);
+}
+
 #[test]
 fn ipv6_addresses_are_resolved_in_both_directions() {
     let member = |name: &str, last| ContainerRecord {

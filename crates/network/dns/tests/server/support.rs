@@ -95,7 +95,12 @@ impl Container {
         let container = Self { udp: udp.local_addr().unwrap(), tcp: tcp.local_addr().unwrap() };
         let networks = networks.iter().map(|network| (*network).to_owned()).collect();
         server
-            .serve(id, Client { networks, stack: None, upstream }, (udp, tcp), Arc::new(|| Ok(())))
+            .serve(
+                id,
+                Client { networks, stack: None, addresses: Vec::new(), health_check: None, upstream },
+                (udp, tcp),
+                Arc::new(|| Ok(())),
+            )
             .unwrap();
         container
     }

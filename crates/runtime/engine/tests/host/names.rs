@@ -24,7 +24,13 @@ impl engine::ContainerDns for TestDns {
     async fn serve_container(&self, container: &str, servers: Vec<IpAddr>) -> Result<(), engine::Error> {
         let attachment = self.network.local_attachment(container).unwrap_or_default();
         let networks = attachment.interfaces.into_iter().map(|interface| interface.network).collect();
-        let client = Client { networks, stack: None, upstream: Upstream::Disabled };
+        let client = Client {
+            networks,
+            stack: None,
+            addresses: Vec::new(),
+            health_check: None,
+            upstream: Upstream::Disabled,
+        };
         if self.server.replace(container, client.clone()) {
             return Ok(());
         }
