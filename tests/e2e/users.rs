@@ -69,6 +69,7 @@ fn roles_limit_what_users_may_do() {
     };
     deploy_is_checked_on_its_effective_values(&lab, &docker, &api);
     exports_and_refusals_are_recorded(&lab, &docker, &api);
+    service_names_give_no_further_access(&lab, &path("ci"));
     revoked_users_are_disconnected(&lab, &docker, &path("viewer"));
 
     for stack in ["shop_test", "other"] {
@@ -77,6 +78,17 @@ fn roles_limit_what_users_may_do() {
     lab.wait_until_clean();
 
     users_learn_only_of_the_lost_quorum(&lab, &docker, &path("root"));
+}
+
+fn service_names_give_no_further_access(lab: &Lab, certificates: &str) {
+    let address = lab.address("m1");
+    let variables =
+        format!("DROVER_HOST=tcp://{address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={certificates}");
+    let drover = |args: &str| lab.sh("w1", &format!("{variables} drover {args}"));
+
+    eventually(60, "exec reaches a replica", || drover("exec shop_test_web true").into_result());
+    drover("logs shop_test_web").success();
+    drover("exec other_web true").fails_with(&["concerns the stack other"]);
 }
 
 /// Without a quorum, a manager cannot know whether a user has been removed.

@@ -7,8 +7,8 @@ use engine_json::SecretKind;
 use service_cli::{service, stack};
 
 use crate::{
-    audit, completion, inspect, login, network, node, port_forward, registry, route, secret, swarm, system,
-    top, ui, upgrade, user,
+    audit, completion, container, inspect, login, network, node, port_forward, registry, route, secret,
+    swarm, system, top, ui, upgrade, user,
 };
 
 /// A top-level command.
@@ -124,10 +124,12 @@ impl Command {
             Self::Config(command) => command.run(context, SecretKind::Config).await,
             Self::Network(command) => command.run(context).await,
             Self::Image(command) => command.run(context).await,
-            Self::Container(command) => command.run(context).await,
             Self::Volume(command) => command.run(context).await,
             Self::TopLevelContainer(command) if command.is_cluster_top() => top::run(context).await,
-            Self::TopLevelContainer(command) => command.run(context).await,
+            Self::TopLevelContainer(command) | Self::Container(container_cli::Command::TopLevel(command)) => {
+                container::run(context, *command).await
+            }
+            Self::Container(command) => command.run(context).await,
             Self::Ps(arguments) => container_cli::ls::run(context, arguments).await,
             Self::Ui(arguments) => ui::run(context, arguments).await,
             Self::PortForward(arguments) => port_forward::run(context, arguments).await,

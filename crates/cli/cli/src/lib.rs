@@ -12,6 +12,7 @@ mod audit;
 mod command;
 pub mod command_help;
 mod completion;
+mod container;
 mod inspect;
 mod login;
 mod network;

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use clap::Args;
 use client::{Context, EngineClient, Error, Route, percent_encode};
-use engine_json::{Filters, Service, Task};
+use engine_json::Service;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -88,14 +88,7 @@ async fn find_container(engine: &EngineClient, target: &str) -> Result<String> {
             Err(Error::ErrorResponse { .. }) => return Ok(target.to_owned()),
             Err(error) => return Err(error.into()),
         };
-    let mut filters = Filters::default();
-    filters.add("service", service.id);
-    filters.add("desired-state", "running");
-    let tasks: Vec<Task> = engine.get(Route::new("/tasks").with_filters(&filters)).await?;
-    match tasks.into_iter().find(|task| task.status.state == "running") {
-        Some(task) => Ok(task.id),
-        None => bail!("service {target} has no running task"),
-    }
+    container_cli::service::running_task(engine, &service).await
 }
 
 #[cfg(test)]

@@ -9,13 +9,14 @@ use flags::text::parse_bool;
 
 use crate::forward::Forwarder;
 use crate::lifecycle::route;
+use crate::service;
 use crate::session::{self, SessionEnd, SessionOptions, SignalTarget};
 
 /// Arguments of `exec`.
 #[derive(Debug, Args)]
 #[command(args_override_self = true)]
 pub struct Arguments {
-    /// The container
+    /// The container, or a service for its first running replica
     container: String,
     /// The command and its arguments
     #[arg(value_name = "COMMAND", required = true, num_args = 1.., trailing_var_arg = true, allow_hyphen_values = true)]
@@ -49,7 +50,11 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let body = arguments.body(context)?;
     let keys = session::detach_keys(&arguments.detach_keys)?;
     session::check_terminal(context, body.attach_stdin, body.tty)?;
-    let created: ExecCreated = context.engine.post(route(&arguments.container, "exec"), &body).await?;
+    let container = match service::find(&context.engine, &arguments.container).await? {
+        Some(service) => service::running_task(&context.engine, &service).await?,
+        None => arguments.container,
+    };
+    let created: ExecCreated = context.engine.post(route(&container, "exec"), &body).await?;
     if created.id.is_empty() {
         bail!("exec ID empty");
     }

@@ -2,14 +2,17 @@
 //!
 //! * [`Command`]: the commands below `container`. Most also exist at the top level, as [`TopLevelCommand`].
 //! * [`volume::Command`]: the commands below `volume`.
+//! * [`service`]: the name of a service in place of a container.
 //! * [`progress`]: the progress display of image transfers, which the image commands use too.
 //!
 //! It uses only the daemon's API, and the files that a user names.
 
 pub mod export;
+pub mod logs;
 pub mod ls;
 pub mod progress;
 pub mod prune;
+pub mod service;
 pub mod volume;
 pub mod volume_binding;
 
@@ -23,7 +26,6 @@ mod diff;
 mod exec;
 mod forward;
 mod lifecycle;
-mod logs;
 mod port;
 mod rm;
 mod run;

@@ -11,26 +11,26 @@ use crate::lifecycle::route;
 /// Arguments of `logs`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// The container
-    container: String,
+    /// The container, or a service for all its replicas
+    pub container: String,
     /// Show extra details provided to logs
     #[arg(long)]
-    details: bool,
+    pub details: bool,
     /// Follow log output
     #[arg(short, long)]
-    follow: bool,
+    pub follow: bool,
     /// Show output since a timestamp, or for a duration such as `10m`
     #[arg(long, value_name = "TIME")]
-    since: Option<String>,
+    pub since: Option<String>,
     /// Number of lines to show from the end of the logs
     #[arg(short = 'n', long, value_name = "COUNT", default_value = "all", allow_negative_numbers = true)]
-    tail: String,
+    pub tail: String,
     /// Show timestamps
     #[arg(short, long)]
-    timestamps: bool,
+    pub timestamps: bool,
     /// Show output before a timestamp, or a duration such as `10m` ago
     #[arg(long, value_name = "TIME")]
-    until: Option<String>,
+    pub until: Option<String>,
 }
 
 pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {

@@ -215,6 +215,7 @@ async fn exec_exits_with_the_code_of_its_command() {
         with(
             responses([("GET /exec/e1/json", json!({"ExitCode": 4}))]),
             [
+                ("GET /containers/web/json", 200, json!({"Id": "c1"})),
                 ("POST /containers/web/exec", 201, json!({"Id": "e1"})),
                 ("POST /exec/e1/start", 101, json!("out\n")),
             ],
@@ -227,14 +228,14 @@ async fn exec_exits_with_the_code_of_its_command() {
 
     assert_eq!((attached.out.as_str(), attached.code), ("out\n", 4));
     assert_eq!(
-        attached.requests[0].1,
+        attached.requests[1].1,
         json!({"User": "root", "Privileged": true, "Tty": false, "AttachStdin": false, "AttachStderr": true,
             "AttachStdout": true, "Detach": false, "DetachKeys": "", "Env": ["A=1"], "WorkingDir": "/x",
             "Cmd": ["ls", "-la"]})
     );
-    assert_eq!(attached.requests[1].1, json!({"Detach": false, "Tty": false}));
-    assert_eq!((detached.code, detached.requests.len()), (0, 2));
-    assert_eq!(detached.requests[1].1, json!({"Detach": true, "Tty": false}));
+    assert_eq!(attached.requests[2].1, json!({"Detach": false, "Tty": false}));
+    assert_eq!((detached.code, detached.requests.len()), (0, 3));
+    assert_eq!(detached.requests[2].1, json!({"Detach": true, "Tty": false}));
 }
 
 #[tokio::test]

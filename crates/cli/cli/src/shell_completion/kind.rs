@@ -34,7 +34,9 @@ pub(crate) fn kinds(path: &[&str], argument: &Arg) -> &'static [Kind] {
         (["inspect"], "NAME") => {
             &[Kind::Container, Kind::Image, Kind::Network, Kind::Volume, Kind::Service, Kind::Node]
         }
-        (["port-forward"], "TARGET") => &[Kind::Container, Kind::Service],
+        (["port-forward"], "TARGET") | ([.., "exec" | "logs"], "CONTAINER") => {
+            &[Kind::Container, Kind::Service]
+        }
         ([.., "tag"], "SOURCE" | "TARGET") | (_, "IMAGE" | "REPOSITORY[:TAG]") => &[Kind::Image],
         (_, "SERVICE" | "SERVICE|TASK" | "SERVICE=REPLICAS") => &[Kind::Service],
         (_, "STACK") => &[Kind::Stack],

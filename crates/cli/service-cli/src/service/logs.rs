@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use client::{Context, Route, or_no_such, parse_timestamp, percent_encode_path};
 use engine_json::extension::ArchiveFilter;
-use engine_json::{Channel, Task};
+use engine_json::{Channel, Service, Task};
 use format::short_id;
 
 use super::fetch;
@@ -70,6 +70,38 @@ pub(crate) struct LogSource {
     pub has_terminal: bool,
 }
 
+impl From<Service> for LogSource {
+    fn from(service: Service) -> Self {
+        let container = service.spec.task_template.container_spec.unwrap_or_default();
+        Self { path: format!("/services/{}/logs", service.id), has_terminal: container.tty }
+    }
+}
+
+/// Runs the command `logs` of containers for a service.
+pub async fn run_with_container_flags(
+    context: &mut Context,
+    service: Service,
+    arguments: &container_cli::logs::Arguments,
+) -> Result<()> {
+    let container_cli::logs::Arguments { container: _, details, follow, since, tail, timestamps, until } =
+        arguments;
+    let source = LogSource::from(service);
+    let options = Options {
+        details: *details,
+        follow: *follow,
+        grep: None,
+        no_resolve: false,
+        no_task_ids: false,
+        no_trunc: false,
+        raw: source.has_terminal,
+        since: since.clone(),
+        tail: tail.clone(),
+        timestamps: *timestamps,
+        until: until.clone(),
+    };
+    print(context, source, &options).await
+}
+
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let source = log_source(context, &arguments.name).await?;
     print(context, source, &arguments.options).await
@@ -126,10 +158,7 @@ pub(crate) async fn print(context: &mut Context, source: LogSource, arguments: &
 
 async fn log_source(context: &Context, name: &str) -> Result<LogSource> {
     match fetch(context, name).await {
-        Ok(service) => {
-            let container = service.spec.task_template.container_spec.unwrap_or_default();
-            Ok(LogSource { path: format!("/services/{}/logs", service.id), has_terminal: container.tty })
-        }
+        Ok(service) => Ok(service.into()),
         Err(error) if error.is_not_found() => {
             let route = || Route::new(format!("/tasks/{}", percent_encode_path(name)));
             let mut response = context.engine.get::<Task>(route()).await;

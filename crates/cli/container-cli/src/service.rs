@@ -1,0 +1,48 @@
+//! The name of a service in place of a container.
+
+use anyhow::{Context as _, Result};
+use client::{EngineClient, Error, Route, percent_encode};
+use engine_json::container::Inspect;
+use engine_json::{Filters, Service, Task};
+
+use crate::lifecycle::route;
+
+/// Returns the service of this name, unless a container has the name.
+///
+/// A name such as `db` may also start the ids of unrelated containers; the service takes precedence over those.
+pub async fn find(engine: &EngineClient, name: &str) -> Result<Option<Service>, Error> {
+    let may_be_prefix =
+        name.len() < format::SHORT_ID_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    // The container comes first, since its lookup needs no quorum.
+    match engine.get::<Inspect>(route(name, "json")).await {
+        Ok(container) if may_be_prefix && container.name.trim_start_matches('/') != name => {}
+        Ok(_) => return Ok(None),
+        Err(error) if error.is_not_found() => {}
+        // Several ids have the prefix.
+        Err(Error::ErrorResponse { status, .. }) if may_be_prefix && status.as_u16() == 400 => {}
+        Err(error) => return Err(error),
+    }
+    match engine.get::<Service>(Route::new(format!("/services/{}", percent_encode(name)))).await {
+        Ok(service) => Ok((service.spec.name == name).then_some(service)),
+        // A worker has no services either.
+        Err(Error::ErrorResponse { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the id of the running task with the lowest slot, which managers accept as the name of its container.
+pub async fn running_task(engine: &EngineClient, service: &Service) -> Result<String> {
+    let mut filters = Filters::default();
+    filters.add("service", service.id.clone());
+    let tasks: Vec<Task> = engine.get(Route::new("/tasks").with_filters(&filters)).await?;
+    let name = &service.spec.name;
+    let task = first_running(&tasks)
+        .with_context(|| format!("service {name} has no running task: see `drover service why {name}`"))?;
+    Ok(task.id.clone())
+}
+
+fn first_running(tasks: &[Task]) -> Option<&Task> {
+    // The tasks of jobs have the desired state `complete`.
+    let wanted = tasks.iter().filter(|task| matches!(task.desired_state.as_str(), "running" | "complete"));
+    wanted.filter(|task| task.status.state == "running").min_by_key(|&task| (task.slot, &task.node_id))
+}
