@@ -70,6 +70,16 @@ impl Schedule {
             Some(time)
         })
     }
+
+    /// Describes the next three due times after `time`, as local times with their offsets.
+    pub fn preview(&self, time: i64) -> String {
+        let local = |due: i64| {
+            let due = jiff::ZonedDateTime::new(jiff::Timestamp::from_second(due).ok()?, self.zone.0.clone());
+            Some(due.strftime("%a %Y-%m-%d %H:%M:%S%:z").to_string())
+        };
+        let times: Vec<String> = self.after(time).take(3).filter_map(local).collect();
+        format!("\"{}\" in {} is next due {}", self.expression, self.zone, times.join(", "))
+    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,9 @@ use client::{Context, Route, credentials, percent_encode_path};
 use engine_json::{NetworkInspect, ServiceCreated};
 use flags::service::CreateFlags;
 
-use super::{ConvergeOptions, RegistryOptions, converge, environment_variable, image, mounted_image, secret};
+use super::{
+    ConvergeOptions, RegistryOptions, converge, environment_variable, image, mounted_image, schedule, secret,
+};
 
 /// Arguments of `service create`.
 #[derive(Debug, Args)]
@@ -38,6 +40,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let created: ServiceCreated = context.engine.post(route, &spec).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn(context));
     created.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
+    schedule::print_preview(context, &spec, None);
     context.console.write_line(&created.id)?;
     if arguments.waiting.is_detached() {
         return Ok(());

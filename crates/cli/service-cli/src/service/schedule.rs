@@ -1,7 +1,7 @@
 //! The texts about schedules and runs in the output of commands.
 
 use client::{Context, Error, Route};
-use engine_json::{Run, ScheduleStatus, Service, Time};
+use engine_json::{Run, ScheduleStatus, Service, ServiceLabels, ServiceSpec, Time};
 use format::{Listing, capitalized, duration, short_id};
 use serde_json::{Value, json};
 
@@ -23,6 +23,25 @@ pub(super) fn next_run(status: &ScheduleStatus, now: Time) -> String {
         None if status.paused => "paused".to_owned(),
         None => "never".to_owned(),
     }
+}
+
+/// Prints the next due times of a new or changed schedule to standard error.
+pub(crate) fn print_preview(context: &mut Context, spec: &ServiceSpec, current: Option<&Service>) {
+    if let Some(line) = preview(spec, current.map(|service| &service.spec), context.console.now()) {
+        context.console.write_error_line(&line);
+    }
+}
+
+fn preview(spec: &ServiceSpec, current: Option<&ServiceSpec>, now: Time) -> Option<String> {
+    let now_seconds = now.nanoseconds() / 1_000_000_000;
+    let describe = |spec: &ServiceSpec| {
+        ServiceLabels::from(spec.labels.clone()).extensions().schedule.preview(now_seconds)
+    };
+    let text = describe(spec)?;
+    if current.and_then(describe).as_ref() == Some(&text) {
+        return None;
+    }
+    Some(if spec.name.is_empty() { text } else { format!("service {}: {text}", spec.name) })
 }
 
 /// Returns the state of a run as words.
@@ -102,4 +121,28 @@ fn row(service: &str, run: &Run, options: &Options, now: Time) -> Value {
 
 fn whole_seconds(time: Time) -> String {
     format!("{}Z", time.to_string().split(['.', 'Z']).next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn job(zone: &str) -> ServiceSpec {
+        let labels = [(label::SCHEDULE.name, "30 2 * * * *"), (label::SCHEDULE_TIMEZONE.name, zone)];
+        let labels = labels.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
+        ServiceSpec { name: "dump".into(), labels, ..ServiceSpec::default() }
+    }
+
+    #[test]
+    fn new_or_changed_schedule_is_shown_in_its_zone() {
+        let now = "2030-01-01T00:00:00Z".parse::<Time>().unwrap();
+        let (spec, other) = (job("Etc/GMT+2"), job("UTC"));
+        let line = "service dump: the schedule \"30 2 * * * *\" in Etc/GMT+2 is next due \
+                    Mon 2029-12-31 22:02:30-02:00, Mon 2029-12-31 23:02:30-02:00, Tue 2030-01-01 00:02:30-02:00";
+
+        assert_eq!(preview(&spec, None, now).as_deref(), Some(line));
+        assert_eq!(preview(&spec, Some(&other), now).as_deref(), Some(line));
+        assert_eq!(preview(&spec, Some(&spec), now), None);
+        assert_eq!(preview(&ServiceSpec::default(), Some(&spec), now), None);
+    }
 }

@@ -11,7 +11,7 @@ use flags::service::UpdateFlags;
 use super::create::network_id;
 use super::{
     ConvergeOptions, RegistryOptions, Renewal, UpdateKind, converge, environment_variable, fetch_existing,
-    image, mounted_image, rollback, secret, submit_update,
+    image, mounted_image, rollback, schedule, secret, submit_update,
 };
 
 /// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
@@ -93,6 +93,7 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let keeps_digest = is_literal || unresolved_image.is_some();
     let renewal = if is_forced && keeps_digest { Renewal::Suppressed } else { Renewal::Allowed };
     submit_update(context, service, &spec, kind, renewal).await?;
+    schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     Ok(())
 }

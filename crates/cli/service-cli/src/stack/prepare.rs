@@ -18,6 +18,7 @@ use super::versions::SecretVersions;
 use super::{dry_run, port_transfer, retry, write_order};
 use crate::difference::{Difference, diff_json, without_ids};
 use crate::revision;
+use crate::service::schedule;
 
 /// Flags that `stack deploy` and `stack plan` share.
 #[derive(Debug, Args)]
@@ -139,6 +140,11 @@ impl DeployOptions {
             fingerprint,
         };
         dry_run::check(context, &plan).await?;
+        if !is_quiet {
+            for change in &plan.services {
+                schedule::print_preview(context, &change.spec, change.current.as_ref());
+            }
+        }
         Ok(plan)
     }
 }

@@ -59,6 +59,15 @@ pub struct ScheduleSettings {
     pub is_from_cronjob: bool,
 }
 
+impl ScheduleSettings {
+    /// Describes how the schedule is read, by its next due times after `now_seconds`.
+    pub fn preview(&self, now_seconds: i64) -> Option<String> {
+        let schedule = self.schedule.as_ref()?;
+        let pause = if schedule.is_paused { ", but is paused" } else { "" };
+        Some(format!("the schedule {}{pause}", schedule.times.preview(now_seconds)))
+    }
+}
+
 pub(super) fn read(reader: &mut Reader<'_>) -> ScheduleSettings {
     let is_from_cronjob =
         reader.value(&label::SCHEDULE_SOURCE, |text| (text == cronjob::SOURCE).then_some(())).is_some();
