@@ -74,6 +74,9 @@ fn scalar_list(node: Node) -> Result<Node, Problem> {
     match &node.value {
         Value::Text(_) => Ok(Node::new(Value::List(vec![node.clone()]), &node.at)),
         Value::List(items) => match items.iter().find(|item| item.as_text().is_none()) {
+            Some(item) if matches!(item.value, Value::Map(_)) => {
+                Err(item.problem("expected a single value, found a mapping: put text with `: ` in quotes"))
+            }
             Some(item) => Err(expected(item, "a single value")),
             None => Ok(node),
         },

@@ -24,7 +24,7 @@ impl Type {
     pub fn describe(self) -> String {
         match self {
             Self::Boolean => "true or false".into(),
-            Self::Duration => "a duration such as 30s or 1m30s".into(),
+            Self::Duration => "a duration in s, m or h, such as 30s, 1m30s or 24h".into(),
             Self::Size => "a size such as 500kB or 10MB".into(),
             Self::BooleanOrDuration => "true, false, seconds or a duration".into(),
             Self::Choice([word]) => format!("{word}, or remove the label"),

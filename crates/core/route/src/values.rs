@@ -83,7 +83,9 @@ pub(crate) fn hsts_seconds(text: &str) -> Result<Option<u64>, Reason> {
     let switch = || value::boolean(text).map(|is_on| is_on.then_some(HSTS_SECONDS));
     let duration = || value::duration(text).map(|duration| Some(duration.as_secs()));
     let seconds = text.parse().ok().map(Some).or_else(switch).or_else(duration);
-    seconds.ok_or_else(|| expected(text, "true, false, a duration, or a number of seconds"))
+    seconds.ok_or_else(|| {
+        expected(text, "true, false, a number of seconds, or a duration in s, m or h, such as 24h")
+    })
 }
 
 pub(crate) fn timeout(text: &str) -> Result<Duration, Reason> {

@@ -68,7 +68,7 @@ pub(crate) fn ports_of(item: &Node) -> Result<Vec<PortConfig>, Problem> {
     })
 }
 
-/// An empty address is refused, since it is usually a variable that is not set.
+/// An empty `host_ip` is refused, since it is usually a variable that is not set.
 fn address(node: &Node) -> Result<std::net::IpAddr, Problem> {
     host_ip(node.as_text().unwrap_or_default()).map_err(|error| node.problem(error.to_string()))
 }
@@ -107,7 +107,7 @@ mod tests {
             ("ports: ['[::1]:81:80'], deploy: {labels: {drover.port.80.host_ip: '::2'}}", Err("differs")),
             ("ports: ['127.0.0.1:81:80', '81:80']", Err("both on all addresses")),
             ("ports: ['localhost:81:80']", Err("invalid host address")),
-            ("ports: [':81:80']", Err("invalid host address")),
+            ("ports: [':81:80']", Ok("")),
             ("ports: [{target: 80, host_ip: ''}]", Err("invalid host address")),
         ] {
             let result = stack(&[("compose.yaml", &format!("services: {{a: {{image: x, {keys}}}}}"))]);

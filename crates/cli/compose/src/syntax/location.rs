@@ -81,6 +81,13 @@ impl Diagnostics {
         }
     }
 
+    /// Records a warning, unless its text has been recorded for any location.
+    pub fn warn_once(&mut self, problem: Problem) {
+        if self.warnings.iter().all(|warning| warning.what != problem.what) {
+            self.warnings.push(problem);
+        }
+    }
+
     /// Returns the recorded errors, if there are any.
     pub fn finish(&mut self) -> Result<(), Problems> {
         if self.errors.is_empty() {

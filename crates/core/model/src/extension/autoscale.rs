@@ -123,6 +123,13 @@ fn down_delay(text: &str) -> Result<Duration, LabelError> {
 
 fn targets(text: &str) -> Result<BTreeMap<LoadSignal, LoadTarget>, LabelError> {
     let label = &label::AUTOSCALE_TARGET;
+    if text.split(',').skip(1).any(|item| item.starts_with(|c: char| c.is_ascii_digit())) {
+        return Err(LabelError::range(
+            label,
+            text,
+            "a comma separates targets: use a decimal point, as in cpu=0.5",
+        ));
+    }
     let mut targets = BTreeMap::new();
     for item in text.split(',') {
         let (signal, target) = target(item).ok_or_else(|| LabelError::value(label, label.name, text))?;
@@ -175,6 +182,7 @@ mod tests {
         }
         for (text, cause) in [
             ("cpu=0", "at least"),
+            ("cpu=0,5", "decimal point"),
             ("memory=70", "1MB"),
             ("cpu=1,cpu=2", "once"),
             ("requests=5%", "requests=N"),

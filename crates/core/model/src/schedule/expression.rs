@@ -80,6 +80,9 @@ impl FromStr for Expression {
             ["@every", duration] => parse_interval(duration).ok_or(Error::Interval)?,
             [first, ..] if first.starts_with('@') => parse_calendar(&text).ok_or(Error::Descriptor)?,
             [first, ..] if first.contains("TZ=") => return Err(Error::ZonePrefix),
+            _ if text.trim_start_matches(',').contains(", ") || text.contains(" ,") => {
+                return Err(Error::SpaceInList);
+            }
             _ if !(5..=6).contains(&fields.len()) => return Err(Error::FieldCount(fields.len())),
             _ => parse_calendar(&text).ok_or_else(|| field_error(&fields))?,
         };
@@ -123,13 +126,26 @@ fn with_plain_wildcards(text: &str) -> String {
 
 /// Finds the invalid one of five or six fields by parsing each alone, since the errors of the parser name none.
 fn field_error(fields: &[&str]) -> Error {
-    let invalid = (FIELDS.len() - fields.len()..).zip(fields).find(|(index, text)| {
-        let mut alone = ["*"; FIELDS.len()];
-        alone[*index] = text;
-        parse_calendar(&alone.join(" ")).is_none()
-    });
+    let invalid =
+        (FIELDS.len() - fields.len()..).zip(fields).find(|(index, text)| !is_valid_field(*index, text));
     invalid.map_or(Error::NeverDue, |(index, text)| {
         let (name, values) = FIELDS[index];
-        Error::Field { name, text: (*text).to_owned(), values }
+        let text = (*text).to_owned();
+        if text.split([',', '/']).any(|part| is_descending_range(index, part)) {
+            Error::DescendingRange { name, text }
+        } else {
+            Error::Field { name, text, values }
+        }
     })
+}
+
+fn is_valid_field(index: usize, text: &str) -> bool {
+    let mut alone = ["*"; FIELDS.len()];
+    alone[index] = text;
+    parse_calendar(&alone.join(" ")).is_some()
+}
+
+fn is_descending_range(index: usize, text: &str) -> bool {
+    let Some((first, last)) = text.split_once('-') else { return false };
+    !is_valid_field(index, text) && is_valid_field(index, &format!("{last}-{first}"))
 }

@@ -52,7 +52,11 @@ fn invalid_expression_is_refused_with_its_field() {
         ("*/0 * * * *", "invalid minute field"),
         (", * * * *", "invalid minute field"),
         ("0 24 * * *", "invalid hour field"),
-        ("0 5-1 * * *", "invalid hour field"),
+        ("0 5-1 * * *", "invalid hour field \"5-1\": ranges ascend"),
+        ("0 0 * * FRI-MON", "ranges ascend"),
+        ("0 25-1 * * *", "use 0 to 23"),
+        ("0 2, 14 * * *", "without spaces"),
+        ("@every 1d", "24h for a day"),
         ("0 0 0 * *", "invalid day of month field"),
         ("0 0 * MÄR *", "invalid month field"),
         ("0 0 * * 8", "invalid day of week field"),
@@ -71,6 +75,7 @@ fn invalid_expression_is_refused_with_its_field() {
 
         assert!(error.contains(message), "{text}: {error}");
     }
+    assert!("0 22-23,0-2 * * FRI-SAT,SUN-MON".parse::<Expression>().is_ok());
     assert!("0 0 29 2 *".parse::<Expression>().is_ok());
 }
 

@@ -55,11 +55,21 @@ fn build(
             }
             Err(error) => {
                 let at = builder.location(error.marker());
-                return Err(no_break_space(text, &at).unwrap_or_else(|| at.problem(error.info())));
+                let message = format!("{}{}", error.info(), quoting_hint(text, error.marker()));
+                return Err(no_break_space(text, &at).unwrap_or_else(|| at.problem(message)));
             }
         }
     }
     Ok(builder.documents)
+}
+
+/// Returns the remedy for an error at a character that cannot start a plain scalar, as in `*/5` and `@daily`.
+fn quoting_hint(text: &str, error: &Marker) -> &'static str {
+    let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
+    match line.chars().nth(error.col()) {
+        Some('*' | '@' | '`' | '%') => ": if the value is text, put it in quotes",
+        _ => "",
+    }
 }
 
 /// Returns an error for a no-break space after a key, as web pages have them. The parser fails a line later.

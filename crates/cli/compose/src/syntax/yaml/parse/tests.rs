@@ -73,6 +73,9 @@ fn syntax_errors_include_their_position() {
     ] {
         assert_eq!(read(text).unwrap_err(), expected);
     }
+    for text in ["a: */5 * * * *", "a: * * * * *", "a:\n  b: @daily"] {
+        assert!(read(text).unwrap_err().ends_with("put it in quotes"), "{text}");
+    }
     for text in ["a: [1", "a: *none", "a: \"b", "a:\n\t- b", "a: b: c", "- a\nb: 1"] {
         assert!(read(text).unwrap_err().starts_with("f:"), "{text}");
     }
