@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Meta, Task, Timestamp, Version};
+use model::{Meta, Service, Task, Timestamp, Version};
 
 use crate::{Change, Difference, Key, Object, Plan, TaskKey, Touched, View, Wakeups, differences};
 
@@ -29,6 +29,11 @@ impl Draft {
     /// Returns the view without the changes.
     pub fn base(&self) -> &View {
         &self.base
+    }
+
+    /// Returns `true` if a service had another spec version before the changes.
+    pub fn has_changed_version(&self, service: &Service) -> bool {
+        self.base.service(service.id).is_some_and(|before| before.spec_version != service.spec_version)
     }
 
     /// Writes an object. Its version is ignored: the plan names the version in the original view.

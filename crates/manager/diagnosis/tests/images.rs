@@ -32,7 +32,7 @@ fn missing_copy_is_a_problem_with_its_reason() {
     for (text, states, expected) in [
         (IDLE, "HH", ""),
         (IDLE, "HW", "has not finished"),
-        ("node a | node b drain | web x0", "H", "drained"),
+        ("node a | node b down | web x0", "H", "the other nodes are down"),
         ("node a down | node b drain | web x0", "H", "is lost; it was last on a"),
         (IDLE, "FWH", ""),
         ("node a | web x0", "H", ""),
@@ -64,6 +64,18 @@ fn copy_is_in_progress_only_while_a_live_keeper_has_not_reported() {
         let missing = missing_copies(&view, view.service_by_name("web").unwrap());
 
         assert_eq!(missing.first().map(|copy| copy.in_progress), expected, "{states}");
+    }
+}
+
+#[test]
+fn image_that_is_named_by_its_id_is_reported_if_there_are_several_nodes() {
+    for (nodes, count) in [("node a", 0), ("node a | node b", 1)] {
+        let view = parse(&format!("{nodes} | web x0 image=0123456789ab"));
+
+        let found = diagnosis::service_problems::problems(&view, &Reports::new(), NOW);
+        let missing = missing_copies(&view, view.service_by_name("web").unwrap());
+
+        assert_eq!((found.len(), missing.len()), (count, count), "{nodes}");
     }
 }
 

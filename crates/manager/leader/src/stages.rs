@@ -19,7 +19,7 @@ pub const STAGES: &[Stage] = &[
     Stage { name: "orchestrator", plan: orchestrator::plan },
     Stage { name: "allocator", plan: allocator::plan },
     Stage { name: "scheduler", plan: scheduler::plan },
-    Stage { name: "keepers", plan: scheduler::colocate_keepers },
+    Stage { name: "keepers", plan: scheduler::adjust_keepers },
     Stage { name: "revisions", plan: orchestrator::revision::plan },
 ];
 

@@ -88,9 +88,10 @@ fn update_that_has_completed_without_its_image_keeps_its_parallelism() {
 
 #[test]
 fn rollback_for_a_lost_image_lasts_a_second_and_names_the_last_holders() {
-    let mut cluster = updating("on-failure=rollback", "new");
+    let name = format!("new@sha256:{}", "1".repeat(64));
+    let mut cluster = updating("on-failure=rollback", &name);
     let image =
-        KeptImage { last_holders: vec!["c".into()], ..KeptImage::new("new", web(&cluster).id).unwrap() };
+        KeptImage { last_holders: vec!["c".into()], ..KeptImage::new(&name, web(&cluster).id).unwrap() };
     cluster.edit(|draft| draft.put(image));
     assert_eq!(plan(&mut cluster, "FFH"), (UpdateState::RollbackStarted, 0));
 

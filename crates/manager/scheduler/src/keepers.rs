@@ -47,13 +47,18 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
     }
 }
 
-/// Chooses the keepers of new images again once their tasks have nodes, which fetch these images anyway.
-pub fn colocate_keepers(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
+/// Follows the decisions of the other stages. Chooses the keepers of new images again once their tasks have nodes, which
+/// fetch these images anyway, and has the copies confirmed for automatic rollbacks and for updates that were pending.
+pub fn adjust_keepers(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
     let created: Vec<_> = draft.view().kept_images_since(draft.base()).cloned().collect();
     for image in created {
         let mut image = KeptImage { keepers: BTreeMap::new(), ..KeptImage::clone(&image) };
         add_keepers(draft.view(), &mut image, env);
         draft.put(image);
+    }
+    let changed: Vec<_> = store::changed_services(draft.base(), draft.view()).collect();
+    for service in changed {
+        confirm_copies(draft, service, env);
     }
 }
 
@@ -114,16 +119,17 @@ fn inherit_digest(view: &View, image: &mut KeptImage) {
 fn confirm_copies(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
     let view = draft.view().clone();
     let Some(service) = view.service(service).filter(|service| !service.spec.mode.is_job()) else { return };
+    let is_started = draft.has_changed_version(service);
     for stored in service.spec.task.images().filter_map(|name| view.kept_image(name)) {
         if let Some(written_at) = requested_at(&view, service, stored.id)
-            && written_at > stored.requested_at
+            && (is_started || written_at > stored.requested_at)
             && view.tasks_of_service(service.id).any(|task| {
                 task.is_live()
                     && task.spec_version != service.spec_version
                     && !view.is_pinned_to(task, stored)
             })
         {
-            let requested_at = written_at.max(Version(view.index()));
+            let requested_at = written_at.max(Version(view.index().max(stored.requested_at.0 + 1)));
             let mut image = KeptImage { service: service.id, requested_at, ..KeptImage::clone(stored) };
             image.keepers.retain(|_, state| !state.is_failed());
             for (node, state) in &mut image.keepers {
@@ -237,7 +243,7 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
         .into_iter()
         .chain(preferred_nodes(view, service, id).filter(|node| (env.silent_since)(node.id).is_none()))
         .chain(view.nodes_from(NodeId::from_bits(id.bits())))
-        .filter(|node| can_keep(node, platforms));
+        .filter(|node| is_active(node) && can_keep(node, platforms));
     while image
         .keepers
         .iter()
@@ -247,6 +253,18 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
         && let Some(node) = candidates.next()
     {
         image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
+    }
+    // A drained or paused node is the last resort for the second copy.
+    let usable =
+        image.keepers.iter().filter(|(node, state)| !has_failed(**node, state) && view.is_node_up(**node));
+    if usable.count() == 1
+        && let Some(node) = view.nodes_from(NodeId::from_bits(id.bits())).find(|node| {
+            can_keep(node, platforms)
+                && !image.keepers.contains_key(&node.id)
+                && (env.silent_since)(node.id).is_none()
+        })
+    {
+        image.keepers.insert(node.id, KeeperState::Wanted);
     }
 }
 
@@ -276,7 +294,9 @@ fn preferred_nodes(view: &View, service: ServiceId, id: KeptImageId) -> impl Ite
     let platforms = platforms(view, service, id);
     let running = view.nodes_of_service(service).filter_map(move |(node, _)| view.node(node));
     let nodes = running.chain(view.nodes_from(NodeId::from_bits(id.bits())));
-    nodes.filter(move |node| can_keep(node, platforms) && view.may_run_image(node, service, id))
+    nodes.filter(move |node| {
+        is_active(node) && can_keep(node, platforms) && view.may_run_image(node, service, id)
+    })
 }
 
 fn platforms(view: &View, service: ServiceId, id: KeptImageId) -> &[model::Platform] {
@@ -292,15 +312,16 @@ fn nodes_with_tag(view: &View, name: &str) -> Vec<NodeId> {
     matching.flat_map(|target| target.nodes.iter().copied()).collect()
 }
 
+fn is_active(node: &Node) -> bool {
+    node.spec.availability == Availability::Active
+}
+
 fn can_keep(node: &Node, platforms: &[model::Platform]) -> bool {
     let has_platform = node.description.as_ref().is_some_and(|description| {
         platforms.is_empty()
             || platforms.iter().any(|platform| is_compatible(platform, &description.platform))
     });
-    has_platform
-        && node.status.state == NodeState::Ready
-        && node.spec.availability == Availability::Active
-        && !node.has_disk_pressure()
+    has_platform && node.status.state == NodeState::Ready && !node.has_disk_pressure()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! * [`plan`]: schedules pending tasks; those of one service and spec version are scheduled as a group.
 //!   It binds replicas to the copies of their volumes in the same plan.
 //! * [`reconcile_bindings`]: keeps these bindings in step with the reports of nodes.
-//! * [`reconcile_images`] and [`colocate_keepers`]: choose the nodes that keep copies of images.
+//! * [`reconcile_images`] and [`adjust_keepers`]: choose the nodes that keep copies of images.
 //! * [`refusals`]: returns the reason why each node refuses further tasks, and a possible remedy.
 //! * [`surplus_tasks`]: returns the tasks that have to move for an even spread.
 //!
@@ -38,7 +38,7 @@ mod withdrawn_tags;
 use model::{StopCause, TaskState};
 use store::{Draft, Env, Touched};
 
-pub use crate::keepers::{colocate_keepers, reconcile_images};
+pub use crate::keepers::{adjust_keepers, reconcile_images};
 pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, refusals};
 pub use crate::surplus::{is_available, surplus_tasks};

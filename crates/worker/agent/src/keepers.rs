@@ -24,7 +24,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The queue of the latest session.
 type Outbox = Option<mpsc::WeakSender<pb::AgentMessage>>;
 
-/// A [`ImageFetcher`] for each assigned image.
+/// An [`ImageFetcher`] for each assigned image.
 pub(crate) struct Keepers {
     runtime: Arc<dyn Runtime>,
     assigned: BTreeMap<KeptImageId, (watch::Sender<Arc<AssignedImage>>, AbortHandle)>,

@@ -4,6 +4,7 @@ use agent::{AssignedImage, HeldImage, RuntimeError};
 use image::Reference;
 
 use crate::Runtime;
+use crate::pull::Requester;
 
 impl Runtime {
     /// Fetches the last resolution of a name. Without one, or if no node has its image, it resolves the name as a task does.
@@ -12,14 +13,16 @@ impl Runtime {
             assigned.name.parse::<Reference>().map_or_else(|_| assigned.name.clone(), |it| it.familiar());
         let credentials: Vec<_> = assigned.credentials.iter().collect();
         let resolved = match assigned.resolved {
-            Some(digest) => self.image(&format!("{name}@{digest}"), &credentials).await.ok(),
+            Some(digest) => {
+                self.image_for(Requester::Keeper, &format!("{name}@{digest}"), &credentials).await.ok()
+            }
             None => None,
         };
         // The digest may be that of a manifest, which a fetch by it has verified.
         let unverified = assigned.resolved.filter(|_| resolved.is_none());
         let image = match resolved {
             Some(image) => image,
-            None => self.image(&name, &credentials).await?,
+            None => self.image_for(Requester::Keeper, &name, &credentials).await?,
         };
         // If the tag has moved, its new resolution has outdated this request, and managers ignore the failure.
         if let Some(digest) = unverified.filter(|digest| *digest != image.id) {

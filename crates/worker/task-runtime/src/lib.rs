@@ -359,6 +359,15 @@ impl Runtime {
         name: &str,
         credentials: &[&model::RegistryAuth],
     ) -> Result<image::Image, RuntimeError> {
+        self.image_for(pull::Requester::Task, name, credentials).await
+    }
+
+    async fn image_for(
+        &self,
+        requester: pull::Requester,
+        name: &str,
+        credentials: &[&model::RegistryAuth],
+    ) -> Result<image::Image, RuntimeError> {
         let reference = name.parse::<Reference>();
         if !reference.as_ref().is_ok_and(|reference| self.images.has_tag(reference))
             && let Some(image) = self.images.find(&unambiguous_name(name))
@@ -383,7 +392,7 @@ impl Runtime {
             }
         }
         let credentials = pull::decode(credentials);
-        let pulled = pull::with_credentials(&self.images, &reference, &credentials).await;
+        let pulled = pull::with_credentials(&self.images, &reference, &credentials, requester).await;
         self.image_gc.trigger();
         if pulled.is_err()
             && let Some(image) = self.loaded_image(name, &reference).await

@@ -3,6 +3,14 @@
 use engine_json::RegistryAuth;
 use image::{Auth, Error, Image, ImageStore, ProgressReporter, Reference};
 
+/// The party that needs an image.
+#[derive(Clone, Copy)]
+pub(crate) enum Requester {
+    Task,
+    /// Its error for a pinned image lacks the last holders. Managers add them, and may learn of them only later.
+    Keeper,
+}
+
 /// Converts credentials for the registry client, without anonymous and unreadable ones.
 pub(crate) fn decode(credentials: &[&model::RegistryAuth]) -> Vec<Auth> {
     let decoded = credentials.iter().filter_map(|auth| RegistryAuth::from_header(&auth.0).ok());
@@ -19,6 +27,7 @@ pub(crate) async fn with_credentials(
     images: &ImageStore,
     name: &Reference,
     credentials: &[Auth],
+    requester: Requester,
 ) -> Result<Image, Error> {
     if name.digest().is_none() {
         // A refused pull of a tag would succeed with an earlier image, so the registry is asked first.
@@ -35,8 +44,8 @@ pub(crate) async fn with_credentials(
             }
         }
     }
-    match result {
-        Ok(image) => Ok(image),
-        Err(error) => Err(images.with_last_holders(name, error).await),
+    match (result, requester) {
+        (Err(error), Requester::Task) => Err(images.with_last_holders(name, error).await),
+        (result, Requester::Task | Requester::Keeper) => result,
     }
 }

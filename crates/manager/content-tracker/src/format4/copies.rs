@@ -132,7 +132,7 @@ fn second_node(view: &View, tracker: &Tracker, holder: &Node, digest: Digest) ->
 }
 
 /// Returns the digest of an image if no external registry has it.
-fn local_digest(tracker: &Tracker, image: &Reference) -> Option<Digest> {
+pub(super) fn local_digest(tracker: &Tracker, image: &Reference) -> Option<Digest> {
     let is_in_cluster = image.registry_location() != RegistryLocation::Outside;
     let tagged = image.tag().map(|tag| format!("{}:{tag}", image.name()));
     match (image.digest(), tagged) {

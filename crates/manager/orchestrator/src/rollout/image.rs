@@ -75,10 +75,10 @@ pub fn awaited_image(view: &View, service: &Service) -> Option<AwaitedImage> {
             && (is_copying || failure.is_some())
             && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image));
         let mut failure = failure.filter(|_| !is_copying);
-        // A keeper names the holders only if they were known at its first attempt.
+        // The holders of a tag are in the error of its resolution.
         if let Some(FetchFailure { message, .. }) = &mut failure
             && !image.last_holders.is_empty()
-            && !message.contains("was last on")
+            && image.is_pinned()
         {
             *message = format!("{message}; it was last on {}", image.last_holders.join(", "));
         }
@@ -87,22 +87,24 @@ pub fn awaited_image(view: &View, service: &Service) -> Option<AwaitedImage> {
     awaited.max_by_key(|image| image.failure.is_some())
 }
 
-/// Returns `true` while an update has an [`awaited_image`], or needs one that only silent nodes hold.
+/// Returns `true` while an update has an [`awaited_image`], or needs one whose holders may have failed: they are silent,
+/// or the update starts in this pass, at whose end they are asked to confirm their copies.
 pub(super) fn must_wait(service_plan: &mut ServicePlan<'_, '_>) -> bool {
     let (view, service) = (service_plan.view(), &*service_plan.service);
     if awaited_image(view, service).is_some() {
         return true;
     }
-    let is_silent = service.spec.task.images().filter_map(|name| view.kept_image(name)).any(|image| {
+    let is_started = service_plan.draft.has_changed_version(service);
+    let is_unconfirmed = service.spec.task.images().filter_map(|name| view.kept_image(name)).any(|image| {
         let mut holders = image.holders().filter(|node| view.is_node_up(*node)).peekable();
         holders.peek().is_some()
-            && holders.all(|node| (service_plan.env.silent_since)(node).is_some())
+            && (is_started || holders.all(|node| (service_plan.env.silent_since)(node).is_some()))
             && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image))
     });
-    if is_silent {
+    if is_unconfirmed {
         service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
     }
-    is_silent
+    is_unconfirmed
 }
 
 /// Returns `true` if an update completes although all its tasks fail.

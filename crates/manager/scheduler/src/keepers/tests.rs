@@ -37,7 +37,10 @@ fn keeper_is_replaced_and_released_only_after_its_successor_holds_the_image() {
     for (text, before, after) in [
         ("node a | web", "", "a?"),
         ("node a | node b | web x0", "", "a? b?"),
-        ("node a | node b drain | node c down | web", "", "a?"),
+        ("node a | node b drain | node c down | web", "", "a? b?"),
+        ("node a | node b drain | node c | web", "", "a? c?"),
+        ("node a | node b drain | node c drain | web", "a+ b+", "a+ b+"),
+        ("node a drain | node b drain | web", "", ""),
         ("node a | node b | node c | web x2 : 1→a running, 2→c running", "", "a? c?"),
         ("node a | node b | node c | web where=node.hostname!=a", "", "b? c?"),
         ("node a | node b | node c | web where=node.hostname==a", "a? b!", "a? b!"),
@@ -144,7 +147,7 @@ fn first_keepers_are_the_nodes_of_the_first_tasks() {
         "node a | node b | node c | node d | api x2 image=api : 1→a running, 2→b running | web x2",
     );
     let stages: [testkit::Stage; 5] =
-        [reconcile_images, orchestrator::plan, allocator::plan, crate::plan, colocate_keepers];
+        [reconcile_images, orchestrator::plan, allocator::plan, crate::plan, adjust_keepers];
 
     let plan = cluster.plan_stages(&stages, &Touched::Everything);
     cluster.apply(&plan);
@@ -202,6 +205,26 @@ fn holders_confirm_an_image_that_is_new_to_the_tasks_of_an_update() {
 
         assert_eq!(cluster.view.kept_image(&name).unwrap().keepers, keepers(expected));
     }
+}
+
+#[test]
+fn automatic_rollback_stops_no_task_before_a_holder_has_confirmed_its_copy() {
+    let mut cluster = with_keepers(
+        "node a | node b | web x2 v2 previous=v1 status=updating/10s : 1→a running v2, 2→b running v2",
+        "a+ b+",
+    );
+    let roll_back: testkit::Stage = |draft, _, _| {
+        let mut service = Service::clone(draft.view().service_by_name("web").unwrap());
+        (service.spec, service.spec_version) = *service.previous.take().unwrap();
+        service.update_status.as_mut().unwrap().state = model::UpdateState::RollbackStarted;
+        draft.put(service);
+    };
+
+    let plan = cluster.plan_stages(&[roll_back, orchestrator::plan, adjust_keepers], &Touched::Everything);
+    cluster.apply(&plan);
+
+    assert_eq!(image(&cluster).keepers, keepers("a? b?"));
+    assert!(cluster.view.tasks().all(|task| !task.desired_state.is_stop()));
 }
 
 #[test]
