@@ -20,6 +20,8 @@ pub async fn find(engine: &EngineClient, name: &str) -> Result<Option<Service>, 
         Err(error) if error.is_not_found() => {}
         // Several ids have the prefix.
         Err(Error::ErrorResponse { status, .. }) if may_be_prefix && status.as_u16() == 400 => {}
+        // The command's own request reports a refusal, and is audited.
+        Err(Error::ErrorResponse { .. }) => return Ok(None),
         Err(error) => return Err(error),
     }
     match engine.get::<Service>(Route::new(format!("/services/{}", percent_encode(name)))).await {
