@@ -69,10 +69,7 @@ async fn container_resolves_only_current_names_of_its_own_networks() {
     server.put_zone("n1", back(2));
     assert_eq!(one.ask_udp("web", RecordType::A).unwrap().addresses().len(), 2);
     assert_eq!(two.ask_udp("web", RecordType::A).unwrap().addresses().len(), 2);
-    assert!(server.replace(
-        "c1",
-        dns::Client { stack: None, networks: vec!["n2".into()], upstream: Upstream::Disabled }
-    ));
+    assert!(server.replace("c1", support::client(&["n2"], Upstream::Disabled)));
     assert_eq!(one.ask_udp("shop", RecordType::A).unwrap().addresses().len(), 1);
     server.remove_zone("n2");
     assert_eq!(one.ask_udp("shop", RecordType::A).unwrap().code(), ResponseCode::ServFail);
@@ -89,7 +86,7 @@ async fn removed_container_is_no_longer_served() {
     server.stop("c1");
 
     support::eventually("the sockets are closed", || TcpStream::connect(container.tcp).is_err());
-    assert!(!server.replace("c1", dns::Client { stack: None, networks: vec![], upstream: Upstream::Host }));
+    assert!(!server.replace("c1", support::client(&[], Upstream::Host)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -93,15 +93,7 @@ impl Container {
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
         let container = Self { udp: udp.local_addr().unwrap(), tcp: tcp.local_addr().unwrap() };
-        let networks = networks.iter().map(|network| (*network).to_owned()).collect();
-        server
-            .serve(
-                id,
-                Client { networks, stack: None, addresses: Vec::new(), health_check: None, upstream },
-                (udp, tcp),
-                Arc::new(|| Ok(())),
-            )
-            .unwrap();
+        server.serve(id, client(networks, upstream), (udp, tcp), Arc::new(|| Ok(()))).unwrap();
         container
     }
 
@@ -280,4 +272,10 @@ pub fn resident_bytes() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<usize>().unwrap() * 1024
+}
+
+/// Returns the settings of a container that is not a task.
+pub fn client(networks: &[&str], upstream: Upstream) -> Client {
+    let networks = networks.iter().map(|network| (*network).to_owned()).collect();
+    Client { networks, stack: None, addresses: Vec::new(), health_check: None, upstream }
 }
