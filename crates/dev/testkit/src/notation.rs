@@ -34,7 +34,7 @@ use std::sync::Arc;
 use model::*;
 use store::{Change, Object, View};
 
-use value::{bytes, gpu, nano_cpus, number, seconds, split_pair, state_of, subnet};
+use value::{bytes, gpu, nano_cpus, number, port, seconds, split_pair, state_of, subnet};
 
 /// The initial time of all test clusters.
 pub const NOW: Timestamp = Timestamp(1_000_000_000_000_000);
@@ -559,28 +559,6 @@ fn update_status(text: &str) -> UpdateStatus {
         completed_at: None,
         message: String::new(),
         image_error: None,
-    }
-}
-
-fn port(text: &str, mode: PublishMode) -> PortSpec {
-    let (text, protocol) = match text.split_once('/') {
-        Some((text, "udp")) => (text, Protocol::Udp),
-        Some((text, "tcp")) => (text, Protocol::Tcp),
-        Some((text, "sctp")) => (text, Protocol::Sctp),
-        Some(_) => panic!("port: {text}"),
-        None => (text, Protocol::Tcp),
-    };
-    // `8080:80@127.0.0.1` has a host address.
-    let (text, address) = text.split_once('@').map_or((text, None), |(text, address)| (text, Some(address)));
-    let host_ips = address.iter().map(|address| address.parse().expect(address)).collect();
-    let (published, target) = text.split_once(':').unwrap_or(("0", text));
-    PortSpec {
-        name: String::new(),
-        protocol,
-        target: number(target),
-        published: number(published),
-        mode,
-        host_ips,
     }
 }
 

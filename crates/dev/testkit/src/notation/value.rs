@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{EndCause, GenericResource, Subnet, TaskState};
+use model::{EndCause, GenericResource, PortSpec, Protocol, PublishMode, Subnet, TaskState};
 
 pub(super) fn gpu(text: &str) -> GenericResource {
     match text.parse() {
@@ -25,6 +25,28 @@ pub(super) fn bytes(text: &str) -> u64 {
         (Some(count), _) => number::<u64>(count) << 30,
         (None, Some(count)) => number::<u64>(count) << 20,
         (None, None) => number(text),
+    }
+}
+
+pub(super) fn port(text: &str, mode: PublishMode) -> PortSpec {
+    let (text, protocol) = match text.split_once('/') {
+        Some((text, "udp")) => (text, Protocol::Udp),
+        Some((text, "tcp")) => (text, Protocol::Tcp),
+        Some((text, "sctp")) => (text, Protocol::Sctp),
+        Some(_) => panic!("port: {text}"),
+        None => (text, Protocol::Tcp),
+    };
+    // `8080:80@127.0.0.1` has a host address.
+    let (text, address) = text.split_once('@').map_or((text, None), |(text, address)| (text, Some(address)));
+    let host_ips = address.iter().map(|address| address.parse().expect(address)).collect();
+    let (published, target) = text.split_once(':').unwrap_or(("0", text));
+    PortSpec {
+        name: String::new(),
+        protocol,
+        target: number(target),
+        published: number(published),
+        mode,
+        host_ips,
     }
 }
 
