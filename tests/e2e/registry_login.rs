@@ -61,6 +61,8 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
 #[test]
 fn expired_credentials_stop_neither_a_deployed_image_nor_a_running_task() {
     let lab = Lab::start_with("expired-login", 1, 1, &["--insecure-registry", REGISTRY]);
+    // A worker that misses heartbeats on a busy machine would get no copy, and lose its task.
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     let _registry = serve(&lab);
     push_images(&lab, &["old", "new"]);
     let flags =
