@@ -15,7 +15,7 @@ const EMBEDDED_REPOSITORY: &str = "docker.io/drover/whoami";
 pub struct KeptImage {
     pub id: KeptImageId,
     pub meta: Meta,
-    /// The complete reference, with a digest if the specs have one.
+    /// The complete reference, with a digest if the specs have one; or the id by which they name the image.
     pub name: String,
     /// One of the services that need the image. Keepers are chosen by its placement.
     pub service: ServiceId,
@@ -100,7 +100,24 @@ impl KeptImage {
 
     /// Returns `true` if the name has a digest, so that its meaning cannot change.
     pub fn is_pinned(&self) -> bool {
-        self.name.contains('@')
+        self.name.contains('@') || self.name.starts_with("sha256:")
+    }
+
+    /// Returns `true` if a name has the form of an image id, which may be abbreviated.
+    pub fn is_id(name: &str) -> bool {
+        let (hex, length_min) =
+            name.strip_prefix("sha256:").map_or((name, format::SHORT_ID_LENGTH), |hex| (hex, 1));
+        hex.len() >= length_min && hex.bytes().all(|byte| byte.is_ascii_hexdigit())
+    }
+
+    /// Parses an image id that is not abbreviated.
+    pub fn full_id(name: &str) -> Option<Digest> {
+        Digest::from_hex(name.strip_prefix("sha256:").unwrap_or(name))
+    }
+
+    /// Returns `false` for an abbreviated id, which each node looks up among its own images.
+    pub fn can_be_copied(&self) -> bool {
+        !Self::is_id(&self.name) || Self::full_id(&self.name).is_some()
     }
 
     /// Lets the keepers that have failed try again.
@@ -130,12 +147,13 @@ impl KeptImage {
     }
 }
 
-/// Returns `None` for ids, the embedded image, and text that is no reference, such as a source with placeholders.
+/// Returns `None` for the embedded image, and for text that is no id or reference, such as a source with placeholders.
 fn complete_name(image: &str) -> Option<String> {
-    let is_hex = image.len() >= format::SHORT_ID_LENGTH && image.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if KeptImage::is_id(image) {
+        return Some(KeptImage::full_id(image).map_or_else(|| image.to_owned(), |id| id.to_string()));
+    }
     let reference: Reference = image.parse().ok()?;
-    let is_copied = !is_hex && !image.starts_with("sha256:") && reference.name() != EMBEDDED_REPOSITORY;
-    is_copied.then(|| reference.to_string())
+    (reference.name() != EMBEDDED_REPOSITORY).then(|| reference.to_string())
 }
 
 #[cfg(test)]
@@ -144,9 +162,12 @@ mod tests {
 
     #[test]
     fn only_names_that_nodes_can_fetch_are_kept() {
-        for image in ["drover/whoami", "0123456789ab", "sha256:0123", "files:{{.Task.Slot}}", ""] {
+        for image in ["drover/whoami", "files:{{.Task.Slot}}", ""] {
             assert_eq!(KeptImageId::of_image(image), None, "{image}");
         }
+        let hex = "1".repeat(64);
+        assert_eq!(complete_name(&hex), Some(format!("sha256:{hex}")));
+        assert_eq!(complete_name("0123456789ab").as_deref(), Some("0123456789ab"));
         assert_eq!(complete_name("db").as_deref(), Some("docker.io/library/db:latest"));
     }
 

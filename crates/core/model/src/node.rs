@@ -258,6 +258,20 @@ pub struct Platform {
 }
 
 impl Platform {
+    /// Returns `true` if an image of this platform runs on a node of the other.
+    pub fn runs_on(&self, available: &Self) -> bool {
+        let has_os = self.os.is_empty() || self.os.eq_ignore_ascii_case(&available.os);
+        let (requested, available) = (
+            Self::canonical_architecture(&self.architecture),
+            Self::canonical_architecture(&available.architecture),
+        );
+        // All amd64 processors run programs for 386, but not all arm64 processors those for arm.
+        has_os
+            && (requested.is_empty()
+                || requested == available
+                || (requested == "386" && available == "amd64"))
+    }
+
     /// Returns the name that images use for an architecture, which the kernel may name differently.
     pub fn canonical_architecture(name: &str) -> String {
         match name.to_ascii_lowercase().as_str() {

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use model::{ResolvedImage, TagCandidate, TagLookup, TagSource, TagUse};
-use registry_client::{Auth, Platform, PullSource, Reference};
+use registry_client::{Auth, Digest, Platform, PullSource, Reference};
 
 use crate::error::Error;
 use crate::image::Image;
-use crate::image_source::ImageSource;
+use crate::image_source::{ImageSource, is_image_config};
 use crate::inventory::TaggedImage;
 use crate::peers::NoLeader;
 use crate::progress::ProgressReporter;
@@ -171,6 +171,17 @@ impl ImageStore {
         let registry = PullSource::new(name, None, self.registry_config());
         let source = self.resolve_document(registry, config, id, None).await?;
         self.pull_without_tag(name, source).await.map(Some)
+    }
+
+    /// Copies an image from another node, without a name. No registry is asked.
+    pub async fn copy_by_id(&self, id: Digest) -> Result<Image, Error> {
+        let config = self.read_stored(id).await.filter(|document| is_image_config(document));
+        let config = config.ok_or_else(|| no_such_image(&id.to_string()))?;
+        // An id has the syntax of a tag. This name appears only in errors.
+        let name: Reference = id.to_string().parse()?;
+        let registry = PullSource::new(&name, None, self.registry_config());
+        let source = self.resolve_document(registry, config, id, None).await?;
+        self.pull_without_tag(&name, source).await
     }
 
     /// Adds the last holders of the pinned image of a service to the error of its pull.

@@ -68,18 +68,6 @@ fn copy_is_in_progress_only_while_a_live_keeper_has_not_reported() {
 }
 
 #[test]
-fn image_that_is_named_by_its_id_is_reported_if_there_are_several_nodes() {
-    for (nodes, count) in [("node a", 0), ("node a | node b", 1)] {
-        let view = parse(&format!("{nodes} | web x0 image=0123456789ab"));
-
-        let found = diagnosis::service_problems::problems(&view, &Reports::new(), NOW);
-        let missing = missing_copies(&view, view.service_by_name("web").unwrap());
-
-        assert_eq!((found.len(), missing.len()), (count, count), "{nodes}");
-    }
-}
-
-#[test]
 fn removal_of_the_only_holder_has_a_warning() {
     let node = testkit::notation::node("a");
 

@@ -28,7 +28,10 @@ pub(crate) fn plan(
         return;
     }
     unresponsive::plan(&mut service_plan);
-    let selector = NodeSelector::new(service_plan.view(), &service_plan.service);
+    let mut selector = NodeSelector::new(service_plan.view(), &service_plan.service);
+    if rollout::must_wait(&mut service_plan) {
+        selector.retained = nodes_matching_their_tasks(&service_plan);
+    }
     exclude_nodes(&mut service_plan, &selector, excess_tasks);
     // An update would take the exit of a program that runs once for a failure.
     let newest = service_plan.slots.iter().filter_map(|(_, slot)| slot.newest());
@@ -58,9 +61,26 @@ pub(crate) fn nodes_of_run(view: &View, service: &Service, run: &Run) -> BTreeSe
     active.filter(|node| selector.can_keep_task(node)).map(|node| node.id).collect()
 }
 
+/// Returns the nodes that match the constraints with which their tasks were created.
+fn nodes_matching_their_tasks(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<NodeId> {
+    let view = service_plan.view();
+    let tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
+    let nodes = tasks.filter_map(|task| {
+        let node = view.node(task.node?)?;
+        let is_matching =
+            view.template(task.template_id())?.task.placement.as_ref().is_none_or(|placement| {
+                placement.parse_constraints().is_ok_and(|all| all.iter().all(|it| it.matches(node)))
+            });
+        is_matching.then_some(node.id)
+    });
+    nodes.collect()
+}
+
 /// Selects the nodes of a global service.
 struct NodeSelector {
     constraints: Vec<Constraint>,
+    /// The nodes to which the constraints do not apply yet, since the update waits for its image.
+    retained: BTreeSet<NodeId>,
     /// The start of a job, which only runs on nodes that existed at that time, as in Swarm.
     started_at: Option<Timestamp>,
 }
@@ -73,12 +93,13 @@ impl NodeSelector {
         Self {
             // `control` refuses constraints that do not parse.
             constraints: constraints.iter().filter_map(|text| text.parse().ok()).collect(),
+            retained: BTreeSet::new(),
             started_at: spec.map(|spec| spec.meta.created_at),
         }
     }
 
     fn matches_constraints(&self, node: &Node) -> bool {
-        self.constraints.iter().all(|constraint| constraint.matches(node))
+        self.retained.contains(&node.id) || self.constraints.iter().all(|constraint| constraint.matches(node))
     }
 
     /// Returns `true` if a task may stay on the node.

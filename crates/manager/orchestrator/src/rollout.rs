@@ -24,6 +24,7 @@ use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
 pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
+pub(crate) use image::{lacks_image, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
@@ -47,7 +48,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
-    if image::must_wait(service_plan) {
+    if must_wait(service_plan) {
         return;
     }
     if awaits_silent_node(service_plan, &config) {
@@ -223,7 +224,7 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
     }
     let slots = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
     let dirty: Vec<SlotKey> = slots.map(|(key, _)| key).collect();
-    if !dirty.is_empty() && image::must_wait(service_plan) {
+    if !dirty.is_empty() && must_wait(service_plan) {
         return;
     }
     for key in dirty {

@@ -14,7 +14,7 @@ use store::{Draft, Env, ServiceExtent, Touched, View};
 use crate::eviction::Evictions;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
-use crate::{graceful_drain, node_loss, node_return, readiness, rollout};
+use crate::{graceful_drain, node_loss, node_return, readiness, restart, rollout};
 
 /// The interval at which a service checks the tasks of other services, whose changes do not cause a pass for it.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -188,8 +188,21 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             Some(status) if status.state.is_paused() && spec.replicas().is_some() && !is_reached() => {
                 self.serving_version(status.state).unwrap_or(*spec_version)
             }
-            Some(_) | None => *spec_version,
+            Some(status) => self.version_without_image(key, status.state).unwrap_or(*spec_version),
+            None => *spec_version,
         }
+    }
+
+    /// Returns the serving version for a slot that has it, while the image of the current one is missing. A rollback in
+    /// progress does not restart the version that has failed.
+    fn version_without_image(&self, key: SlotKey, state: UpdateState) -> Option<SpecVersion> {
+        let slot = self.slots.get(key)?;
+        let last = slot.newest().filter(|task| task.spec_version != self.service.spec_version)?;
+        let is_kept = state != UpdateState::RollbackStarted
+            && rollout::lacks_image(self)
+            && restart::can_restart(self.view(), slot, last)
+            && self.serving_version(state) == Some(last.spec_version);
+        is_kept.then_some(last.spec_version)
     }
 
     /// Returns the version of the oldest ready task, since the previous version may have failed too.

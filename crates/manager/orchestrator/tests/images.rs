@@ -1,6 +1,6 @@
 //! Updates that wait for their images.
 
-use model::{EndCause, KeeperState, KeptImage, Service, UpdateState};
+use model::{EndCause, KeeperState, KeptImage, Platform, Service, SpecVersion, UpdateState};
 use testkit::TestCluster;
 
 /// Returns a cluster whose two tasks have the image `img`, and are to get this one.
@@ -47,7 +47,9 @@ fn update_stops_no_task_before_a_keeper_holds_its_image() {
         ("", "new", "FW", UpdateState::Updating, 0),
         ("", "new", "WWH", UpdateState::Updating, 0),
         ("", "new", "FH", UpdateState::Updating, 1),
-        ("", "new", "", UpdateState::Updating, 1),
+        ("", "new", "", UpdateState::Updating, 0),
+        ("", "sha256:0123", "FF", UpdateState::Paused, 0),
+        ("", "0123456789ab", "HF", UpdateState::Updating, 1),
         ("", "img:latest", "FF", UpdateState::Paused, 0),
         ("", "img:latest", "WW", UpdateState::Updating, 0),
         ("", "img:latest", "WH", UpdateState::Updating, 1),
@@ -121,4 +123,50 @@ fn update_does_not_rely_on_silent_holders() {
 
     assert!(cluster.view.tasks().all(|task| !task.desired_state.is_stop()));
     assert_eq!(plan(&mut cluster, "WH"), (UpdateState::Updating, 1));
+}
+
+#[test]
+fn image_of_another_platform_fails_the_update_even_if_its_builder_holds_it() {
+    for (words, states, state) in [
+        ("", "", UpdateState::Paused),
+        ("global", "H", UpdateState::Paused),
+        ("on-failure=rollback", "H", UpdateState::RollbackStarted),
+    ] {
+        let mut cluster = updating(words, "new");
+        let mut service = web(&cluster);
+        let platform = Platform { os: "linux".into(), architecture: "s390x".into() };
+        service.spec.task.placement.get_or_insert_default().platforms = vec![platform];
+        cluster.edit(|draft| draft.put(service));
+
+        assert_eq!(plan(&mut cluster, states), (state, 0), "{words}");
+    }
+}
+
+#[test]
+fn new_constraints_of_a_global_service_wait_for_the_image() {
+    for (states, stopped) in [("WW", 0), ("FF", 0), ("HH", 2)] {
+        let mut cluster = updating("global", "new");
+        let mut service = web(&cluster);
+        service.spec.task.placement.get_or_insert_default().constraints = vec!["node.hostname==b".into()];
+        cluster.edit(|draft| draft.put(service));
+
+        assert_eq!(plan(&mut cluster, states).1, stopped, "{states}");
+    }
+}
+
+#[test]
+fn task_restarts_with_its_version_while_the_image_is_missing() {
+    for (service, states) in [
+        ("global v2 previous=v1 status=paused : 0→a failed v1", "FF"),
+        ("global v2 previous=v1 status=updating/10s : 0→a failed v1, 0→b running v1", "WW"),
+        ("x2 v2 previous=v1 status=updating/10s : 1→a failed v1, 2→b running v1", "WW"),
+    ] {
+        let mut cluster = TestCluster::parse(&format!("node a | node b pause | web {service}"));
+        let before = cluster.view.tasks().count();
+
+        plan(&mut cluster, states);
+
+        let versions: Vec<_> = cluster.view.tasks().map(|task| task.spec_version).collect();
+        assert_eq!(versions, vec![SpecVersion(1); before + 1], "{service}");
+    }
 }

@@ -11,7 +11,6 @@ mod ready;
 mod resource;
 mod volume;
 
-pub(crate) use platform::is_compatible;
 use store::View;
 pub(crate) use volume::blocking_reason;
 

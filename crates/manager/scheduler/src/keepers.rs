@@ -9,8 +9,6 @@ use model::{
 };
 use store::{Draft, Env, ImageNeed, ServiceExtent, Touched, View};
 
-use crate::filter::is_compatible;
-
 /// The number of failing keepers after which no further node is asked: the image may not exist.
 const FAILED_KEEPERS_MAX: usize = 4;
 
@@ -239,10 +237,13 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
         return;
     }
     let platforms = platforms(view, service, id);
+    // An image that cannot be copied is of no use on a node that does not run the service.
+    let can_be_copied = image.can_be_copied();
+    let other_nodes = || view.nodes_from(NodeId::from_bits(id.bits())).filter(move |_| can_be_copied);
     let mut candidates = tagged
         .into_iter()
         .chain(preferred_nodes(view, service, id).filter(|node| (env.silent_since)(node.id).is_none()))
-        .chain(view.nodes_from(NodeId::from_bits(id.bits())))
+        .chain(other_nodes())
         .filter(|node| is_active(node) && can_keep(node, platforms));
     while image
         .keepers
@@ -258,13 +259,21 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
     let usable =
         image.keepers.iter().filter(|(node, state)| !has_failed(**node, state) && view.is_node_up(**node));
     if usable.count() == 1
-        && let Some(node) = view.nodes_from(NodeId::from_bits(id.bits())).find(|node| {
+        && let Some(node) = other_nodes().find(|node| {
             can_keep(node, platforms)
                 && !image.keepers.contains_key(&node.id)
                 && (env.silent_since)(node.id).is_none()
         })
     {
         image.keepers.insert(node.id, KeeperState::Wanted);
+    }
+    // Updates wait for a keeper, also if all nodes are short of disk space.
+    if !image.keepers.keys().any(|node| view.is_node_up(*node)) {
+        let mut running = view.nodes_of_service(service).filter_map(|(node, _)| view.node(node));
+        let node = running.find(|node| {
+            node.status.state == NodeState::Ready && is_active(node) && node.has_disk_pressure()
+        });
+        image.keepers.extend(node.map(|node| (node.id, KeeperState::Wanted)));
     }
 }
 
@@ -318,8 +327,7 @@ fn is_active(node: &Node) -> bool {
 
 fn can_keep(node: &Node, platforms: &[model::Platform]) -> bool {
     let has_platform = node.description.as_ref().is_some_and(|description| {
-        platforms.is_empty()
-            || platforms.iter().any(|platform| is_compatible(platform, &description.platform))
+        platforms.is_empty() || platforms.iter().any(|platform| platform.runs_on(&description.platform))
     });
     has_platform && node.status.state == NodeState::Ready && !node.has_disk_pressure()
 }

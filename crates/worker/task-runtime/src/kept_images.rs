@@ -9,8 +9,11 @@ use crate::pull::Requester;
 impl Runtime {
     /// Fetches the last resolution of a name. Without one, or if no node has its image, it resolves the name as a task does.
     pub(crate) async fn fetch_assigned(&self, assigned: &AssignedImage) -> Result<HeldImage, RuntimeError> {
-        let name =
-            assigned.name.parse::<Reference>().map_or_else(|_| assigned.name.clone(), |it| it.familiar());
+        let is_id = model::KeptImage::is_id(&assigned.name);
+        let name = match assigned.name.parse::<Reference>() {
+            Ok(reference) if !is_id => reference.familiar(),
+            Ok(_) | Err(_) => assigned.name.clone(),
+        };
         let credentials: Vec<_> = assigned.credentials.iter().collect();
         let resolved = match assigned.resolved {
             Some(digest) => {
@@ -32,8 +35,22 @@ impl Runtime {
         let id = image.id.to_string();
         // Registries do not find an image by its id.
         let is_in_registry =
-            !name.ends_with(&id) && !self.images.images_without_registry().contains(&image.id);
+            !is_id && !name.ends_with(&id) && !self.images.images_without_registry().contains(&image.id);
         Ok(HeldImage { id, is_in_registry })
+    }
+
+    /// Copies the image with this id from another node.
+    pub(crate) async fn copy_image(&self, name: &str) -> Result<image::Image, RuntimeError> {
+        let unavailable =
+            |message: String| RuntimeError::with_cause(model::EndCause::ImageUnavailable, message);
+        let Some(id) = model::KeptImage::full_id(name) else {
+            return Err(unavailable(format!(
+                "No such image: {name}: nodes copy an image only by its name or its full ID"
+            )));
+        };
+        let copied = self.images.copy_by_id(id).await;
+        self.image_gc.trigger();
+        copied.map_err(|error| unavailable(error.error_chain()))
     }
 
     /// Waits until a condition on the images of this node holds.

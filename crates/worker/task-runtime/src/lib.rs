@@ -376,6 +376,10 @@ impl Runtime {
         {
             return Ok(image);
         }
+        // A short id without this prefix may also be the name of a repository.
+        if name.starts_with("sha256:") || model::KeptImage::full_id(name).is_some() {
+            return self.copy_image(name).await;
+        }
         let reference = reference.map_err(|error| {
             RuntimeError::with_cause(EndCause::ImageUnavailable, format!("invalid image {name:?}: {error}"))
         })?;

@@ -15,22 +15,8 @@ pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
     images.filter_map(|name| missing_copy(view, name)).collect()
 }
 
-/// Returns `true` if a spec names an image by its id, with which nodes cannot fetch it.
-pub(crate) fn is_image_id(name: &str) -> bool {
-    let digits = name.strip_prefix("sha256:").unwrap_or(name);
-    !digits.is_empty()
-        && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
-        && KeptImageId::of_image(name).is_none()
-}
-
 fn missing_copy(view: &View, name: &str) -> Option<MissingCopy> {
     let wanted = view.nodes().take(KeptImage::COPIES).count();
-    if wanted > 1 && is_image_id(name) {
-        let reason = format!(
-            "image {name} is not copied to other nodes; tag it, and deploy its name instead of its ID"
-        );
-        return Some(MissingCopy { image: name.to_owned(), in_progress: false, reason });
-    }
     let copies = match view.kept_image_by_id(KeptImageId::of_image(name)?) {
         Some(image) => Copies::of(view, image),
         // The leader has yet to plan the spec.

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{FormatVersion, KeptImage, KeptImageId, Service};
+use model::{KeptImage, KeptImageId, Service};
 use orchestrator::Copies;
 use problem::{Detected, Object, Remedy, Severity, name_some};
 use store::{ImageNeed, View};
 
-use crate::explanation::{advice, is_image_id};
+use crate::explanation::advice;
 use crate::service_problems::kind;
 
 /// The time in which keepers recover from a restart or an election, and failing tasks get a problem of their own.
@@ -29,25 +29,9 @@ pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
             found.extend(ids.filter_map(|id| examine(view, view.service(id)?, image)));
         }
     }
-    if wanted > 1 && view.format() >= FormatVersion::V5 {
-        found.extend(view.services().filter_map(|service| named_by_id(service)));
-    }
     found
         .retain(|it| it.problem.kind != kind::IMAGE_UNAVAILABLE || !affected.contains(&it.problem.object.id));
     found
-}
-
-/// Returns the problem of an image that nodes cannot fetch from each other, since it has no name.
-fn named_by_id(service: &Service) -> Option<Detected> {
-    let id = service.requested_spec().task.images().find(|name| is_image_id(name))?;
-    let cause = format!("its image {id} is not copied to other nodes, since it is named by its ID");
-    let remedy = Remedy::new(
-        format!("run `drover tag {id} NAME` on a node that has the image, and deploy that name"),
-        "the deployment replaces the tasks",
-    );
-    let detected =
-        Detected::new(kind::IMAGE_SINGLE_COPY, Severity::Warning, Object::service(service), cause, remedy);
-    Some(detected.delay(RETRY_DELAY))
 }
 
 fn examine(view: &View, service: &Service, image: &KeptImage) -> Option<Detected> {

@@ -1,17 +1,17 @@
 //! The images for which an update waits, so that it stops no task whose replacement could not start.
 
-use model::{EndCause, FailureAction, KeeperState, KeptImage, Service, Task, TaskState, UpdateState};
+use model::{EndCause, FailureAction, KeeperState, KeptImage, NodeId, Service, Task, TaskState, UpdateState};
 use store::{Env, View};
 
 use super::{config_of, progress};
 use crate::service_plan::ServicePlan;
 
-/// An image of an update that no keeper holds.
+/// An image of an update that is not available.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AwaitedImage {
     /// The name in the spec.
     pub name: String,
-    /// Set once all keepers have failed.
+    /// Set once all keepers have failed, or if no node has its platform.
     pub failure: Option<FetchFailure>,
 }
 
@@ -62,49 +62,93 @@ impl Copies {
     }
 }
 
-/// Returns an image of the current spec that no keeper holds, and that a running task of another version may not have.
-/// One that has failed comes first. An image without keepers is not awaited, since no node would report on it.
+/// Returns an image of the current spec that is not available, and that a running task of another version may not have.
+/// One that has failed comes first.
 pub fn awaited_image(view: &View, service: &Service) -> Option<AwaitedImage> {
-    if service.spec.mode.is_job() || mutant::is_active("image-not-awaited") {
-        return None;
-    }
-    let awaited = service.spec.task.images().filter_map(|name| {
-        let image = view.kept_image(name)?;
-        let Copies { holders, is_copying, failure } = Copies::of(view, image);
-        let is_awaited = holders.is_empty()
-            && (is_copying || failure.is_some())
-            && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image));
-        let mut failure = failure.filter(|_| !is_copying);
-        // The holders of a tag are in the error of its resolution.
-        if let Some(FetchFailure { message, .. }) = &mut failure
-            && !image.last_holders.is_empty()
-            && image.is_pinned()
-        {
-            *message = format!("{message}; it was last on {}", image.last_holders.join(", "));
-        }
-        is_awaited.then(|| AwaitedImage { name: name.to_owned(), failure })
-    });
+    let awaited = images_of(view, service)
+        .filter(|(_, image)| !is_available(view, service, image, |_| true) && is_new(view, service, image))
+        .map(|(name, image)| AwaitedImage {
+            name: name.to_owned(),
+            failure: platform_failure(view, service, image).or_else(|| keeper_failure(view, image)),
+        });
     awaited.max_by_key(|image| image.failure.is_some())
 }
 
-/// Returns `true` while an update has an [`awaited_image`], or needs one whose holders may have failed: they are silent,
-/// or the update starts in this pass, at whose end they are asked to confirm their copies.
-pub(super) fn must_wait(service_plan: &mut ServicePlan<'_, '_>) -> bool {
+/// Returns `true` while the current spec must not displace the tasks of other versions, since no holder has confirmed one
+/// of its images. Silent holders do not count, and none does in the pass that starts an update, at whose end they are
+/// asked to confirm their copies.
+pub(crate) fn lacks_image(service_plan: &ServicePlan<'_, '_>) -> bool {
     let (view, service) = (service_plan.view(), &*service_plan.service);
-    if awaited_image(view, service).is_some() {
-        return true;
-    }
     let is_started = service_plan.draft.has_changed_version(service);
-    let is_unconfirmed = service.spec.task.images().filter_map(|name| view.kept_image(name)).any(|image| {
-        let mut holders = image.holders().filter(|node| view.is_node_up(*node)).peekable();
-        holders.peek().is_some()
-            && (is_started || holders.all(|node| (service_plan.env.silent_since)(node).is_some()))
-            && view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image))
-    });
-    if is_unconfirmed {
+    let is_confirmed = |node: NodeId| !is_started && (service_plan.env.silent_since)(node).is_none();
+    // A paused update also leaves the old version to tasks that are restarting.
+    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+    images_of(view, service).any(|(_, image)| {
+        !is_available(view, service, image, is_confirmed) && (is_paused || is_new(view, service, image))
+    })
+}
+
+/// Returns [`lacks_image`], and schedules another pass unless the report of a keeper will cause one.
+pub(crate) fn must_wait(service_plan: &mut ServicePlan<'_, '_>) -> bool {
+    if !lacks_image(service_plan) {
+        return false;
+    }
+    let (view, service) = (service_plan.view(), &*service_plan.service);
+    let status = service.update_status.as_ref();
+    if status.is_none_or(|status| !status.state.is_paused() && awaited_image(view, service).is_none()) {
         service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
     }
-    is_unconfirmed
+    true
+}
+
+/// Returns the images for which an update may wait, with their names in the spec.
+fn images_of<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = (&'a str, &'a KeptImage)> {
+    let may_wait = !service.spec.mode.is_job() && !mutant::is_active("image-not-awaited");
+    let names = service.spec.task.images().filter(move |_| may_wait);
+    names.filter_map(move |name| Some((name, &**view.kept_image(name)?)))
+}
+
+fn is_available(
+    view: &View,
+    service: &Service,
+    image: &KeptImage,
+    is_confirmed: impl Fn(NodeId) -> bool,
+) -> bool {
+    image.holders().any(|node| view.is_node_up(node) && is_confirmed(node))
+        && platform_failure(view, service, image).is_none()
+}
+
+/// Returns `true` if a running task may not have the image.
+fn is_new(view: &View, service: &Service, image: &KeptImage) -> bool {
+    view.tasks_of_service(service.id).any(|task| runs_without(view, service, task, image))
+}
+
+/// Returns a failure if all nodes that may run the service have another platform than its image.
+fn platform_failure(view: &View, service: &Service, image: &KeptImage) -> Option<FetchFailure> {
+    let platforms = &service.spec.task.placement.as_ref()?.platforms;
+    let mut refused = None;
+    for node in view.nodes().filter(|node| view.may_run_image(node, service.id, image.id)) {
+        let Some(description) = &node.description else { continue };
+        if platforms.is_empty() || platforms.iter().any(|platform| platform.runs_on(&description.platform)) {
+            return None;
+        }
+        refused = Some((node, &description.platform));
+    }
+    let (node, platform) = refused?;
+    let message =
+        format!("unsupported platform: it is not built for {}/{}", platform.os, platform.architecture);
+    Some(FetchFailure { node: node.name(), message, cause: EndCause::ImageUnavailable })
+}
+
+/// Returns a failure once all keepers have reported.
+fn keeper_failure(view: &View, image: &KeptImage) -> Option<FetchFailure> {
+    let Copies { is_copying, failure, .. } = Copies::of(view, image);
+    let mut failure = failure.filter(|_| !is_copying)?;
+    // The holders of a tag are in the error of its resolution.
+    if image.is_pinned() && !image.last_holders.is_empty() {
+        failure.message = format!("{}; it was last on {}", failure.message, image.last_holders.join(", "));
+    }
+    Some(failure)
 }
 
 /// Returns `true` if an update completes although all its tasks fail.

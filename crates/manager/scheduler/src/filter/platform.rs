@@ -17,7 +17,7 @@ impl Filter for Platforms {
 
     fn check(&self, request: &SchedulingRequest, node: &Candidate) -> bool {
         let Some(description) = &node.node.description else { return false };
-        request.platforms.iter().any(|platform| is_compatible(platform, &description.platform))
+        request.platforms.iter().any(|platform| platform.runs_on(&description.platform))
     }
 
     fn depends_on_tasks(&self) -> bool {
@@ -43,14 +43,4 @@ impl Filter for Platforms {
             "use an image that supports its platform, or add a node",
         )
     }
-}
-
-pub(crate) fn is_compatible(requested: &Platform, available: &Platform) -> bool {
-    let has_os = requested.os.is_empty() || requested.os.eq_ignore_ascii_case(&available.os);
-    let (requested, available) = (
-        Platform::canonical_architecture(&requested.architecture),
-        Platform::canonical_architecture(&available.architecture),
-    );
-    // All amd64 processors run programs for 386, but not all arm64 processors those for arm.
-    has_os && (requested.is_empty() || requested == available || (requested == "386" && available == "amd64"))
 }

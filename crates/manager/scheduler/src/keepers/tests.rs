@@ -52,6 +52,7 @@ fn keeper_is_replaced_and_released_only_after_its_successor_holds_the_image() {
         ("node a drain | node b | node c | web", "a+ b+ c!", "a+ b+ c!"),
         ("node a drain | node b | node c | web", "a+ b+ c+", "b+ c+"),
         ("node a plugin=Condition:disk-pressure | node b | node c | web", "a+ b+", "a+ b+ c?"),
+        ("node a plugin=Condition:disk-pressure | web : 1→a running", "", "a?"),
         ("node b | node c | web", "a+ b+", "b+ c?"),
         ("node a | node b | node c | web", "a! b+", "a! b+ c?"),
         ("node a | node b | node c | node d | node e | web", "a! b! c! d!", "a! b! c! d!"),
@@ -153,6 +154,19 @@ fn first_keepers_are_the_nodes_of_the_first_tasks() {
     cluster.apply(&plan);
 
     assert_eq!(image(&cluster).keepers, keepers("c? d?"));
+}
+
+#[test]
+fn short_id_is_kept_only_by_nodes_that_may_run_it() {
+    for (length, expected) in [(12, "a?"), (64, "a? b?")] {
+        let id = "1".repeat(length);
+        let mut cluster =
+            TestCluster::parse(&format!("node a | node b | web image={id} where=node.hostname==a"));
+
+        cluster.run_stage(reconcile_images);
+
+        assert_eq!(cluster.view.kept_image(&id).unwrap().keepers, keepers(expected));
+    }
 }
 
 #[test]
