@@ -86,4 +86,15 @@ mod tests {
 
         assert_eq!(outcome.err, "service db has no running task: see `drover service why db`\n");
     }
+
+    #[tokio::test]
+    async fn exec_takes_a_starting_task_if_none_runs() {
+        let mut responses = cluster();
+        let task = json!({"ID": "t1", "Status": {"State": "starting"}, "DesiredState": "running"});
+        responses.insert("GET /tasks".into(), (200, json!([task])));
+
+        let requests = fake::run("exec db true", responses).await.requests;
+
+        assert!(requests.last().unwrap().0.starts_with("POST /containers/t1/exec"), "{requests:?}");
+    }
 }

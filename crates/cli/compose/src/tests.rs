@@ -281,7 +281,7 @@ fn unknown_volume_options_cause_a_warning() {
         unknown.starts_with("compose.yaml:1:36: the unknown volume option `roz` is ignored"),
         "{unknown}"
     );
-    assert!(label.contains("`Z` has no effect"), "{label}");
+    assert!(label.contains("`Z` have no effect"), "{label}");
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub async fn find(engine: &EngineClient, name: &str) -> Result<Option<Service>, 
     }
 }
 
-/// Returns the id of the running task with the lowest slot, which managers accept as the name of its container.
+/// Returns the id of the running task with the lowest slot, or else of a starting one. Managers accept it as the name of its container.
 pub async fn running_task(engine: &EngineClient, service: &Service) -> Result<String> {
     let mut filters = Filters::default();
     filters.add("service", service.id.clone());
@@ -46,5 +46,7 @@ pub async fn running_task(engine: &EngineClient, service: &Service) -> Result<St
 fn first_running(tasks: &[Task]) -> Option<&Task> {
     // The tasks of jobs have the desired state `complete`.
     let wanted = tasks.iter().filter(|task| matches!(task.desired_state.as_str(), "running" | "complete"));
-    wanted.filter(|task| task.status.state == "running").min_by_key(|&task| (task.slot, &task.node_id))
+    // A starting task waits for its health check, which a user may want to debug.
+    let started = wanted.filter(|task| matches!(task.status.state.as_str(), "running" | "starting"));
+    started.min_by_key(|&task| (task.status.state != "running", task.slot, &task.node_id))
 }
