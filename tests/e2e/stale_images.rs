@@ -108,10 +108,10 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
         let tags = manager.run(&list).into_result()?;
         if tags.contains(&id) && tags.contains("m1,w1") { Ok(()) } else { Err(tags) }
     });
-    manager.run(&format!("image rm --cluster {IMAGE}")).prints(&["Untagged"]);
-    assert!(!manager.run(&list).success().contains(&id));
 
-    // The manager's own tag is the first release.
-    docker.run("service update --detach --force shop_web").success();
-    manager.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web").prints(&[&id]);
+    // Without the cluster's tag, the name would mean the manager's own, which is the first release.
+    manager.run(&format!("image rm --cluster {IMAGE}")).fails_with(&["needs the tag"]);
+    worker.run(&format!("tag {IMAGE} unused")).success();
+    manager.run("image rm --cluster unused").prints(&["Untagged"]);
+    assert!(!manager.run("image ls --cluster unused").success().contains(&id));
 }

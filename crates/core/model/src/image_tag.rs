@@ -43,6 +43,8 @@ pub enum TagChange {
     Assign(TagTarget),
     /// The node has this image under the name, which keeps its meaning if it has one.
     Offer(TagTarget),
+    /// The node has pulled this image from the registry of the name; see [`ImageTag::effect_of`].
+    Pull(TagTarget),
     /// The node no longer has the name.
     Withdraw,
 }
@@ -77,6 +79,18 @@ impl ImageTag {
         self.targets.iter().any(|target| target.image == image)
     }
 
+    /// Turns a pull into an assignment, or into an offer if another node has a build that may be later.
+    pub fn effect_of(&self, node: NodeId, change: &TagChange) -> TagChange {
+        let TagChange::Pull(new) = change else { return change.clone() };
+        let mut builds = self.targets.iter().filter(|old| new.replaces(old) && !old.is_from_registry);
+        let may_be_earlier = builds.any(|build| {
+            build.image != new.image
+                && !build.nodes.contains(&node)
+                && build.superseded.is_none_or(|image| image == new.image)
+        });
+        if may_be_earlier { TagChange::Offer(new.clone()) } else { TagChange::Assign(new.clone()) }
+    }
+
     /// Applies the change of a node. The nodes in the change are ignored.
     pub fn apply(&mut self, node: NodeId, change: &TagChange) {
         let new = match change {
@@ -84,6 +98,7 @@ impl ImageTag {
                 self.targets.iter_mut().for_each(|target| target.nodes.retain(|other| *other != node));
                 return;
             }
+            TagChange::Pull(_) => return self.apply(node, &self.effect_of(node, change)),
             TagChange::Assign(new) => {
                 self.assign(new);
                 new

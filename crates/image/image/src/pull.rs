@@ -65,7 +65,7 @@ impl ImageStore {
             name.digest().is_none() && self.find(&name.to_string()).is_none_or(|old| old.id != source.id);
         let (digest, fallback) = (source.digest, source.fallback.clone());
         // The image of another node must not outrank a build that has ended during the transfer.
-        let kind: ChangeKind = if fallback.is_some() { TagChange::Offer } else { TagChange::Assign };
+        let kind: ChangeKind = if fallback.is_some() { TagChange::Offer } else { TagChange::Pull };
         let (image, is_new) = match fallback {
             Some(fallback) => self.fetch_with_tag(name, source, fallback.image, reporter).await?,
             None => self.fetch_image(name, source, reporter).await?,

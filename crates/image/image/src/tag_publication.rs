@@ -16,7 +16,7 @@ use crate::peers::NoLeader;
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, run_blocking};
 
-/// [`TagChange::Assign`] or [`TagChange::Offer`].
+/// A variant of [`TagChange`] that has an image.
 pub(crate) type ChangeKind = fn(TagTarget) -> TagChange;
 
 /// Follows the id of a node whose tags only a leader of format 4 knows. The conversion misses them if the node is down.

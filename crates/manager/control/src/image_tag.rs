@@ -77,12 +77,18 @@ impl ImageTags {
 }
 
 impl Control {
-    /// Deletes the tag of the cluster with this complete reference. The tags of nodes stay.
+    /// Deletes the tag of the cluster with this complete reference, unless a service needs it. The tags of nodes stay.
     pub async fn remove_image_tag(&self, name: &str) -> Result<(), Error> {
         let decide = |view: &View| {
             let old = view.image_tag(name).ok_or_else(|| Error::not_found("tag", name))?;
-            let new = ImageTag { targets: Vec::new(), ..ImageTag::clone(old) };
-            Ok::<_, Error>(write(view, old, new, &TagChange::Withdraw))
+            // Without the tag, each node would take its own image of that name, which may be older.
+            if view.needed_tags().contains(name) {
+                let text = format!(
+                    "a service or one of its revisions needs the tag {name}: build, tag or push another image to replace it"
+                );
+                return Err(Error::new(ErrorKind::FailedPrecondition, text));
+            }
+            Ok(vec![Change::Delete(Key::ImageTag(old.id), old.meta.version)])
         };
         self.proposer.update(decide).await.map(|_| ())
     }
@@ -178,12 +184,15 @@ fn publish(
 ) -> (Vec<Change>, Vec<String>) {
     let (mut changes, mut differing, mut count) = (Vec::new(), Vec::new(), view.image_tag_count());
     let mut needed = None;
-    for (name, change) in tags {
+    for (name, requested) in tags {
         let old = view.image_tag(name).map_or_else(|| ImageTag::new(name), |tag| ImageTag::clone(tag));
         let mut new = old.clone();
+        let change = &old.effect_of(node, requested);
         // Commands during the conversion from format 4 take precedence over it, but offers must not.
         let is_accepted = match change {
-            TagChange::Assign(_) | TagChange::Withdraw => view.format() >= FormatVersion::V5,
+            TagChange::Assign(_) | TagChange::Pull(_) | TagChange::Withdraw => {
+                view.format() >= FormatVersion::V5
+            }
             TagChange::Offer(_) => view.has_image_tags(),
         };
         if is_accepted && is_valid(name, change) && (count < count_max || !old.targets.is_empty()) {
@@ -204,7 +213,7 @@ fn publish(
             }
             count += usize::from(old.targets.is_empty() && !new.targets.is_empty());
         }
-        if let TagChange::Assign(target) | TagChange::Offer(target) = change
+        if let TagChange::Assign(target) | TagChange::Offer(target) = requested
             && !new.has_image(target.image)
         {
             differing.push(name.clone());
@@ -443,5 +452,32 @@ mod tests {
 
         assert!(!change(&mut view, "docker.io/library/shop:2", assign(b"second")));
         assert!(change(&mut view, SHOP, assign(b"second")));
+    }
+
+    #[test]
+    fn pull_replaces_the_build_of_another_node_only_if_the_registry_has_moved() {
+        // The node `a` pulls the earlier image, if any, and then builds.
+        for (earlier, puller, pulled, expected) in [
+            (None, "b", "A", "build"),
+            (Some("A"), "b", "A", "build"),
+            (Some("A"), "b", "B", "B"),
+            (Some("A"), "a", "A", "A"),
+        ] {
+            let pull = |image: &str| {
+                let TagChange::Assign(target) = assign(image.as_bytes()) else { unreachable!() };
+                TagChange::Pull(TagTarget { is_from_registry: true, ..target })
+            };
+            let mut view = parse("node a | node b");
+            for step in earlier.map(pull).into_iter().chain([assign(b"build")]) {
+                change(&mut view, SHOP, step);
+            }
+
+            let tags = BTreeMap::from([(SHOP.to_owned(), pull(pulled))]);
+            let (changes, differing) = publish(&view, NodeId::from_bits(id_bits(puller)), &tags, 1);
+            commit(&mut view, changes);
+
+            assert!(view.image_tag(SHOP).unwrap().has_image(Digest::of(expected.as_bytes())), "{tags:?}");
+            assert!(differing.is_empty());
+        }
     }
 }

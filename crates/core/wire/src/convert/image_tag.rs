@@ -71,11 +71,12 @@ impl TryFrom<pb::TagTarget> for TagTarget {
 impl From<(&String, &TagChange)> for pb::TagChange {
     fn from((name, change): (&String, &TagChange)) -> Self {
         let (target, is_offer) = match change {
-            TagChange::Assign(target) => (Some(target), false),
+            TagChange::Assign(target) | TagChange::Pull(target) => (Some(target), false),
             TagChange::Offer(target) => (Some(target), true),
             TagChange::Withdraw => (None, false),
         };
-        Self { name: name.clone(), target: target.map(Into::into), is_offer }
+        let is_pull = matches!(change, TagChange::Pull(_));
+        Self { name: name.clone(), target: target.map(Into::into), is_offer, is_pull }
     }
 }
 
@@ -83,9 +84,10 @@ impl TryFrom<pb::TagChange> for (String, TagChange) {
     type Error = Error;
 
     fn try_from(change: pb::TagChange) -> Result<Self, Error> {
-        let pb::TagChange { name, target, is_offer } = change;
+        let pb::TagChange { name, target, is_offer, is_pull } = change;
         let change = match convert_optional::<_, TagTarget>(target, "target")? {
             Some(target) if is_offer => TagChange::Offer(target),
+            Some(target) if is_pull => TagChange::Pull(target),
             Some(target) => TagChange::Assign(target),
             None => TagChange::Withdraw,
         };

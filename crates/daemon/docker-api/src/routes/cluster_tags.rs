@@ -78,7 +78,7 @@ fn node_name(view: &View, id: NodeId) -> String {
 async fn remove(app: App, Name(name): Name) -> RouteResult {
     let name = name.parse::<Reference>().map_err(|error| ApiError::bad_request(error.to_string()))?;
     view_with_tags(&app).await?;
-    app.control()?.remove_image_tag(&name.to_string()).await?;
+    app.control()?.remove_image_tag(&name.to_string()).await.map_err(ApiError::without_prefix)?;
     Ok(respond::ok(&[json::DeletedImage { untagged: name.familiar(), ..Default::default() }]))
 }
 
