@@ -114,4 +114,12 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
     worker.run(&format!("tag {IMAGE} unused")).success();
     manager.run("image rm --cluster unused").prints(&["Untagged"]);
     assert!(!manager.run("image ls --cluster unused").success().contains(&id));
+
+    build_release(worker, IMAGE, 5);
+    let id = worker.run(&format!("images -q --no-trunc {IMAGE}")).success();
+    let update = format!(
+        "service update --detach --no-resolve-image --image {id} --constraint-add node.role==manager"
+    );
+    manager.run(&format!("{update} shop_web")).success();
+    wait_for_release(manager, "shop_web", 5);
 }
