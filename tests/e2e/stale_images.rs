@@ -115,11 +115,14 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
     manager.run("image rm --cluster unused").prints(&["Untagged"]);
     assert!(!manager.run("image ls --cluster unused").success().contains(&id));
 
-    build_release(worker, IMAGE, 5);
-    let id = worker.run(&format!("images -q --no-trunc {IMAGE}")).success();
-    let update = format!(
-        "service update --detach --no-resolve-image --image {id} --constraint-add node.role==manager"
-    );
-    manager.run(&format!("{update} shop_web")).success();
-    wait_for_release(manager, "shop_web", 5);
+    // The task runs on the node that lacks the image. The client pins an ID as it does a tag.
+    for (release, builder, flags) in [
+        (5, worker, "--no-resolve-image --constraint-add node.role==manager"),
+        (6, manager, "--constraint-rm node.role==manager --constraint-add node.role==worker"),
+    ] {
+        build_release(builder, IMAGE, release);
+        let id = builder.run(&format!("images -q --no-trunc {IMAGE}")).success();
+        manager.run(&format!("service update --detach --image {id} {flags} shop_web")).success();
+        wait_for_release(manager, "shop_web", release);
+    }
 }

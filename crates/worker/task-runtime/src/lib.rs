@@ -377,7 +377,8 @@ impl Runtime {
             return Ok(image);
         }
         // A short id without this prefix may also be the name of a repository.
-        if name.starts_with("sha256:") || model::KeptImage::full_id(name).is_some() {
+        let is_prefixed_id = name.starts_with("sha256:") && model::KeptImage::is_id(name);
+        if is_prefixed_id || model::KeptImage::full_id(name).is_some() {
             return self.copy_image(name).await;
         }
         let reference = reference.map_err(|error| {
