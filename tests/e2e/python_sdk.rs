@@ -19,8 +19,8 @@ pub fn run_with_sdk(lab: &Lab, program: &[&Path]) -> CommandOutput {
     lab.load_on_all_hosts(&image_archive("busybox"));
     let python = std::env::var("SDK_PYTHON").unwrap_or_else(|_| PYTHON.to_owned());
     let worker = format!("WORKER_HOST=unix://{}", lab.socket("w1").display());
-    // `-B` keeps compiled modules out of the repository.
-    let mut argv = vec!["env", &worker, &python, "-B"];
+    // A whole suite needs more time than one command. `-B` keeps compiled modules out of the repository.
+    let mut argv = vec!["timeout", "--kill-after=5", "600", "env", &worker, &python, "-B"];
     argv.extend(program.iter().map(|path| path.to_str().unwrap()));
-    lab.run("m1", &argv)
+    CommandOutput::run(&mut lab.command_on("m1", &argv))
 }
