@@ -52,7 +52,16 @@ fn another_stack_does_not_redirect_a_name() {
         assert!(!resolve(name, OWN).contains(SHARED), "{name}");
     }
     outputs.iter().for_each(|output| assert!(output.contains(WARNING), "{output}"));
-    drover.wait_for_output(30, "exec shop_web.1 cat /t/first", &resolve("web", SHARED));
+    // Until the task serves, the name of its service is its own address.
+    let interfaces = drover.run("exec shop_web.1 ip -4 addr").success();
+    let is_task =
+        |answer: &str| answer.split_whitespace().any(|word| interfaces.contains(&format!("inet {word}/24")));
+    let (serving, _) = eventually(30, "the task gets the virtual IP", || {
+        let answer = resolve("web", SHARED);
+        if is_task(&answer) { Err(answer) } else { Ok(answer) }
+    });
+    let first = drover.wait_for_output(30, "exec shop_web.1 cat /t/first", "Address: 10.");
+    assert!(first == serving || is_task(&first), "{first}");
     assert_eq!(resolve("web", SHARED), resolve("shop_web", SHARED).replace("shop_web", "web"));
 
     drover.run("service scale -d shop_db=0").success();
