@@ -138,7 +138,7 @@ enum UpdateKind {
 
 /// Whether the daemon may give a forced update a rebuilt image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Renewal {
+enum TagResolution {
     Allowed,
     Suppressed,
 }
@@ -149,7 +149,7 @@ async fn submit_update(
     service: &Service,
     spec: &ServiceSpec,
     kind: UpdateKind,
-    renewal: Renewal,
+    resolution: TagResolution,
 ) -> Result<()> {
     let route = Route::new(format!("/services/{}/update", service.id))
         .with("version", service.version.index.to_string());
@@ -160,7 +160,8 @@ async fn submit_update(
         }
         UpdateKind::Rollback => route.with("registryAuthFrom", "previous-spec").with("rollback", "previous"),
     };
-    let route = if renewal == Renewal::Suppressed { route.with("resolveImage", "false") } else { route };
+    let route =
+        if resolution == TagResolution::Suppressed { route.with("resolveImage", "false") } else { route };
     let response: ServiceUpdated = context.engine.post(route, spec).await?;
     response.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
     Ok(())

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::{ConvergeOptions, Renewal, UpdateKind, converge, fetch_existing, submit_update};
+use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
 use crate::revision::Subject;
 
 /// Arguments of `service rollback`.
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 /// Reverts the last update of a service.
 pub(super) async fn roll_back(context: &mut Context, name: &str, options: &ConvergeOptions) -> Result<()> {
     let service = fetch_existing(context, name).await?;
-    submit_update(context, &service, &service.spec, UpdateKind::Rollback, Renewal::Allowed).await?;
+    submit_update(context, &service, &service.spec, UpdateKind::Rollback, TagResolution::Allowed).await?;
     context.console.write_line(name)?;
     if options.is_detached() {
         return Ok(());

@@ -5,7 +5,7 @@ use clap::Args;
 use client::{Context, combine_failures, retry_on_conflict};
 use engine_json::Service;
 
-use super::{ConvergeOptions, Renewal, UpdateKind, converge, fetch_existing, submit_update};
+use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
 
 /// Arguments of `service scale`.
 #[derive(Debug, Args)]
@@ -70,7 +70,7 @@ async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<Servi
     }
     // An update without a change would resume a paused one. A pending spec may have another count than the running one.
     if spec != service.spec || service.pending_update.is_some() || !converge::is_paused(&service) {
-        submit_update(context, &service, &spec, UpdateKind::Change, Renewal::Allowed).await?;
+        submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Allowed).await?;
     }
     context.console.write_line(&format!("{name} scaled to {replicas}"))?;
     Ok(service)

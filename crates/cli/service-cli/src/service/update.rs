@@ -10,8 +10,8 @@ use flags::service::UpdateFlags;
 
 use super::create::network_id;
 use super::{
-    ConvergeOptions, RegistryOptions, Renewal, UpdateKind, converge, environment_variable, fetch_existing,
-    image, mounted_image, rollback, schedule, secret, submit_update,
+    ConvergeOptions, RegistryOptions, TagResolution, UpdateKind, converge, environment_variable,
+    fetch_existing, image, mounted_image, rollback, schedule, secret, submit_update,
 };
 
 /// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
@@ -91,8 +91,9 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
     let keeps_digest = is_literal || unresolved_image.is_some();
-    let renewal = if is_forced && keeps_digest { Renewal::Suppressed } else { Renewal::Allowed };
-    submit_update(context, service, &spec, kind, renewal).await?;
+    let resolution =
+        if is_forced && keeps_digest { TagResolution::Suppressed } else { TagResolution::Allowed };
+    submit_update(context, service, &spec, kind, resolution).await?;
     schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     Ok(())

@@ -173,7 +173,9 @@ async fn update(
             let is_requested = query.strict_flag("resolveImage")?;
             if is_requested || query.text("resolveImage").is_empty() {
                 service_image::authorize(&app, &view, service)?;
-                warnings.extend(service_image::renew(&app, &view, service, &mut spec, &credentials).await);
+                warnings.extend(
+                    service_image::resolve_again(&app, &view, service, &mut spec, &credentials).await,
+                );
                 // `rollback=none` is an alias of `resolveImage=true`.
                 if is_requested || rollback == "none" {
                     warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await);

@@ -63,7 +63,7 @@ pub(super) async fn pin(
 }
 
 /// Resolves the pinned tags of a forced update as `/distribution` does. Returns the warnings.
-pub(super) async fn renew(
+pub(super) async fn resolve_again(
     app: &App,
     view: &View,
     service: &Service,
