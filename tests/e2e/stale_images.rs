@@ -111,6 +111,8 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
 
     // Without the cluster's tag, the name would mean the manager's own, which is the first release.
     manager.run(&format!("image rm --cluster {IMAGE}")).fails_with(&["needs the tag"]);
+    docker.run("service update --detach --force shop_web").success();
+    manager.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web").prints(&[&id]);
     worker.run(&format!("tag {IMAGE} unused")).success();
     manager.run("image rm --cluster unused").prints(&["Untagged"]);
     assert!(!manager.run("image ls --cluster unused").success().contains(&id));
