@@ -27,6 +27,7 @@ mod explanation;
 pub mod extension;
 mod filters;
 mod host_ip;
+mod host_paths;
 pub mod ignored_fields;
 mod image;
 pub mod import;
@@ -77,6 +78,9 @@ pub use event::{Actor, Event};
 pub use explanation::{Explanation, Finding, MissingCopy, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
 pub use host_ip::{move_host_ips_to_labels, parse_host_ip};
+pub use host_paths::{
+    HostPathQuery, HostPaths, HostPathsRequest, NodePaths, PathKind, PathStatus, PathStorage,
+};
 pub use image::{
     ClusterTag, DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,
     ImageManifest, ImageSummary, ImagesPruned, ManifestImage, ManifestSize, OciPlatform, RootFs,

@@ -62,6 +62,17 @@ catalogue! {
         example: "per-node",
         summary: "replicas are not [bound](../storage.md#bindings) to their volumes, and run on any node",
     };
+    HOST_DIRECTORIES = Label {
+        name: "drover.host_directories",
+        object: Object::Service,
+        value: Type::Text("absolute paths between commas, with `%2C` for a comma and `%25` for `%`"),
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "/srv/shop/data",
+        summary: "directories of bind mounts that [bind](../storage.md#host-directories) a single replica to its node",
+    };
     AUTOSCALE = Label {
         name: "drover.autoscale",
         object: Object::Service,
@@ -501,6 +512,17 @@ catalogue! {
         compose_key: None,
         example: "shop_key",
         summary: "on a secret or config of a stack: the name of its first version",
+    };
+    PROJECT_SOURCE = Label {
+        name: "drover.project.source",
+        object: Object::Volume,
+        value: Type::Text("the name of a project archive, or `empty`"),
+        since: FormatVersion::V5,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "empty",
+        summary: "on a [project volume](../storage.md#project-volumes): its initial content",
     };
     IMPORT_ID = Label {
         name: "drover.import.id",

@@ -9,6 +9,7 @@ pub(crate) mod definitions;
 pub(crate) mod dependency;
 pub(crate) mod error;
 pub(crate) mod fencing;
+pub(crate) mod host_directories;
 pub(crate) mod host_ip;
 pub(crate) mod job_schedule;
 pub(crate) mod port;

@@ -88,6 +88,7 @@ pub use extension::definitions::Definitions;
 pub use extension::dependency::{Condition, Dependency};
 pub use extension::error::LabelError;
 pub use extension::fencing::fencing_delay;
+pub use extension::host_directories::{HostDirectories, is_host_directory};
 pub use extension::host_ip::{HostIps, parse_host_ip};
 pub use extension::job_schedule::{JobSchedule, OverlapPolicy, ScheduleSettings};
 pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtocolVersion};
@@ -106,7 +107,7 @@ pub use kept_image::{KeeperState, KeptImage, ResolvedImage};
 pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReferenceKind};
 pub use meta::{Labels, Meta, Timestamp, Version};
 pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
-pub use mount::{BindOptions, Mount, MountKind, TmpfsOptions, VolumeOptions};
+pub use mount::{BindOptions, EMPTY_PROJECT_SOURCE, Mount, MountKind, TmpfsOptions, VolumeOptions};
 pub use name::check_name;
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
 pub use node::{

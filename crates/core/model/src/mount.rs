@@ -2,6 +2,9 @@
 
 use crate::{Invalid, Labels};
 
+/// The source of a project volume that starts without files.
+pub const EMPTY_PROJECT_SOURCE: &str = "empty";
+
 /// A mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
@@ -112,6 +115,16 @@ impl Mount {
             options.is_empty() && matches!(driver.as_str(), "" | "local")
         };
         self.named_volume().is_some_and(|volume| volume.driver.as_ref().is_none_or(is_plain))
+    }
+
+    /// Returns the source of a project volume: the name of a project archive, or [`EMPTY_PROJECT_SOURCE`].
+    pub fn project_source(&self) -> Option<&str> {
+        label::PROJECT_SOURCE.text_in(&self.named_volume()?.labels).filter(|_| self.is_local_volume())
+    }
+
+    /// Returns the name of the project archive from which a new volume is filled.
+    pub fn initial_archive(&self) -> Option<&str> {
+        self.project_source().filter(|source| *source != EMPTY_PROJECT_SOURCE)
     }
 
     /// Returns `true` for a writable volume that the next task of a slot mounts too.

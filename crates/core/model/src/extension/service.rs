@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, job_schedule, port, traffic};
 use crate::{
-    AutoscaleSettings, Definitions, Dependency, HostIps, PortOptions, RouteCache, ScheduleSettings,
-    TaskExtensions, TrafficPolicy,
+    AutoscaleSettings, Definitions, Dependency, HostDirectories, HostIps, PortOptions, RouteCache,
+    ScheduleSettings, TaskExtensions, TrafficPolicy,
 };
 
 /// The labels of a service.
@@ -19,6 +19,8 @@ pub struct ServiceExtensions {
     pub dependencies: Vec<Dependency>,
     /// Set if tasks may start with an empty volume although another node has one of the same name.
     pub has_volumes_per_node: bool,
+    /// Read through [`ServiceSpec::bound_directories`](crate::ServiceSpec::bound_directories).
+    pub host_directories: HostDirectories,
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
     pub schedule: ScheduleSettings,
@@ -45,6 +47,9 @@ impl Extensions for ServiceExtensions {
             has_volumes_per_node: reader
                 .value(&label::VOLUMES, |text| (text == "per-node").then_some(()))
                 .is_some(),
+            host_directories: reader
+                .value(&label::HOST_DIRECTORIES, HostDirectories::parse)
+                .unwrap_or_default(),
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),

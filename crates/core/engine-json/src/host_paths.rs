@@ -1,0 +1,93 @@
+//! The sources of bind mounts that nodes have; an extension to Docker's API.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Placement;
+
+/// The body of `POST /swarm/host-paths`.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct HostPathsRequest {
+    pub queries: Vec<HostPathQuery>,
+}
+
+/// The absolute paths that a service with this placement would mount.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct HostPathQuery {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement: Option<Placement>,
+    pub paths: Vec<String>,
+}
+
+/// The response to a [`HostPathsRequest`].
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct HostPaths {
+    /// For each query, the nodes that match its constraints and platforms.
+    pub results: Vec<Vec<NodePaths>>,
+}
+
+/// The paths of a query on one node.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct NodePaths {
+    /// The name of the node.
+    pub node: String,
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+    /// Set if the node is ready and active.
+    pub available: bool,
+    pub paths: BTreeMap<String, PathStatus>,
+}
+
+/// What a node has at a path, after following symbolic links.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct PathStatus {
+    pub kind: PathKind,
+    pub storage: PathStorage,
+}
+
+/// The type of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PathKind {
+    /// The node is down, or has not answered.
+    #[default]
+    Unknown,
+    Missing,
+    File,
+    Directory,
+    /// A socket, a pipe or a device.
+    Other,
+}
+
+/// The kind of file system that a path is on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PathStorage {
+    #[default]
+    Unknown,
+    Local,
+    /// One that other nodes may mount too.
+    Network,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_of_a_node_are_encoded() {
+        let status = PathStatus { kind: PathKind::Directory, storage: PathStorage::Local };
+        let node = NodePaths { paths: [("/a".to_owned(), status)].into(), ..NodePaths::default() };
+
+        assert_eq!(
+            serde_json::to_string(&node).unwrap(),
+            r#"{"Node":"","NodeID":"","Available":false,"Paths":{"/a":{"Kind":"directory","Storage":"local"}}}"#
+        );
+    }
+}

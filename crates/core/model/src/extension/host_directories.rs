@@ -1,0 +1,73 @@
+//! The directories of bind mounts whose data is on the disk of one node.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::{Mode, Mount, MountKind, ServiceSpec};
+
+/// The absolute paths of host directories. Each is bound like a volume, with its path as the name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct HostDirectories(BTreeSet<String>);
+
+impl HostDirectories {
+    /// Returns the text of the label that lists these paths.
+    pub fn label_text<'a>(paths: impl IntoIterator<Item = &'a str>) -> String {
+        let escaped: BTreeSet<String> =
+            paths.into_iter().map(|path| path.replace('%', "%25").replace(',', "%2C")).collect();
+        Vec::from_iter(escaped).join(",")
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let parse_path = |escaped: &str| {
+            let path = escaped.trim_end_matches('/').replace("%2C", ",").replace("%25", "%");
+            is_host_directory(&path).then_some(path)
+        };
+        text.split(',').map(parse_path).collect::<Option<_>>().map(Self)
+    }
+
+    /// Returns the directories that contain the source of one of the bind mounts, in alphabetical order.
+    pub fn mounted_by(&self, mounts: &[Mount]) -> Vec<String> {
+        let is_mounted = |directory: &&String| {
+            let mut binds = mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Bind(_)));
+            binds.any(|mount| Path::new(&mount.source).starts_with(directory))
+        };
+        self.0.iter().filter(is_mounted).cloned().collect()
+    }
+}
+
+/// Returns `true` if the name of a binding is the path of a host directory. The name of a volume has no slash.
+pub fn is_host_directory(name: &str) -> bool {
+    name.starts_with('/')
+}
+
+impl ServiceSpec {
+    /// Returns the host directories that bind the replica to its node.
+    pub fn bound_directories(&self) -> Vec<String> {
+        self.bound_directories_of(&self.task.container.mounts)
+    }
+
+    /// Returns these directories for a task with other mounts, as of an earlier version of the spec.
+    pub fn bound_directories_of(&self, mounts: &[Mount]) -> Vec<String> {
+        match self.mode {
+            Mode::Replicated { replicas: 0 | 1 } | Mode::ReplicatedJob { .. } => {
+                self.labels.extensions().host_directories.mounted_by(mounts)
+            }
+            Mode::Replicated { .. } | Mode::Global | Mode::GlobalJob => Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_absolute_path_survives_the_label() {
+        let paths = ["/a,b", "/a%2Cb", "/100% c"];
+
+        let parsed = HostDirectories::parse(&HostDirectories::label_text(paths));
+
+        assert_eq!(parsed, Some(HostDirectories(paths.map(str::to_owned).into())));
+        assert_eq!(HostDirectories::parse("/a,data"), None);
+    }
+}
