@@ -41,6 +41,7 @@ mod node;
 mod node_drain;
 mod omitempty;
 mod progress;
+mod project_archive;
 mod rebalance;
 mod registry_login;
 mod resources;
@@ -104,6 +105,7 @@ pub use node::{
 };
 pub use node_drain::{DrainForecast, DrainProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
+pub use project_archive::{ProjectArchives, ProjectFile, ProjectFileKind};
 pub use rebalance::{Rebalance, TaskMove};
 pub use registry_login::{RegistryLogin, RegistryLoginRequest};
 pub use resources::{

@@ -101,6 +101,7 @@ pub use id::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
     NotAnId, SecretId, ServiceId, TaskId, VolumeBindingId, VolumeId,
 };
+pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, TagChange, TagTarget};
 pub use invalid::Invalid;
 pub use kept_image::{KeeperState, KeptImage, ResolvedImage};

@@ -1,0 +1,34 @@
+//! Project archives, an extension to Docker's API.
+
+use serde::{Deserialize, Serialize};
+
+/// The request and the response of `POST /drover/stacks/{name}/archives/missing`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ProjectArchives {
+    /// The names, as mounts have them.
+    pub archives: Vec<String>,
+}
+
+/// An entry of a project archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ProjectFile {
+    /// Relative to the source of the mount; empty for the source itself.
+    pub path: String,
+    pub kind: ProjectFileKind,
+    /// The digest of the content, or of the target of a link.
+    pub digest: String,
+    /// In bytes.
+    pub size: u64,
+}
+
+/// The type of a [`ProjectFile`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ProjectFileKind {
+    Directory,
+    File,
+    Executable,
+    Symlink,
+}

@@ -1,0 +1,52 @@
+use super::*;
+
+fn directory(entries: impl IntoIterator<Item = (String, Entry)>) -> Result<Packed, Error> {
+    pack("shop", &entries.into_iter().chain([(String::new(), Entry::Directory)]).collect())
+}
+
+#[test]
+fn time_of_a_file_depends_on_its_content_alone() {
+    let times = ["one", "one", "two"].map(|text| {
+        let packed = pack("shop", &Tree::from([(String::new(), Entry::File(text.into()))])).unwrap();
+        archive::TarReader::new(packed.tar.as_slice()).next().unwrap().unwrap().mtime
+    });
+
+    assert_eq!(times[0], times[1]);
+    assert_ne!(times[0], times[2]);
+}
+
+#[test]
+fn long_names_and_links_are_kept() {
+    let long = "ä".repeat(90);
+
+    let files = directory([(long.clone(), Entry::Symlink(long.clone()))]).unwrap().files;
+
+    assert_eq!(files[1].path, long);
+    assert_eq!(files[1].digest, image_reference::Digest::of(long.as_bytes()).to_string());
+}
+
+#[test]
+fn entries_outside_of_the_directories_of_the_archive_are_refused() {
+    for path in ["..", "/a", "missing/a", "link/a", ".wh.a"] {
+        let result =
+            directory([("link".into(), Entry::Symlink("/".into())), (path.into(), Entry::Directory)]);
+
+        assert!(matches!(result, Err(Error::InvalidEntry(_))), "{path}");
+    }
+}
+
+#[test]
+fn project_archive_with_too_many_entries_is_refused() {
+    let result = directory((0..ENTRIES_MAX).map(|number| (number.to_string(), Entry::Directory)));
+
+    assert!(matches!(result, Err(Error::TooManyEntries)));
+}
+
+#[test]
+fn project_archive_with_too_many_bytes_is_refused() {
+    let mut tar = pack("shop", &Tree::from([(String::new(), Entry::File(vec![0]))])).unwrap().tar;
+    // The size becomes 8^9 instead of 1, and the checksum stays valid.
+    tar.swap(125, 134);
+
+    assert!(matches!(list(tar.as_slice()), Err(Error::TooLarge)));
+}
