@@ -141,6 +141,7 @@ class Services(TestCase):
         request = {"Services": [service.attrs["Spec"]], "Names": ["pending"]}
 
         [finding] = send(manager, "GET", "/drover/services/pending/why").json()["Findings"]
+        self.assertEqual(send(manager, "POST", "/drover/risks", json=request).json()["Risks"], [])
         [forecast] = send(manager, "POST", "/drover/forecast", json=request).json()
 
         self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])

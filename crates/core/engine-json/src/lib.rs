@@ -46,6 +46,7 @@ mod rebalance;
 mod registry_login;
 mod resources;
 mod revision;
+mod risk;
 mod route;
 mod schedule;
 mod secret;
@@ -89,8 +90,8 @@ pub use image::{
 };
 pub use meta::{Labels, ObjectVersion};
 pub use model::{
-    ClusterLabels, Condition, HostDevice, SecretData, SecretKind, ServiceLabels, is_cdi_name,
-    is_confidential_label,
+    ClusterLabels, Condition, HostDevice, Risk, RiskFinding, SecretData, SecretKind, ServiceLabels,
+    is_cdi_name, is_confidential_label,
 };
 pub use mount::{BindOptions, ImageOptions, Mount, TmpfsOptions, VolumeOptions};
 pub use network::{
@@ -112,6 +113,7 @@ pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
 pub use revision::{DEPLOYMENT_HEADER, Revision, RollbackPlan, RollbackStep};
+pub use risk::{RiskAssessment, ServiceRisk};
 pub use route::RouteSummary;
 pub use schedule::{Run, RunCreated, ScheduleStatus};
 pub use secret::{ConfigReference, FileTarget, Secret, SecretCreated, SecretReference, SecretSpec};

@@ -194,6 +194,17 @@ catalogue! {
         example: "true",
         summary: "[moves](../scaling.md#rebalancing) surplus tasks when a node joins or returns",
     };
+    ACCEPT_RISKS = Label {
+        name: "drover.accept_risks",
+        object: Object::Service,
+        value: Type::Text("comma-separated names of risks, or none"),
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: Some("--accept-risk"),
+        compose_key: Some("deploy.accept_risks"),
+        example: "two-writers",
+        summary: "the accepted [risks](../risks.md); an update without the label keeps it",
+    };
     PORT_HOST_IP = Label {
         name: "drover.port.PORT.host_ip",
         object: Object::Service,
@@ -493,6 +504,9 @@ catalogue! {
     CRONJOB_LABELS = cluster_setting!("drover.cronjob_labels", "--cronjob-labels", V4,
         Type::Boolean, "true",
         "schedules the services with the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)");
+    REFUSE_RISKS = cluster_setting!("drover.refuse_risks", "--refuse-risks", V5,
+        Type::Boolean, "true",
+        "refuses changes that add a [risk](../risks.md) which is not accepted");
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
         Type::Text("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
         "receives [notifications](../operate/problems.md#notifications) of problems");

@@ -50,6 +50,8 @@ pub struct Service {
     /// Not part of the spec, so that a rollback keeps them. Written by: `control`; `route-resolution` adds those of
     /// later definitions.
     pub middleware_bindings: MiddlewareBindings,
+    /// The risks of past changes that were not accepted. Written by: `control`.
+    pub recorded_risks: Vec<crate::RecordedRisk>,
 }
 
 impl Service {

@@ -30,6 +30,11 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Returns `true` for a risk that is not accepted. Nothing has failed, so it changes no exit status.
+    pub fn is_risk(&self) -> bool {
+        self.kind == crate::RISK
+    }
+
     /// Returns `true` if it affects the object with this id.
     pub fn concerns(&self, kind: ObjectKind, id: &str) -> bool {
         self.objects().any(|object| object.kind == kind && object.id == id)

@@ -16,5 +16,5 @@ mod subject;
 
 pub use detected::{Detected, milliseconds, name_some};
 pub use entry::{Object, ObjectKind, Problem, Severity};
-pub use list::{ManagerEntry, NODE_UNREPORTED, ProblemList, QUORUM_LOST};
+pub use list::{ManagerEntry, NODE_UNREPORTED, ProblemList, QUORUM_LOST, RISK};
 pub use remedy::{Remedy, command_line};

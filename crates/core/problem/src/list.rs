@@ -9,6 +9,8 @@ use crate::{ObjectKind, Problem};
 pub const QUORUM_LOST: &str = "quorum-lost";
 /// The kind of the problem of nodes that are up, but send no reports.
 pub const NODE_UNREPORTED: &str = "node-unreported";
+/// The kind of the problem of a risk that is not accepted.
+pub const RISK: &str = "risk";
 
 /// The open problems, and how much the answering manager knows.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -31,9 +33,9 @@ pub struct ProblemList {
 }
 
 impl ProblemList {
-    /// Returns `true` if the cluster is known to have no problem.
+    /// Returns `true` if the cluster is known to have no problem other than risks.
     pub fn is_healthy(&self) -> bool {
-        self.problems.is_empty() && self.is_complete()
+        self.problems.iter().all(Problem::is_risk) && self.is_complete()
     }
 
     /// Returns `true` if a problem that the list lacks is not open.

@@ -100,6 +100,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         rebalance: None,
         schedule_status: None,
         middleware_bindings: Default::default(),
+        recorded_risks: Vec::new(),
         is_awaiting_dependencies: false,
     }
 }

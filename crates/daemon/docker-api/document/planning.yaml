@@ -55,6 +55,19 @@ paths:
           description: Up to eight decisions, newest first; none for a service that is not autoscaled.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ScalingDecision'}}}}
 
+  /drover/risks:
+    post:
+      operationId: assessRisks
+      summary: Return the risks of changes to services that are not accepted
+      x-drover-extension: true
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/DryRunRequest'}}}
+      responses:
+        '200':
+          description: The risks of `Services`, after `Removed` and `Networks`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/RiskAssessment'}}}
+
   /drover/forecast:
     post:
       operationId: dryRun
@@ -155,6 +168,23 @@ components:
             Names or ids of workers to remove by force. The response has the affected services as for `Availability`,
             with a warning for each volume whose data they would leave behind.
         Names: {type: array, items: {type: string}, description: Names of the services whose result is returned.}
+
+    RiskAssessment:
+      type: object
+      description: The risks of planned changes.
+      properties:
+        Risks: {type: array, items: {$ref: '#/components/schemas/ServiceRisk'}}
+        RefusesRisks: {type: boolean, description: Set if the cluster refuses new risks.}
+        StoresAcceptance: {type: boolean, description: Set if the active format has the label of acceptances.}
+
+    ServiceRisk:
+      type: object
+      description: A risk of a service that is not accepted.
+      properties:
+        Service: {type: string}
+        Name: {type: string}
+        Warning: {type: string, description: The effect and the remedy.}
+        IsNew: {type: boolean, description: Set if the service does not have it without the change.}
 
     DryRunResult:
       type: object

@@ -36,6 +36,7 @@ mod problem;
 mod rebalance;
 mod registry_login;
 mod revision;
+mod risk;
 mod route_table;
 #[cfg(test)]
 mod route_table_tests;

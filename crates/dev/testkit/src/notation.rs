@@ -344,6 +344,7 @@ pub fn empty_service(name: &str) -> Service {
         rebalance: None,
         schedule_status: None,
         middleware_bindings: Default::default(),
+        recorded_risks: Vec::new(),
         is_awaiting_dependencies: false,
     }
 }

@@ -110,6 +110,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         traffic: _,
         schedule: _,
         has_auto_rebalance: _,
+        accepted_risks: _,
         ports: _,
         host_ips: _,
         // Checked by `routes`.

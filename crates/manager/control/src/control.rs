@@ -1,16 +1,17 @@
 //! The state shared by all operations.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use authorization::Principal;
 use consensus::{Proposer, ReadError, UpdateError};
-use model::{RegistryAuth, Timestamp};
+use model::{RegistryAuth, Risk, Timestamp};
 use orchestrator::revision::Author;
 use store::View;
 use tokio::sync::Mutex;
 
-use crate::Error;
 use crate::authorized_proposer::AuthorizedProposer;
+use crate::{Error, RiskFacts};
 
 /// The operations of the Engine API on cluster objects, on one manager.
 #[derive(Clone)]
@@ -20,17 +21,35 @@ pub struct Control {
     /// The registry credentials of the client, for the images of services.
     pub(crate) registry_auth: Option<RegistryAuth>,
     pub(crate) is_dry_run: bool,
+    pub(crate) risk_facts: RiskFacts,
+    pub(crate) accepted_risks: BTreeSet<Risk>,
     /// Held from the check of routes until their commit.
     pub(crate) route_lock: Arc<Mutex<()>>,
 }
 
-thread_safe::declare!(Control { proposer, clock, registry_auth, is_dry_run, route_lock });
+thread_safe::declare!(Control {
+    proposer,
+    clock,
+    registry_auth,
+    is_dry_run,
+    risk_facts,
+    accepted_risks,
+    route_lock
+});
 
 impl Control {
     /// Creates the operations with this manager's proposer.
     pub fn new(proposer: Proposer, clock: fn() -> Timestamp) -> Self {
         let proposer = AuthorizedProposer { inner: proposer, principal: None, author: Author::default() };
-        Self { proposer, clock, registry_auth: None, is_dry_run: false, route_lock: Arc::default() }
+        Self {
+            proposer,
+            clock,
+            registry_auth: None,
+            is_dry_run: false,
+            risk_facts: RiskFacts::default(),
+            accepted_risks: BTreeSet::new(),
+            route_lock: Arc::default(),
+        }
     }
 
     /// Returns the operations for a client that sends registry credentials. Without them, a service keeps its present

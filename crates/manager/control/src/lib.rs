@@ -12,7 +12,8 @@
 //! * [`former_nodes`] returns the former entries of hosts that have joined again.
 //! * [`route_statuses`] lists the routes, with their certificates and problems.
 //! * [`CertificateSources`] says which certificate each host needs.
-//! * [`volume_copies`] lists the volumes of all nodes, and [`volume_warnings`] says what a spec means for them.
+//! * [`volume_copies`] lists the volumes of all nodes.
+//! * [`risks`] returns the named risks of a spec.
 //! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
@@ -46,6 +47,7 @@ mod registry_auth;
 mod registry_login;
 mod reserved_ports;
 mod restore;
+mod risk;
 mod rollback;
 mod route_auth;
 mod route_problem;
@@ -74,7 +76,6 @@ mod volume_nodes;
 mod volume_options;
 mod volume_release;
 mod volume_reservation;
-mod volume_warning;
 
 pub use acme_secret::{ExternalAccount, dns_config, external_account};
 pub use admission::{Admission, authority_from_view};
@@ -92,6 +93,7 @@ pub use network::is_used;
 pub use node_drain::{Quorum, check_drain_mode};
 pub use registry_login::Grants;
 pub use restore::{NewManager, restored_view};
+pub use risk::{OpenRisk, RiskFacts, UnpushedBuild, risk_warnings, risks};
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
@@ -102,4 +104,3 @@ pub use volume_binding::BindRequest;
 pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
 pub use volume_move::MoveRequest;
 pub use volume_nodes::{CopyRemoval, CopyStatus, NodeVolumes, Transfer, VolumeContainer};
-pub use volume_warning::volume_warnings;

@@ -19,10 +19,9 @@ use crate::{
 /// Without a limit, a typing error could create a plan that exceeds the memory of every manager.
 const REPLICAS_MAX: u64 = 1_000_000;
 
-/// Returns the warnings about a spec that is about to be stored.
+/// Returns the warnings about a spec that is about to be stored, without its risks.
 pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     [
-        crate::volume_warnings(view, spec),
         crate::route_warning::route_warnings(view, spec),
         crate::route_references::warnings(view, spec),
         scaling::warnings(view, spec),
@@ -89,7 +88,8 @@ impl Control {
                     format!("service {name} cannot go back to its previous spec: {error}"),
                 )
             })?;
-            Ok(self.roll_back_spec(view, service, spec, Some(spec_version)))
+            let service = self.check_rollback_risks(view, service, &mut spec)?;
+            Ok(self.roll_back_spec(view, &service, spec, Some(spec_version)))
         });
         result.await.map(|_| ())
     }
@@ -125,13 +125,14 @@ impl Control {
         id: ServiceId,
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
-        let spec = validate(view, spec, None)?;
+        let mut spec = validate(view, spec, None)?;
         if let Some(existing) = view.service_by_name(&spec.name) {
             return Err(name_conflict(&existing.spec.name));
         }
         self.check_routes(view, &spec, None)?;
         volume_options::check(view, &spec, None)?;
-        let mut service = new_service(view, id, spec);
+        let recorded_risks = self.check_risks(view, &mut spec)?;
+        let mut service = Service { recorded_risks, ..new_service(view, id, spec) };
         route_resolution::bind(view, &mut service);
         let template = self.template(view, &service, &service.spec, service.spec_version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])
@@ -145,7 +146,12 @@ impl Control {
         read_version: Version,
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
-        self.update_spec(view, service, self.check_update(view, service, read_version, spec)?)
+        let mut spec = self.check_update(view, service, read_version, spec)?;
+        let service = Service { recorded_risks: self.check_risks(view, &mut spec)?, ..service.clone() };
+        match crate::risk::with_acceptance(&service, &spec) {
+            Some(next) => Ok(self.changes(view, &service, next)),
+            None => self.update_spec(view, &service, spec),
+        }
     }
 
     /// Returns the changes that roll a service back to any earlier spec. Replicas that still run it stay.
@@ -156,7 +162,8 @@ impl Control {
         read_version: Version,
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
-        let spec = self.check_update(view, service, read_version, spec)?;
+        let mut spec = self.check_update(view, service, read_version, spec)?;
+        let service = &self.check_rollback_risks(view, service, &mut spec)?;
         let mut stored = service.stored_specs().zip(service.stored_versions());
         let version = stored.find(|(stored, _)| has_same_tasks(stored, &spec)).map(|(_, version)| version);
         Ok(self.roll_back_spec(view, service, spec, version))
@@ -254,6 +261,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         rebalance: None,
         schedule_status: None,
         middleware_bindings: Default::default(),
+        recorded_risks: Vec::new(),
         is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
         spec,
     }
@@ -399,6 +407,7 @@ mod tests {
             rebalance: None,
             schedule_status: None,
             middleware_bindings: Default::default(),
+            recorded_risks: Vec::new(),
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

@@ -82,7 +82,7 @@ impl Control {
     }
 
     /// Returns the writes of a service and of the template of its requested spec.
-    fn changes(&self, view: &View, service: &Service, mut next: Service) -> Vec<Change> {
+    pub(crate) fn changes(&self, view: &View, service: &Service, mut next: Service) -> Vec<Change> {
         route_resolution::bind(view, &mut next);
         let version = next.requested_version();
         let template = match version > service.spec_version_max {

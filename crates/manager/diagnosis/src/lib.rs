@@ -7,4 +7,5 @@
 
 pub mod explanation;
 pub mod network_problems;
+pub mod risk_problems;
 pub mod service_problems;

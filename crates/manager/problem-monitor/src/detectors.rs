@@ -18,6 +18,7 @@ const DETECTORS: &[DetectFn] = &[node::problems, host::problems];
 pub(crate) struct Detectors {
     services: diagnosis::service_problems::Detector,
     networks: diagnosis::network_problems::Detector,
+    risks: diagnosis::risk_problems::Detector,
 }
 
 impl Detectors {
@@ -26,6 +27,7 @@ impl Detectors {
             DETECTORS.iter().flat_map(|detect| detect(view, reports, now)).collect();
         found.extend(self.services.problems(view, reports, now));
         found.extend(self.networks.problems(view, reports, now));
+        found.extend(self.risks.problems(view, reports, now));
         found
     }
 }

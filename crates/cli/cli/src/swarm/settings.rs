@@ -74,6 +74,9 @@ pub struct Settings {
     /// Create services with the labels of swarm-cronjob as scheduled jobs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     cronjob_labels: Option<bool>,
+    /// Refuse changes of services that add a risk, unless it is accepted
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    refuse_risks: Option<bool>,
     /// Send a POST request to this URL when a problem opens or closes; empty for none
     #[arg(long, value_name = "URL")]
     webhook_url: Option<String>,
@@ -105,6 +108,7 @@ impl Settings {
             trusted_proxies,
             trusted_proxy_header,
             cronjob_labels,
+            refuse_risks,
             webhook_url,
         } = self;
         for (name, value) in [
@@ -131,6 +135,7 @@ impl Settings {
             (label::TRAEFIK_LABELS.name, traefik_labels),
             (label::TRAEFIK_STRICT.name, traefik_strict),
             (label::CRONJOB_LABELS.name, cronjob_labels),
+            (label::REFUSE_RISKS.name, refuse_risks),
             (label::DATA_PATH_ENCRYPTION.name, data_path_encryption),
             (label::HOLD_FORMAT, hold_format),
         ] {

@@ -83,6 +83,12 @@ const DEPLOY_KEYS: &[Key] = &[
         "as `--balance-requests` ([scaling](scaling.md)); `docker` needs the label",
     ),
     supported(
+        "accept_risks",
+        ValueSyntax::Scalars,
+        "[two-writers]",
+        "as `--accept-risk` ([risks](risks.md)); `docker` needs the label",
+    ),
+    supported(
         "rebalance",
         ValueSyntax::Boolean,
         "true",

@@ -32,7 +32,7 @@ pub struct Arguments {
     format: Option<String>,
 }
 
-/// Prints the problems, and fails unless there are known to be none.
+/// Prints the problems, and fails unless there are known to be none but risks.
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let list = conclusive_list(&context.engine, arguments.service.as_deref()).await?;
     context.console.write(&match arguments.format.as_deref() {
@@ -41,7 +41,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
             let rows = list.problems.iter().map(row).collect();
             Listing { columns: COLUMNS, extra: EXTRA, rows }.render(Some(format))?
         }
-        None if list.is_healthy() => "No problems.\n".to_owned(),
+        None if list.is_healthy() && list.problems.is_empty() => "No problems.\n".to_owned(),
         None => render(&list.problems),
     })?;
     match list.incomplete.as_str() {
@@ -71,7 +71,7 @@ async fn conclusive_list(engine: &EngineClient, service: Option<&str>) -> Result
         let list = fetch(engine, service).await?;
         let list =
             list.context("this daemon lists no problems: upgrade it, or use `drover service why SERVICE`")?;
-        if list.is_healthy() || !list.problems.is_empty() || Instant::now() >= deadline {
+        if list.is_healthy() || !list.problems.iter().all(Problem::is_risk) || Instant::now() >= deadline {
             return Ok(list);
         }
         sleep(POLL_INTERVAL).await;

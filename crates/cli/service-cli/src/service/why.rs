@@ -50,7 +50,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 /// Findings count too, since they precede their problem by seconds, and older daemons have nothing else.
 fn needs_attention(explanation: &Explanation) -> bool {
     let has_remedy = |finding: &Finding| !finding.help.is_empty() || !finding.nodes.is_empty();
-    !explanation.problems.is_empty()
+    !explanation.problems.iter().all(problem::Problem::is_risk)
         || !explanation.incomplete.is_empty()
         || (explanation.running < explanation.wanted && explanation.findings.iter().any(has_remedy))
 }

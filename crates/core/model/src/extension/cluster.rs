@@ -22,6 +22,8 @@ pub struct ClusterExtensions {
     pub traefik_strict: Option<bool>,
     /// Set if services with the labels of swarm-cronjob become scheduled jobs.
     pub accepts_cronjob_labels: bool,
+    /// Set if managers refuse a change that adds a risk which is not accepted.
+    pub refuses_risks: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
     pub trusted_proxies: TrustedProxies,
@@ -43,6 +45,7 @@ impl Extensions for ClusterExtensions {
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
+            refuses_risks: reader.boolean(&label::REFUSE_RISKS),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
             trusted_proxies: TrustedProxies {
                 header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),

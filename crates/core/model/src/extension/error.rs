@@ -26,6 +26,8 @@ pub enum LabelError {
     Dependencies { text: String },
     #[error("invalid value of the container label {}: {reason}", label::DEVICES.name)]
     Device { reason: DeviceError },
+    #[error("invalid label {}: {reason}", label::ACCEPT_RISKS.name)]
+    Risks { reason: Invalid },
     #[error(
         "port {target} cannot have both app_protocol=http and proxy_protocol: HTTP carries the client's address in a \
          header of its own"

@@ -26,6 +26,8 @@ pub struct ServiceExtensions {
     pub schedule: ScheduleSettings,
     /// Set if surplus tasks move when a node joins or returns.
     pub has_auto_rebalance: bool,
+    /// `None` without the label, in which case an update keeps those of the service.
+    pub accepted_risks: Option<std::collections::BTreeSet<Risk>>,
     /// The ports of the containers that have options.
     pub ports: BTreeMap<u16, PortOptions>,
     /// By port of the containers. Read through [`PortSpec::host_ips`](crate::PortSpec::host_ips).
@@ -54,6 +56,9 @@ impl Extensions for ServiceExtensions {
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
             has_auto_rebalance: reader.boolean(&label::REBALANCE),
+            accepted_risks: reader.parse(&label::ACCEPT_RISKS, |text| {
+                Risk::parse_list(text).map_err(|reason| LabelError::Risks { reason })
+            }),
             schedule: job_schedule::read(reader),
             routes: RouteCache::default(),
             middlewares: OnceLock::new(),

@@ -1,8 +1,8 @@
 //! Conversion of services and task templates.
 
 use model::{
-    MiddlewareOrigin, MiddlewareUse, Mode, ScalingDecision, Service, ServiceSpec, SpecVersion, TaskSpec,
-    Timestamp, Version,
+    MiddlewareOrigin, MiddlewareUse, Mode, RecordedRisk, RiskFinding, ScalingDecision, Service, ServiceSpec,
+    SpecVersion, TaskSpec, Timestamp, Version,
 };
 
 use crate::field::{
@@ -30,6 +30,7 @@ impl From<&Service> for pb::Service {
             rebalance,
             schedule_status,
             middleware_bindings,
+            recorded_risks,
         } = service;
         Self {
             id: Some((*id).into()),
@@ -45,6 +46,7 @@ impl From<&Service> for pb::Service {
             update_status: to_optional_message(update_status),
             is_awaiting_dependencies: *is_awaiting_dependencies,
             created_by: created_by.clone(),
+            recorded_risks: to_messages(recorded_risks),
             scaling_decisions: to_messages(scaling_decisions),
             rebalance: rebalance.as_deref().map(Into::into),
             schedule_status: schedule_status.as_deref().map(Into::into),
@@ -75,6 +77,7 @@ impl TryFrom<pb::Service> for Service {
             rebalance,
             schedule_status,
             middleware_bindings,
+            recorded_risks,
         } = service;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -94,10 +97,24 @@ impl TryFrom<pb::Service> for Service {
                 .into_iter()
                 .collect(),
             created_by,
+            recorded_risks: recorded_risks.into_iter().filter_map(known_risk).collect(),
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
             is_awaiting_dependencies,
         })
     }
+}
+
+impl From<&RecordedRisk> for pb::RecordedRisk {
+    fn from(recorded: &RecordedRisk) -> Self {
+        let RecordedRisk { finding: RiskFinding { risk, text, remedy }, settings } = recorded.clone();
+        Self { name: risk.to_string(), text, remedy, settings }
+    }
+}
+
+/// Returns `None` for a name of a later release.
+fn known_risk(recorded: pb::RecordedRisk) -> Option<RecordedRisk> {
+    let pb::RecordedRisk { name, text, remedy, settings } = recorded;
+    Some(RecordedRisk { finding: RiskFinding { risk: name.parse().ok()?, text, remedy }, settings })
 }
 
 impl From<(&MiddlewareUse, &MiddlewareOrigin)> for pb::MiddlewareBinding {

@@ -203,6 +203,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     spec_version_max,
                     endpoint,
                     update_status,
+                    recorded_risks: Vec::from_iter(held.then(recorded_risk)),
                     is_awaiting_dependencies: held,
                     scaling_decisions,
                     rebalance: rebalance.map(Box::new),
@@ -247,4 +248,9 @@ pub(super) fn revision() -> BoxedStrategy<Revision> {
             registry_auth: auth.map(RegistryAuth),
         })
         .boxed()
+}
+
+fn recorded_risk() -> model::RecordedRisk {
+    let finding = model::RiskFinding::new(model::Risk::MissingVolume, "text", "remedy");
+    model::RecordedRisk { finding, settings: "data:/data".into() }
 }

@@ -7,13 +7,17 @@ use model::{Service, ServiceId, TaskState};
 use store::View;
 
 use super::route_table::Routes;
-use super::{drain_forecast, network, service};
+use super::{drain_forecast, network, risk, service};
 use crate::permission::Permission;
 use crate::request::{App, Json, RouteResult, Version};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Validate, "/drover/forecast", dry_run)
+    Routes::default().post(Permission::Validate, "/drover/forecast", dry_run).post(
+        Permission::Validate,
+        "/drover/risks",
+        risk::assess,
+    )
 }
 
 async fn dry_run(
@@ -36,7 +40,7 @@ async fn dry_run(
         if !names.is_empty() {
             warnings.insert(
                 spec.name.clone(),
-                [control::spec_warnings(trial.view(), &spec), label_warnings].concat(),
+                [risk::all_warnings(trial.view(), &spec), label_warnings].concat(),
             );
         }
         trial.put_service(spec)?;

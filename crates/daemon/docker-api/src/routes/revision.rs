@@ -83,7 +83,8 @@ async fn plan_for_service(app: App, Name(name): Name, query: Query) -> RouteResu
 }
 
 async fn plan_for_stack(app: App, Name(name): Name, query: Query) -> RouteResult {
-    plan(app.control()?, RollbackTarget::Stack { name, number: query.number("to")? }).await
+    let control = app.control()?.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
+    plan(control, RollbackTarget::Stack { name, number: query.number("to")? }).await
 }
 
 async fn roll_back_service(control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
@@ -91,7 +92,8 @@ async fn roll_back_service(control: RecordingControl, Name(name): Name, query: Q
 }
 
 async fn roll_back_stack(control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
-    roll_back(control.0, RollbackTarget::Stack { name, number: query.number("to")? }, query).await
+    let control = control.0.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
+    roll_back(control, RollbackTarget::Stack { name, number: query.number("to")? }, query).await
 }
 
 /// The response needs no masking: only those who may change the services get it.
@@ -113,7 +115,7 @@ fn step_json(view: &View, Step { name, action, runs_once, is_incomplete }: Step)
         Action::Skip => ("skip", None),
     };
     let spec = action.target().map(|target| &target.spec);
-    let mut warnings = spec.map(|spec| control::spec_warnings(view, spec)).unwrap_or_default();
+    let mut warnings = spec.map(|spec| super::risk::all_warnings(view, spec)).unwrap_or_default();
     if is_incomplete {
         warnings.push(format!("{name} has not completed in this revision, and its dependents start without it: to run it first, deploy the files of the revision"));
     }

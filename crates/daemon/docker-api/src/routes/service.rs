@@ -122,6 +122,7 @@ async fn create(
     EncodedAuth(auth): EncodedAuth,
     Json(spec): Json<json::ServiceSpec>,
 ) -> RouteResult {
+    let credentials = auth.as_ref().and_then(|auth| json::RegistryAuth::from_header(&auth.0).ok());
     let control = control.with_registry_auth(auth);
     let mut spec = check_spec(spec, version)?;
     if spec.name.is_empty() {
@@ -134,8 +135,11 @@ async fn create(
     resolve_networks(&app, &mut spec).await?;
     let mut warnings = control::spec_warnings(&control.view(), &spec);
     warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
+    let view = control.view();
+    let facts = super::risk::facts(&app, &view, &spec, credentials.as_ref()).await;
+    warnings.extend(control::risk_warnings(&view, &spec, &facts));
+    let control = control.with_risk_facts(facts);
     let id = control.create_service(spec).await?;
-    warnings.extend(service_image::unpushed_warnings(&app, &control.view(), id, None).await);
     warnings.extend(placement_warning(&control, id).await);
     warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
     let created =
@@ -178,12 +182,14 @@ async fn update(
                 );
                 // `rollback=none` is an alias of `resolveImage=true`.
                 if is_requested || rollback == "none" {
-                    warnings.extend(service_image::pin(&app, &view, service, &mut spec, credentials).await);
+                    warnings.extend(
+                        service_image::pin(&app, &view, service, &mut spec, credentials.clone()).await,
+                    );
                 }
             }
-            control.update_service(id, based_on, spec).await?;
-            let before = Some(service.requested_spec());
-            warnings.extend(service_image::unpushed_warnings(&app, &control.view(), id, before).await);
+            let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
+            warnings.extend(control::risk_warnings(&view, &spec, &facts));
+            control.clone().with_risk_facts(facts).update_service(id, based_on, spec).await?;
             warnings
         }
         "previous" => {
@@ -191,7 +197,7 @@ async fn update(
             service
                 .previous_spec()
                 .iter()
-                .flat_map(|previous| control::spec_warnings(&view, previous.0))
+                .flat_map(|previous| super::risk::all_warnings(&view, previous.0))
                 .collect()
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use authorization::Operation;
+use control::UnpushedBuild;
 use engine_json::RegistryAuth;
 use image_reference::{Digest, Reference, without_digest};
-use model::{ImageTag, MountKind, Platform, Service, ServiceId, ServiceSpec, TagTarget};
+use model::{ImageTag, MountKind, Platform, Service, ServiceSpec, TagTarget};
 use store::View;
 
 use super::registry_login::{IMAGE_CONFIG, distribution};
@@ -121,15 +122,15 @@ fn accept(digest: String, target: &TagTarget, platforms: &[Platform]) -> Result<
     Ok(digest)
 }
 
-/// Warns of builds that a service may not get, after its creation or an update from the spec `before`.
-pub(super) async fn unpushed_warnings(
+/// Returns the builds that a service may not get with a new spec. `auth` replaces its stored credentials.
+pub(super) async fn unpushed_builds(
     app: &App,
     view: &View,
-    id: ServiceId,
-    before: Option<&ServiceSpec>,
-) -> Vec<String> {
-    let Some(service) = view.service(id) else { return Vec::new() };
-    let (new, mut warnings) = (service.requested_spec(), Vec::new());
+    new: &ServiceSpec,
+    auth: Option<&RegistryAuth>,
+) -> Vec<UnpushedBuild> {
+    let service = view.service_by_name(&new.name).filter(|service| authorize(app, view, service).is_ok());
+    let (before, mut builds) = (service.map(|service| service.requested_spec()), Vec::new());
     // An update without a change may have set the same image.
     let before = before.filter(|old| {
         old.task.force_update == new.task.force_update && (&old.task, &old.mode) != (&new.task, &new.mode)
@@ -146,7 +147,12 @@ pub(super) async fn unpushed_warnings(
         let may_miss = match (pinned, build.superseded) {
             (Some(pinned), _) if tag.has_image(pinned) => false,
             (Some(_), Some(old)) => build.supersedes(old),
-            (Some(pinned), None) => is_manifest(app, image, pinned, stored_auth(view, service, image)).await,
+            (Some(pinned), None) => {
+                let is_own_registry = registry_of(image) == registry_of(&new.task.container.image);
+                let sent = auth.filter(|auth| is_own_registry && !auth.is_anonymous()).cloned();
+                let auth = sent.or_else(|| stored_auth(view, service?, image));
+                is_manifest(app, image, pinned, auth).await
+            }
             (None, old) => {
                 resolved.is_some_and(|it| it.image != build.image)
                     || (!build.has_run && old.is_some_and(|old| build.supersedes(old)))
@@ -154,17 +160,10 @@ pub(super) async fn unpushed_warnings(
         };
         if may_miss {
             let node = view.node(*node).map_or_else(|| node.to_string(), |node| node.name());
-            let (name, gets) = (
-                without_digest(image),
-                if pinned.is_some() { "gets another" } else { "may get the registry's" },
-            );
-            warnings.push(format!(
-                "{name} was built on {node}, not pushed, and the service {gets} image: run `drover push {name}` on {node}, \
-                 and deploy it again"
-            ));
+            builds.push(UnpushedBuild { tag: without_digest(image), node });
         }
     }
-    warnings
+    builds
 }
 
 /// Returns the cluster's tag for an image of a spec, its last target, and the digest in the spec.

@@ -17,6 +17,7 @@ mod networks;
 mod nodes;
 mod planned_cluster;
 mod revisions;
+mod risks;
 mod route_auth;
 mod route_references;
 mod routes;

@@ -1,6 +1,6 @@
 //! What the operations on services refuse and report about volumes.
 
-use control::{Error, ErrorKind, volume_copies, volume_warnings};
+use control::{Error, ErrorKind, RiskFacts, risk_warnings, volume_copies};
 use model::{Labels, MountKind, ServiceSpec, SpecVersion, VolumeId, VolumeOptions};
 use store::{Change, View};
 use testkit::notation;
@@ -19,7 +19,7 @@ fn with_device(words: &str, device: &str) -> ServiceSpec {
     spec
 }
 
-async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
+pub(crate) async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
     let service = cluster.service(&spec.name);
     cluster.control.update_service(service.id, service.meta.version, spec).await
 }
@@ -124,7 +124,7 @@ async fn rollback_does_not_remove_mount_options() {
 
 #[track_caller]
 fn check_warning(view: &View, spec: &ServiceSpec, expected: Option<&str>) {
-    match (volume_warnings(view, spec).as_slice(), expected) {
+    match (risk_warnings(view, spec, &RiskFacts::default()).as_slice(), expected) {
         ([], None) => {}
         ([warning], Some(text)) if warning.contains(text) => {}
         (warnings, _) => panic!("expected {expected:?}, got {warnings:?} for {spec:?}"),
@@ -144,7 +144,7 @@ fn start_first_with_a_writable_volume_gets_a_warning() {
     check_warning(&new, &rollback, warning);
     check_warning(&notation::parse("db volume=data"), &spec(words), warning);
     check_warning(&existing, &spec(&format!("{words} image=other")), warning);
-    check_warning(&existing, &spec(&format!("{words} x0")), None);
+    check_warning(&existing, &spec(&format!("{words} x0")), warning);
     check_warning(&new, &read_only, None);
     check_warning(&new, &spec("db volume=data"), None);
     check_warning(&new, &spec("db volume=data-{{.Task.ID}} order=start-first"), None);
@@ -158,7 +158,7 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
         ("node a | node b | web x0 volume=data", "web x2 volume=data", warning),
         ("node a | node b | node c | web x2 volume=data", "web x3 volume=data", None),
         ("node a volume=data | node b", "web x2 volume=data", None),
-        ("node a", "web x2 volume=data", None),
+        ("node a", "web x2 volume=data", Some("one copy")),
         ("node a | node b", "web x1 volume=data", None),
         ("node a | node b", "web x2 volume=data per-node", None),
         ("node a | node b", "web x2 volume=data-{{.Task.Slot}}", None),
@@ -170,7 +170,7 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
 
 #[test]
 fn replicas_that_will_share_a_copy_get_a_warning() {
-    let warning = Some("several replicas will write to one copy of volume data");
+    let warning = Some("several replicas write to one copy of volume data");
     let (one, two) = ("bound data a:x=db.1", "bound data a:x=db.1 b:y=db.2");
     for (cluster, words, expected) in [
         (format!("{one} | db x1 volume=data"), "db x2 volume=data", warning),
@@ -225,6 +225,23 @@ fn directory_of_the_host_gets_a_warning_unless_a_constraint_chooses_the_node() {
     check_warning(&view, &with_flags("db volume=data where=node.hostname!=c", "bind"), Some("are not bound"));
     check_warning(&view, &with_flags("db volume=data", "addr=192.0.2.1"), None);
     check_warning(&notation::parse("node a"), &with_flags("db volume=data", "bind"), None);
+}
+
+#[test]
+fn single_replica_on_a_network_file_system_needs_fencing() {
+    let on_nfs = |words: &str| {
+        let mut spec = spec(words);
+        let driver = Some(("local".to_owned(), [("type".to_owned(), "nfs".to_owned())].into()));
+        spec.task.container.mounts[0].kind =
+            MountKind::Volume(VolumeOptions { driver, ..Default::default() });
+        spec
+    };
+    let (view, mut fenced) = (notation::parse("node a | node b"), on_nfs("db x1 volume=data"));
+    fenced.labels.insert(label::FENCING_TIMEOUT.name.into(), "30s".into());
+
+    check_warning(&view, &on_nfs("db x1 volume=data"), Some("risk unfenced-volume"));
+    check_warning(&view, &on_nfs("db x2 volume=data"), None);
+    check_warning(&view, &fenced, None);
 }
 
 #[test]

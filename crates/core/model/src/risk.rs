@@ -1,0 +1,160 @@
+//! Named risks: effects that may lose data or run the wrong program, and that only the user can judge.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::{Invalid, Labels};
+
+macro_rules! risks {
+    ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
+        /// The name of a risk, by which the user accepts it.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Risk {
+            $($(#[$doc])* $variant,)*
+        }
+
+        impl Risk {
+            pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
+
+            /// Returns its name in plans and in `--accept-risk`.
+            pub fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+        }
+    };
+}
+
+risks! {
+    /// The next task does not get the data of an anonymous volume.
+    AnonymousVolume = "anonymous-volume",
+    /// A task may start on a node that lacks its directory.
+    HostPath = "host-path",
+    /// A volume is mounted with other options than those of the spec.
+    MountOptions = "mount-options",
+    /// Import: a tag stands for several images.
+    AmbiguousImage = "ambiguous-image",
+    /// Import: tasks that still have the previous spec get the newest one.
+    UnfinishedUpdate = "unfinished-update",
+    /// Import: a task that has exited starts again.
+    Rerun = "rerun",
+    /// Import: a placeholder expands to another value.
+    ChangedPlaceholder = "changed-placeholder",
+    /// Import: Drover has the service with an earlier spec than Swarm.
+    ChangedSpec = "changed-spec",
+    /// Import: a replica has run on several copies of a volume.
+    AmbiguousVolume = "ambiguous-volume",
+    /// Revert of an import: Swarm would use other data than Drover.
+    ChangedStorage = "changed-storage",
+    /// Revert of an import: a node of Swarm lacks the image.
+    MissingImage = "missing-image",
+    /// Two tasks write to one volume at the same time.
+    TwoWriters = "two-writers",
+    /// A task on a node that is cut off writes beside its replacement.
+    UnfencedVolume = "unfenced-volume",
+    /// Replicas get different volumes of the same name.
+    SeparateCopies = "separate-copies",
+    /// An external volume is created empty.
+    MissingVolume = "missing-volume",
+    /// A change separates a replica from its data.
+    AbandonedData = "abandoned-data",
+    /// A service may get an older image than its tag stands for.
+    OutdatedImage = "outdated-image",
+    /// The syntax of env files changes the value of a running service.
+    ChangedEnvironment = "changed-environment",
+}
+
+impl Risk {
+    /// Returns the flag that accepts some risks.
+    pub fn flag(risks: &[Self]) -> String {
+        format!("--accept-risk {}", Self::join(risks))
+    }
+
+    /// Returns comma-separated names.
+    pub fn join<'a>(risks: impl IntoIterator<Item = &'a Self>) -> String {
+        risks.into_iter().map(|risk| risk.as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    /// Parses comma-separated names, or `none`.
+    pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, Invalid> {
+        text.split(',').map(str::trim).filter(|name| !matches!(*name, "" | "none")).map(str::parse).collect()
+    }
+
+    /// Returns the risks that the labels of a service accept.
+    pub fn accepted_in(labels: &Labels) -> BTreeSet<Self> {
+        Self::parse_list(label::ACCEPT_RISKS.text_in(labels).unwrap_or_default()).unwrap_or_default()
+    }
+
+    /// Adds its acceptance to the labels of a service. An invalid label stays, so that validation reports it.
+    pub fn accept_in(self, labels: &mut Labels) {
+        if let Ok(mut accepted) = Self::parse_list(label::ACCEPT_RISKS.text_in(labels).unwrap_or_default())
+            && accepted.insert(self)
+        {
+            labels.insert(label::ACCEPT_RISKS.name.to_owned(), Self::join(&accepted));
+        }
+    }
+}
+
+impl FromStr for Risk {
+    type Err = Invalid;
+
+    fn from_str(name: &str) -> Result<Self, Invalid> {
+        Self::ALL.into_iter().find(|risk| risk.as_str() == name).ok_or_else(|| {
+            Invalid::because(format!(
+                "unknown risk {name:?}: the names are {}",
+                Self::ALL.map(Self::as_str).join(", ")
+            ))
+        })
+    }
+}
+
+impl fmt::Display for Risk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// A risk of one service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RiskFinding {
+    pub risk: Risk,
+    /// What happens.
+    pub text: String,
+    /// The edit that removes the risk.
+    pub remedy: String,
+}
+
+impl RiskFinding {
+    pub fn new(risk: Risk, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { risk, text: text.into(), remedy: remedy.into() }
+    }
+
+    /// Returns the line that all clients show.
+    pub fn warning(&self, service: &str) -> String {
+        let Self { risk, text, remedy } = self;
+        format!("service {service}: risk {risk}: {text}: {remedy}")
+    }
+}
+
+/// A risk of a past change, which the present state does not show.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordedRisk {
+    pub finding: RiskFinding,
+    /// The settings that caused it, as text. It applies while the service has them.
+    pub settings: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistyped_name_is_an_error_that_lists_the_names() {
+        let error = Risk::parse_list("host-path, two-writer").unwrap_err().to_string();
+
+        assert!(Risk::ALL.iter().all(|risk| error.contains(risk.as_str())), "{error}");
+        assert_eq!(Risk::parse_list(&Risk::join(&Risk::ALL)), Ok(Risk::ALL.into()));
+    }
+}

@@ -1,0 +1,133 @@
+//! The named risks of a service; pure.
+
+mod enforcement;
+mod volume;
+
+use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
+use store::View;
+
+pub(crate) use enforcement::with_acceptance;
+
+/// What is known about a service beyond its spec.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RiskFacts {
+    /// The paths of the anonymous volumes to which tasks have written, and that their slots do not keep.
+    pub anonymous_data: Vec<String>,
+    pub unpushed_builds: Vec<UnpushedBuild>,
+}
+
+/// A build that the service may not get, since the registry has another image for its tag.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnpushedBuild {
+    pub tag: String,
+    pub node: String,
+}
+
+/// A risk that is not accepted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenRisk {
+    pub finding: RiskFinding,
+    /// Set if the service does not have it without the change.
+    pub is_new: bool,
+}
+
+/// Returns the risks of a spec that creates a service, or replaces that of the service with its name. The view is the
+/// state before that change. For a stored spec, these are the present risks of its service.
+pub fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
+    let service = view.service_by_name(&spec.name);
+    let current = service.map(|service| service.requested_spec());
+    let accepted = [Some(spec), current]
+        .into_iter()
+        .flatten()
+        .find_map(|it| it.labels.extensions().accepted_risks.as_ref());
+    let mut found = findings(view, spec, facts);
+    found.retain(|finding| accepted.is_none_or(|accepted| !accepted.contains(&finding.risk)));
+    if found.is_empty() {
+        return Vec::new();
+    }
+    let mut known = Vec::new();
+    for stored in service.into_iter().flat_map(|service| [&service.spec, service.requested_spec()]) {
+        if stored == spec {
+            known.clone_from(&found);
+            break;
+        }
+        let keeps_images = stored.task.images().eq(spec.task.images());
+        known.extend(
+            findings(view, stored, facts)
+                .into_iter()
+                .filter(|it| keeps_images || it.risk != Risk::OutdatedImage),
+        );
+    }
+    found.into_iter().map(|finding| OpenRisk { is_new: !known.contains(&finding), finding }).collect()
+}
+
+/// Returns the risks as lines for `Warnings`.
+pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<String> {
+    risks(view, spec, facts).iter().map(|open| open.finding.warning(&spec.name)).collect()
+}
+
+fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
+    let RiskFacts { anonymous_data, unpushed_builds } = facts;
+    let mut found = volume::risks(view, spec);
+    found.extend(anonymous_data.iter().map(String::as_str).map(anonymous_volume));
+    found.extend(unpushed_builds.iter().map(outdated_image));
+    let recorded = view.service_by_name(&spec.name).into_iter().flat_map(|service| &service.recorded_risks);
+    found
+        .extend(recorded.filter(|recorded| applies(recorded, spec)).map(|recorded| recorded.finding.clone()));
+    found.sort_by(|a, b| (a.risk, &a.text).cmp(&(b.risk, &b.text)));
+    found.dedup();
+    found
+}
+
+fn anonymous_volume(path: &str) -> RiskFinding {
+    let text = format!("the next task does not get the data in the anonymous volume at {path}");
+    RiskFinding::new(Risk::AnonymousVolume, text, "mount a named volume there")
+}
+
+fn outdated_image(UnpushedBuild { tag, node }: &UnpushedBuild) -> RiskFinding {
+    let text = format!("{tag} was built on {node}, not pushed, and the service may get another image");
+    RiskFinding::new(
+        Risk::OutdatedImage,
+        text,
+        format!("run `drover push {tag}` on {node}, and deploy it again"),
+    )
+}
+
+fn applies(recorded: &RecordedRisk, spec: &ServiceSpec) -> bool {
+    settings(recorded.finding.risk, spec).is_some_and(|settings| settings == recorded.settings)
+}
+
+/// Returns the settings whose next change ends a risk, if that risk can be seen only before its change.
+fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
+    let mounts = spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some());
+    let mut parts: Vec<String> = mounts.map(|mount| format!("{}:{}", mount.source, mount.target)).collect();
+    match risk {
+        Risk::MissingVolume | Risk::MountOptions => {}
+        Risk::SeparateCopies => {
+            parts.push(matches!(spec.mode, Mode::Replicated { replicas: 2.. }).to_string())
+        }
+        Risk::AbandonedData => {
+            parts.extend(spec.task.placement.iter().flat_map(|placement| placement.constraints.clone()));
+            parts.push(spec.labels.extensions().has_volumes_per_node.to_string());
+        }
+        Risk::OutdatedImage => {
+            parts =
+                spec.task.images().map(str::to_owned).chain([spec.task.force_update.to_string()]).collect();
+        }
+        Risk::AnonymousVolume
+        | Risk::HostPath
+        | Risk::AmbiguousImage
+        | Risk::UnfinishedUpdate
+        | Risk::Rerun
+        | Risk::ChangedPlaceholder
+        | Risk::ChangedSpec
+        | Risk::AmbiguousVolume
+        | Risk::ChangedStorage
+        | Risk::MissingImage
+        | Risk::TwoWriters
+        | Risk::UnfencedVolume
+        | Risk::ChangedEnvironment => return None,
+    }
+    parts.sort();
+    Some(parts.join("\n"))
+}

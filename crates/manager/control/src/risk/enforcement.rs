@@ -1,0 +1,98 @@
+//! What a write of a service does with its risks: it accepts, refuses or records them.
+
+use std::collections::BTreeSet;
+
+use model::{RecordedRisk, Risk, Service, ServiceSpec};
+use store::View;
+
+use super::{OpenRisk, RiskFacts, applies, risks, settings};
+use crate::{Control, Error, ErrorKind};
+
+impl Control {
+    /// Returns the operations for a service with these facts.
+    pub fn with_risk_facts(self, risk_facts: RiskFacts) -> Self {
+        Self { risk_facts, ..self }
+    }
+
+    /// Returns the operations that accept these risks for each service that has them.
+    pub fn with_accepted_risks(self, accepted_risks: BTreeSet<Risk>) -> Self {
+        Self { accepted_risks, ..self }
+    }
+
+    /// Completes the acceptances of a spec, and returns the risks to record. Fails if the cluster refuses a new one.
+    pub(crate) fn check_risks(
+        &self,
+        view: &View,
+        spec: &mut ServiceSpec,
+    ) -> Result<Vec<RecordedRisk>, Error> {
+        let service = view.service_by_name(&spec.name);
+        // An import has checked its own risks, and has already stopped the service in Swarm.
+        let is_import = service.is_none() && spec.labels.contains_key(label::IMPORT_ID.name);
+        if is_import || view.format() < label::ACCEPT_RISKS.since {
+            return Ok(Vec::new());
+        }
+        if spec.labels.extensions().accepted_risks.is_none()
+            && let Some(service) = service
+        {
+            keep_accepted(spec, service.requested_spec());
+        }
+        let refuses = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
+        let mut recorded = service.map(|service| service.recorded_risks.clone()).unwrap_or_default();
+        // Those of the running spec apply again after a rollback.
+        recorded.retain(|it| applies(it, spec) || service.is_some_and(|service| applies(it, &service.spec)));
+        let mut refused = Vec::new();
+        for OpenRisk { finding, is_new } in risks(view, spec, &self.risk_facts) {
+            if self.accepted_risks.contains(&finding.risk) {
+                spec.labels.edit(|labels| finding.risk.accept_in(labels));
+            } else if is_new && refuses {
+                refused.push(finding.warning(&spec.name));
+            } else if let Some(settings) = settings(finding.risk, spec) {
+                let record = RecordedRisk { finding, settings };
+                recorded.retain(|it| *it != record);
+                recorded.push(record);
+            }
+        }
+        if refused.is_empty() {
+            return Ok(recorded);
+        }
+        let text = format!(
+            "{}. The cluster refuses risks: make that edit, or accept the risk with --accept-risk NAME or the label {}=NAME",
+            refused.join("; "),
+            label::ACCEPT_RISKS.name
+        );
+        Err(Error::new(ErrorKind::FailedPrecondition, text))
+    }
+
+    /// Checks the risks of an earlier spec, which keeps later acceptances. Returns the service with its records.
+    pub(crate) fn check_rollback_risks(
+        &self,
+        view: &View,
+        service: &Service,
+        spec: &mut ServiceSpec,
+    ) -> Result<Service, Error> {
+        if *spec == service.spec {
+            return Ok(service.clone());
+        }
+        keep_accepted(spec, &service.spec);
+        Ok(Service { recorded_risks: self.check_risks(view, spec)?, ..service.clone() })
+    }
+}
+
+/// Returns the service after an update that changes only its acceptances, or `None` for any other update. It runs no
+/// job, resumes no update, and keeps the target of a rollback.
+pub(crate) fn with_acceptance(service: &Service, spec: &ServiceSpec) -> Option<Service> {
+    let text = label::ACCEPT_RISKS.text_in(&spec.labels)?;
+    let mut next = Service { spec_based_on: service.meta.version, ..service.clone() };
+    let pending = next.pending.iter_mut().map(|pending| &mut pending.spec);
+    let targets = next.previous.iter_mut().chain(&mut next.fallback).map(|target| &mut target.0);
+    for stored in pending.chain(targets).chain([&mut next.spec]) {
+        stored.labels.insert(label::ACCEPT_RISKS.name.to_owned(), text.to_owned());
+    }
+    (service.requested_spec() != spec && next.requested_spec() == spec).then_some(next)
+}
+
+fn keep_accepted(spec: &mut ServiceSpec, current: &ServiceSpec) {
+    for risk in current.labels.extensions().accepted_risks.iter().flatten() {
+        spec.labels.edit(|labels| risk.accept_in(labels));
+    }
+}

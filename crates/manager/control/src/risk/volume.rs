@@ -1,0 +1,337 @@
+//! The risks for the data in named volumes.
+
+use model::{
+    Availability, Constraint, FailureAction, Mode, Node, NodeState, Risk, RiskFinding, STACK_LABEL,
+    ServiceSpec, UpdateOrder, VolumeContent,
+};
+use store::View;
+
+use crate::volume_name::{VolumeName, describe_copies, short_list};
+use crate::volume_options::has_options;
+
+/// The types of file systems that several nodes mount at the same time.
+const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"];
+
+pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
+    let current = view.service_by_name(&spec.name).map(|service| &service.spec);
+    let change = SpecChange { view, spec, current };
+    let mut found = Vec::new();
+    for volume in VolumeName::all(view, spec) {
+        if !volume.mount.read_only {
+            found.extend(change.overlapping_tasks(volume));
+            found.extend(change.shared_copy(volume));
+            found.extend(change.same_program(volume));
+            found.extend(change.unbound_directory(volume));
+            found.extend(change.unfenced(volume));
+        }
+        found.extend(change.separate_copies(volume));
+        found.extend(change.missing_external(volume));
+        let options = change.ineffective_options(volume);
+        found.extend(
+            options.map(|text| RiskFinding::new(Risk::MountOptions, text, "use another volume name")),
+        );
+    }
+    if current != Some(spec) {
+        found.extend(
+            change
+                .abandoned_copies()
+                .map(|text| RiskFinding::new(Risk::AbandonedData, text, "remove that label")),
+        );
+        let remedy = "restore the former mounts and constraints";
+        found.extend(
+            change.unreachable_copies().map(|text| RiskFinding::new(Risk::AbandonedData, text, remedy)),
+        );
+    }
+    found
+}
+
+struct SpecChange<'a> {
+    view: &'a View,
+    spec: &'a ServiceSpec,
+    current: Option<&'a ServiceSpec>,
+}
+
+impl SpecChange<'_> {
+    fn overlapping_tasks(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let name = &volume.mount.source;
+        (has_start_first(self.spec) && !volume.is_per_task()).then(|| {
+            let text = format!(
+                "with start-first, the old and the new container write to volume {name} at the same time, which \
+                 corrupts a database"
+            );
+            RiskFinding::new(Risk::TwoWriters, text, "use stop-first for updates and rollbacks, or mount it read-only")
+        })
+    }
+
+    /// Reports a new volume only: replicas join one that exists.
+    fn separate_copies(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let name = &volume.mount.source;
+        let is_split = has_bound_replicas(self.spec)
+            && self.view.node_count() > 1
+            && !self.current.is_some_and(has_bound_replicas)
+            && !self.is_added_by_update(volume)
+            && volume.mount.is_local_volume()
+            && volume.is_fixed()
+            && is_new(volume)
+            && self.allows_several_nodes();
+        is_split.then(|| {
+            let text = format!(
+                "each node on which replicas first start gets its own copy of volume {name}, and each replica stays \
+                 with its copy"
+            );
+            RiskFinding::new(Risk::SeparateCopies, text, "keep one replica, or use a name with {{.Task.Slot}}")
+        })
+    }
+
+    /// Reports replicas that are bound to one copy, or are going to be.
+    fn shared_copy(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let (replicas, name) = (replica_count(self.spec), &volume.mount.source);
+        let is_one_per_node =
+            self.spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas == 1);
+        if !has_bound_replicas(self.spec)
+            || is_one_per_node
+            || !volume.mount.is_local_volume()
+            || !volume.is_fixed()
+        {
+            return None;
+        }
+        let lacks_nodes =
+            || replicas > self.view.nodes().filter(|node| is_eligible(self.spec, node)).count() as u64;
+        let has_grown = self.current.is_none_or(|current| replica_count(current) < replicas);
+        let is_shared = match volume.binding() {
+            Some(binding) => {
+                let displaced = binding.displaced.get(&self.spec.name);
+                let is_new_slot = |slot: u32| {
+                    binding.node_of(&self.spec.name, slot).is_none()
+                        && displaced.is_none_or(|slots| !slots.contains(&slot))
+                };
+                let mut bound = binding.copies.values().filter_map(|copy| copy.replicas.get(&self.spec.name));
+                bound.any(|slots| slots.iter().filter(|slot| u64::from(**slot) <= replicas).count() > 1)
+                    || (has_grown || self.is_added_by_update(volume))
+                        && (1..=replicas as u32).rev().any(is_new_slot)
+                        && (binding.copies.len() == 1 || lacks_nodes())
+            }
+            None => self.is_added_by_update(volume) || has_grown && lacks_nodes(),
+        };
+        is_shared.then(|| {
+            let text =
+                format!("several replicas write to one copy of volume {name}, which corrupts a database");
+            let remedy = "keep one replica, or use --replicas-max-per-node 1 or a name with {{.Task.Slot}}";
+            RiskFinding::new(Risk::TwoWriters, text, remedy)
+        })
+    }
+
+    /// Returns `true` if running replicas get the volume. They are replaced one by one, and join the copy of the first.
+    fn is_added_by_update(&self, volume: VolumeName<'_>) -> bool {
+        self.current.is_some_and(|current| {
+            replica_count(current) > 0 && has_options(current, &volume.mount.source).is_none()
+        })
+    }
+
+    /// Describes bound copies that an update unmounts or mounts elsewhere, or whose nodes it excludes.
+    fn unreachable_copies(&self) -> Option<String> {
+        let current = self
+            .current
+            .filter(|it| it.binds_volumes() && !self.spec.labels.extensions().has_volumes_per_node)?;
+        let mut problems = Vec::new();
+        for binding in self.view.volume_bindings() {
+            let own = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&current.name));
+            for node in own.filter_map(|(node, _)| self.view.node(*node)) {
+                let find = |spec| {
+                    VolumeName::all(self.view, spec).find(|volume| volume.matches(node, &binding.name))
+                };
+                let (Some(before), name, node_name) = (find(current), &binding.name, node.name()) else {
+                    continue;
+                };
+                let target = &before.mount.target;
+                let is_at_target =
+                    |volume: VolumeName<'_>| volume.mount.target == *target && volume.matches(node, name);
+                if find(self.spec).is_none() {
+                    problems.push(format!("the data of volume {name} on node {node_name} is left behind"));
+                } else if !VolumeName::all(self.view, self.spec).any(is_at_target) {
+                    problems.push(format!("the data of volume {name} is no longer at {target}"));
+                } else if matches_constraints(current, node) && !matches_constraints(self.spec, node) {
+                    problems.push(format!(
+                        "volume {name} stays on node {node_name}, which the constraints exclude, so that its replicas \
+                         wait for `drover volume move`"
+                    ));
+                }
+            }
+        }
+        short_list(problems)
+    }
+
+    /// Reports another service that runs the same program on the volume, as after a service of a stack was renamed.
+    fn same_program(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let (own, mount) = (&self.spec.task.container, volume.mount);
+        let is_same = |other: &&ServiceSpec| {
+            let container = &other.task.container;
+            let mut mounts = container.mounts.iter().filter(|other| !other.read_only);
+            mounts.any(|other| (&other.source, &other.target) == (&mount.source, &mount.target))
+                && other.name != self.spec.name
+                && other.mode != Mode::Replicated { replicas: 0 }
+                && !other.mode.is_job()
+                && repository(&container.image) == repository(&own.image)
+                && (&container.command, &container.args) == (&own.command, &own.args)
+        };
+        let may_collide = self.spec.binds_volumes()
+            && self.spec.mode != Mode::Replicated { replicas: 0 }
+            && volume.can_be_bound()
+            && !mount.source.contains(".Service");
+        if !may_collide {
+            return None;
+        }
+        let others = self.view.services().map(|service| &service.spec).filter(is_same);
+        let text = format!(
+            "the same program writes to volume {} in service {}, which corrupts a database",
+            mount.source,
+            short_list(others.map(|other| other.name.clone()).collect())?
+        );
+        Some(RiskFinding::new(
+            Risk::TwoWriters,
+            text,
+            "if one replaces the other, remove the former one, as with --prune",
+        ))
+    }
+
+    /// Reports an external volume of a stack that no node has. Other volumes of a stack have its label.
+    fn missing_external(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let name = &volume.mount.source;
+        let is_external = self.spec.labels.contains_key(STACK_LABEL)
+            && !volume.mount.named_volume()?.labels.contains_key(STACK_LABEL);
+        let is_added = self.current.is_none_or(|current| has_options(current, name).is_none());
+        (is_external && is_added && volume.mount.is_local_volume() && volume.is_fixed() && is_new(volume))
+            .then(|| {
+                let text = format!(
+                    "no node has volume {name}, which is external to the stack, so an empty one is created"
+                );
+                RiskFinding::new(
+                    Risk::MissingVolume,
+                    text,
+                    "use a name of `drover volume ls --all-nodes`, or remove `external`",
+                )
+            })
+    }
+
+    /// Reports a volume that stands for a directory of the host.
+    fn unbound_directory(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let name = &volume.mount.source;
+        let may_move = self.spec.mode.has_slots() && !self.spec.labels.extensions().has_volumes_per_node;
+        let is_directory = mount_option(volume, "o")?.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
+        (may_move && is_directory && self.allows_several_nodes()).then(|| {
+            let text =
+                format!("replicas are not bound to volume {name}, a directory of whichever node runs them");
+            let remedy = "unless all nodes share that directory, add a constraint for the node with the data";
+            RiskFinding::new(Risk::HostPath, text, remedy)
+        })
+    }
+
+    /// Reports a single replica on a network file system. Several replicas expect other writers.
+    fn unfenced(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let name = &volume.mount.source;
+        let is_unfenced = NETWORK_FILE_SYSTEMS.contains(&mount_option(volume, "type")?)
+            && matches!(self.spec.mode, Mode::Replicated { replicas: 0 | 1 })
+            && self.spec.autoscale_bounds().is_none_or(|bounds| bounds.max == 1)
+            && self.spec.labels.extensions().task.fencing_timeout.is_none();
+        // Scaling down adds no writer.
+        let had_several = self.current.is_some_and(|current| replica_count(current) > 1);
+        (is_unfenced && !had_several && self.allows_several_nodes()).then(|| {
+            let text =
+                format!("if its node is cut off, the task and its replacement both write to volume {name}");
+            RiskFinding::new(
+                Risk::UnfencedVolume,
+                text,
+                format!("add the label {}=30s", label::FENCING_TIMEOUT.name),
+            )
+        })
+    }
+
+    fn allows_several_nodes(&self) -> bool {
+        self.view.nodes().filter(|node| matches_constraints(self.spec, node)).nth(1).is_some()
+    }
+
+    fn abandoned_copies(&self) -> Option<String> {
+        let is_per_node = |spec: &ServiceSpec| spec.labels.extensions().has_volumes_per_node;
+        if !is_per_node(self.spec) || self.current.is_some_and(is_per_node) {
+            return None;
+        }
+        let mut copies = Vec::new();
+        for binding in self.view.volume_bindings() {
+            let used = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&self.spec.name));
+            for node in used.filter_map(|(node, _)| self.view.node(*node)) {
+                if VolumeName::all(self.view, self.spec).any(|volume| volume.matches(node, &binding.name)) {
+                    copies.push(format!("volume {} on node {}", binding.name, node.name()));
+                }
+            }
+        }
+        Some(format!(
+            "with {}=per-node, replicas may start on other nodes with empty volumes, and leave behind the \
+             data of {}",
+            label::VOLUMES.name,
+            short_list(copies)?
+        ))
+    }
+
+    /// Describes the changes of options that [`crate::volume_options::check`] cannot refuse.
+    fn ineffective_options(&self, volume: VolumeName<'_>) -> Option<String> {
+        let name = &volume.mount.source;
+        match (self.current.and_then(|current| has_options(current, name)), has_options(self.spec, name)?) {
+            (None, false) => Some(format!(
+                "the mount options of {} stay in effect, although the service sets none",
+                describe_copies(&volume.copies(VolumeContent::Mounted))?
+            )),
+            (None, true) => Some(format!(
+                "the mount options cannot be applied to {}, which has local files",
+                describe_copies(&volume.copies(VolumeContent::Files))?
+            )),
+            (Some(false), true) => {
+                let update = self.spec.update.as_ref()?;
+                (update.failure_action == FailureAction::Rollback).then(|| {
+                    format!("an automatic rollback does not remove the new mount options of volume {name}")
+                })
+            }
+            (Some(_), _) => None,
+        }
+    }
+}
+
+/// Returns `true` if no node has the volume, and no replica is bound to it.
+fn is_new(volume: VolumeName<'_>) -> bool {
+    let contents = [VolumeContent::Empty, VolumeContent::Files, VolumeContent::Mounted];
+    volume.binding().is_none() && contents.iter().all(|content| volume.copies(*content).is_empty())
+}
+
+/// Returns the name of an image without its tag and digest.
+fn repository(image: &str) -> &str {
+    let name = image.split_once('@').map_or(image, |(name, _)| name);
+    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(repository, _)| repository)
+}
+
+fn has_start_first(spec: &ServiceSpec) -> bool {
+    [&spec.update, &spec.rollback].into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
+}
+
+/// Returns `true` for a service with several replicas, each of which stays with its volumes.
+fn has_bound_replicas(spec: &ServiceSpec) -> bool {
+    matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !spec.labels.extensions().has_volumes_per_node
+}
+
+fn replica_count(spec: &ServiceSpec) -> u64 {
+    if let Mode::Replicated { replicas } = spec.mode { replicas } else { 0 }
+}
+
+fn is_eligible(spec: &ServiceSpec, node: &Node) -> bool {
+    node.status.state == NodeState::Ready
+        && node.spec.availability == Availability::Active
+        && matches_constraints(spec, node)
+}
+
+fn matches_constraints(spec: &ServiceSpec, node: &Node) -> bool {
+    let mut texts = spec.task.placement.iter().flat_map(|placement| &placement.constraints);
+    texts.all(|text| text.parse::<Constraint>().is_ok_and(|constraint| constraint.matches(node)))
+}
+
+fn mount_option<'a>(volume: VolumeName<'a>, name: &str) -> Option<&'a str> {
+    let (_, options) = volume.mount.named_volume()?.driver.as_ref()?;
+    options.get(name).map(String::as_str)
+}

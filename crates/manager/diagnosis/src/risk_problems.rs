@@ -1,0 +1,62 @@
+//! The risks that are not accepted, as problems.
+
+use std::time::Duration;
+
+use control::{OpenRisk, RiskFacts};
+use model::{Service, Timestamp, Version};
+use problem::node_report::Reports;
+use problem::{Detected, Object, Remedy, Severity};
+use store::View;
+
+/// The time for which a result is reused while no spec changes, since some rules compare all pairs of services.
+const REUSE_PERIOD: Duration = Duration::from_secs(5);
+
+/// The detector, with its last result.
+#[derive(Default)]
+pub struct Detector {
+    versions: Vec<Version>,
+    checked_at: Timestamp,
+    found: Vec<Detected>,
+}
+
+impl Detector {
+    /// Returns a problem for each service and name of a risk.
+    pub fn problems(&mut self, view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+        // Nobody could accept them yet.
+        if view.format() < label::ACCEPT_RISKS.since {
+            return Vec::new();
+        }
+        let versions: Vec<Version> = view.services().map(|service| service.spec_based_on).collect();
+        if versions != self.versions || !(self.checked_at..self.checked_at.plus(REUSE_PERIOD)).contains(&now)
+        {
+            let found = view.services().flat_map(|service| of_service(view, reports, service)).collect();
+            *self = Self { versions, checked_at: now, found };
+        }
+        self.found.clone()
+    }
+}
+
+fn facts(_view: &View, _reports: &Reports, _service: &Service) -> RiskFacts {
+    RiskFacts::default()
+}
+
+fn of_service(view: &View, reports: &Reports, service: &Service) -> Vec<Detected> {
+    let risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
+    risks
+        .chunk_by(|a, b| a.finding.risk == b.finding.risk)
+        .filter_map(|group| detected(service, group))
+        .collect()
+}
+
+fn detected(service: &Service, group: &[OpenRisk]) -> Option<Detected> {
+    let (OpenRisk { finding, is_new: _ }, others) = group.split_first()?;
+    let (risk, name) = (finding.risk, &service.spec.name);
+    // It has no command, since acceptance is not safe for everyone.
+    let remedy = Remedy::new(
+        format!("{}. If it is intended: drover service update --accept-risk {risk} {name}", finding.remedy),
+        "the edit may replace tasks; acceptance replaces none",
+    );
+    let cause = format!("risk {risk}: {}", finding.text);
+    let detected = Detected::new(problem::RISK, Severity::Warning, Object::service(service), cause, remedy);
+    Some(detected.key(risk).evidence(others.iter().map(|other| other.finding.warning(name))))
+}
