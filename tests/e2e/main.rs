@@ -66,6 +66,7 @@ mod network_reconciliation;
 mod network_settings;
 mod node_addresses;
 mod node_drain;
+mod one_off_tasks;
 mod overlay_networks;
 mod partition;
 mod pending_tasks;

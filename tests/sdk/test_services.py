@@ -157,6 +157,19 @@ class Services(TestCase):
         eventually("it is completed", lambda: send(manager, "GET", path).json()["State"] == "completed")
         self.assertEqual(send(manager, "GET", path).json()["Moved"], [])
 
+    def test_one_off_task_waits_for_its_start(self) -> None:
+        service = self.create_service("source", "sleep 1000")
+        task = send(manager, "POST", f"/drover/services/{service.id}/exec", json={"Cmd": ["true"], "Entrypoint": ""}).json()["ID"]
+        eventually("it is ready", lambda: manager.api.inspect_task(task)["Status"]["State"] == "ready")
+
+        send(manager, "POST", f"/drover/tasks/{task}/renew")
+        send(manager, "POST", f"/drover/tasks/{task}/start")
+
+        eventually("it is complete", lambda: manager.api.inspect_task(task)["Status"]["State"] == "complete")
+        self.assertNotIn(task, [replica["ID"] for replica in service.tasks()])
+        send(manager, "DELETE", f"/drover/tasks/{task}")
+        eventually("it is deleted", lambda: not manager.api.tasks(filters={"id": task}))
+
     def test_scheduled_job_runs_on_request(self) -> None:
         labels = {"drover.schedule": "@yearly", "drover.schedule.timeout": "1h"}
         task = {"ContainerSpec": {"Image": IMAGE, "Command": ["true"]}}

@@ -49,7 +49,10 @@ mod tests {
 
                 let requests = fake::run(line, responses).await.requests;
 
-                assert!(requests.last().unwrap().0.starts_with(expected), "{container}: {requests:?}");
+                assert!(
+                    requests.iter().any(|request| request.0.starts_with(expected)),
+                    "{container}: {requests:?}"
+                );
             }
         }
     }
@@ -95,6 +98,9 @@ mod tests {
 
         let requests = fake::run("exec db true", responses).await.requests;
 
-        assert!(requests.last().unwrap().0.starts_with("POST /containers/t1/exec"), "{requests:?}");
+        assert!(
+            requests.iter().any(|request| request.0.starts_with("POST /containers/t1/exec")),
+            "{requests:?}"
+        );
     }
 }

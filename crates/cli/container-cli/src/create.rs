@@ -12,7 +12,7 @@ use image_reference::{Digest, Reference};
 use crate::progress::{self, ProgressOutput};
 
 /// The exit code of a command that fails before the container starts, as in Docker.
-const FAILED: u8 = 125;
+pub(crate) const FAILED: u8 = 125;
 
 /// Arguments of `create`.
 #[derive(Debug, Args)]

@@ -54,7 +54,12 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         Some(service) => service::running_task(&context.engine, &service).await?,
         None => arguments.container,
     };
-    let created: ExecCreated = context.engine.post(route(&container, "exec"), &body).await?;
+    let created: ExecCreated = match context.engine.post(route(&container, "exec"), &body).await {
+        Err(error) if error.is_not_found() && service::is_worker(&context.engine).await => {
+            bail!("{error}\nThis node is a worker: for a service, run the command on a manager.")
+        }
+        created => created?,
+    };
     if created.id.is_empty() {
         bail!("exec ID empty");
     }

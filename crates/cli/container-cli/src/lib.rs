@@ -3,6 +3,7 @@
 //! * [`Command`]: the commands below `container`. Most also exist at the top level, as [`TopLevelCommand`].
 //! * [`volume::Command`]: the commands below `volume`.
 //! * [`service`]: the name of a service in place of a container.
+//! * [`one_off`]: a command in a one-off task of a service.
 //! * [`progress`]: the progress display of image transfers, which the image commands use too.
 //!
 //! It uses only the daemon's API, and the files that a user names.
@@ -10,6 +11,7 @@
 pub mod export;
 pub mod logs;
 pub mod ls;
+pub mod one_off;
 pub mod progress;
 pub mod prune;
 pub mod service;

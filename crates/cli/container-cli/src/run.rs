@@ -13,7 +13,7 @@ use crate::session::{self, SessionEnd, SessionOptions, SignalTarget};
 
 /// The exit codes for a program that is not found, and for one that cannot be executed.
 const NOT_FOUND: u8 = 127;
-const NOT_RUNNABLE: u8 = 126;
+pub(crate) const NOT_RUNNABLE: u8 = 126;
 
 /// Arguments of `run`.
 #[derive(Debug, Args)]
@@ -113,15 +113,17 @@ async fn attach(context: &Context, id: &str, body: &CreateBody, keys: &str) -> R
 /// Starts a container. If that fails because of its program, the error has the exit code that a shell would return.
 async fn start(context: &Context, id: &str) -> Result<()> {
     let Err(error) = context.engine.post_empty(route(id, "start")).await else { return Ok(()) };
-    let text = error.to_string();
+    let code = start_failure_code(&error.to_string()).unwrap_or(create::FAILED);
+    Err(command_error_with_code("run", code, error.into()))
+}
+
+/// Returns the exit code for a program that could not be executed. The Engine API has the reason only as text.
+pub(crate) fn start_failure_code(text: &str) -> Option<u8> {
     let message_contains = |words: &[&str]| words.iter().any(|word| text.contains(word));
     if message_contains(&["executable file not found", "no such file or directory"]) {
-        return Err(command_error_with_code("run", NOT_FOUND, error.into()));
+        return Some(NOT_FOUND);
     }
-    if message_contains(&["permission denied", "is a directory"]) {
-        return Err(command_error_with_code("run", NOT_RUNNABLE, error.into()));
-    }
-    Err(command_error("run", error.into()))
+    message_contains(&["permission denied", "is a directory"]).then_some(NOT_RUNNABLE)
 }
 
 /// Waits until the container exits, and returns its exit code as an error unless it is 0.

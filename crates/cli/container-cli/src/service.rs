@@ -32,6 +32,12 @@ pub async fn find(engine: &EngineClient, name: &str) -> Result<Option<Service>, 
     }
 }
 
+/// Returns `true` if the daemon is a node of a cluster that does not know its services.
+pub(crate) async fn is_worker(engine: &EngineClient) -> bool {
+    let system = engine.get::<serde_json::Value>(Route::new("/info")).await.unwrap_or_default();
+    system["Swarm"]["LocalNodeState"] == "active" && system["Swarm"]["ControlAvailable"] == false
+}
+
 /// Returns the id of the running task with the lowest slot, or else of a starting one. Managers accept it as the name of its container.
 pub async fn running_task(engine: &EngineClient, service: &Service) -> Result<String> {
     let mut filters = Filters::default();

@@ -49,7 +49,7 @@ pub enum Command {
     Rm(rm::Arguments),
     /// Revert the last update of a service, or restore a revision
     Rollback(rollback::Arguments),
-    /// Run a scheduled job now, and exit with its result
+    /// Run a command in a one-off task, or a scheduled job now
     Run(run::Arguments),
     /// Scale replicated services
     Scale(scale::Arguments),

@@ -40,6 +40,7 @@ mod network_use;
 mod node;
 mod node_drain;
 mod omitempty;
+mod one_off;
 mod progress;
 mod project_archive;
 mod rebalance;
@@ -105,6 +106,7 @@ pub use node::{
     TlsInfo, read_availability,
 };
 pub use node_drain::{DrainForecast, DrainProgress};
+pub use one_off::{OneOffCreated, OneOffRequest};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use project_archive::{ProjectArchives, ProjectFile, ProjectFileKind};
 pub use rebalance::{Rebalance, TaskMove};

@@ -31,6 +31,7 @@ mod name;
 mod network;
 mod node;
 pub mod node_attribute;
+mod one_off;
 mod pending_update;
 mod placement;
 mod readiness;
@@ -116,6 +117,7 @@ pub use node::{
     Availability, DrainMode, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus,
     Platform, Plugin, PortFailure, Role, TlsInfo,
 };
+pub use one_off::OneOff;
 pub use pending_update::{BlockReason, Blocker, PendingUpdate};
 pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortSet};

@@ -123,6 +123,7 @@ mod tests {
             },
             endpoint: Default::default(),
             registry_auth: Some(RegistryAuth("own".into())),
+            one_off: None,
             registry_logins: vec![
                 login("a.test", None, "all"),
                 login("a.test", Some("*"), "all"),

@@ -62,7 +62,7 @@ impl<'a> TaskContext<'a> {
         (node, description): (NodeId, &'a NodeDescription),
     ) -> Self {
         Self {
-            service: task.service,
+            service: spec.source_service(),
             service_name: &spec.service_name,
             service_labels: &spec.service_labels,
             task: task.id,

@@ -115,6 +115,7 @@ pub(crate) fn spec(service: u128, version: u32) -> TaskTemplate {
         endpoint: EndpointSpec::default(),
         registry_auth: None,
         registry_logins: Vec::new(),
+        one_off: None,
     }
 }
 

@@ -137,9 +137,34 @@ fn registry_logins() -> BoxedStrategy<Vec<model::RegistryLogin>> {
 
 fn spec() -> BoxedStrategy<TaskTemplate> {
     let auth = maybe(text().prop_map(RegistryAuth));
-    (template_id(), meta(), text(), labels(), task_spec(), endpoint_spec(), auth, registry_logins())
+    let one_off = (service_id(), any::<bool>(), time()).prop_map(|(service, may_start, expires_at)| OneOff {
+        service,
+        may_start,
+        expires_at,
+    });
+    (
+        template_id(),
+        meta(),
+        text(),
+        labels(),
+        task_spec(),
+        endpoint_spec(),
+        auth,
+        registry_logins(),
+        maybe(one_off),
+    )
         .prop_map(
-            |(id, meta, service_name, service_labels, task, endpoint, registry_auth, registry_logins)| {
+            |(
+                id,
+                meta,
+                service_name,
+                service_labels,
+                task,
+                endpoint,
+                registry_auth,
+                registry_logins,
+                one_off,
+            )| {
                 TaskTemplate {
                     id,
                     meta,
@@ -149,6 +174,7 @@ fn spec() -> BoxedStrategy<TaskTemplate> {
                     endpoint,
                     registry_auth,
                     registry_logins,
+                    one_off,
                 }
             },
         )

@@ -35,6 +35,42 @@ paths:
           description: The run is queued.
           content: {application/json: {schema: {$ref: '#/components/schemas/RunCreated'}}}
 
+  /drover/services/{id}/exec:
+    post:
+      operationId: createOneOffTask
+      summary: Create a one-off task with the settings of a service
+      description: Wait for the task's state `ready`, attach to its container, and start it. It expires after a minute unless it is renewed.
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/OneOffRequest'}}}}
+      responses:
+        '201':
+          description: The task is created.
+          content: {application/json: {schema: {$ref: '#/components/schemas/OneOffCreated'}}}
+
+  /drover/tasks/{id}/start:
+    post:
+      operationId: startOneOffTask
+      summary: Start a one-off task
+      x-drover-extension: true
+      responses:
+        '204': {description: The task may start.}
+
+  /drover/tasks/{id}/renew:
+    post:
+      operationId: renewOneOffTask
+      summary: Keep a one-off task for another minute
+      x-drover-extension: true
+      responses:
+        '204': {description: The task is renewed.}
+
+  /drover/tasks/{id}:
+    delete:
+      operationId: removeOneOffTask
+      summary: Stop and remove a one-off task
+      x-drover-extension: true
+      responses:
+        '204': {description: The removal has begun.}
+
   /drover/services/{id}/runs:
     get:
       operationId: listRuns
@@ -119,6 +155,25 @@ components:
         ExitCode: {type: integer, description: '0, or that of the first task that did not complete.'}
         Message: {type: string, description: 'The reason for the state, or what a task waits for.'}
         Tasks: {type: array, items: {type: string}, description: 'The ids of the tasks, completed ones last.'}
+
+    OneOffRequest:
+      type: object
+      description: The settings in which a one-off task differs from its service.
+      properties:
+        Cmd: {type: array, items: {type: string}}
+        Entrypoint: {type: string, description: An empty one removes the entrypoint.}
+        Env: {type: array, items: {type: string}}
+        User: {type: string}
+        WorkingDir: {type: string}
+        Tty: {type: boolean}
+        OpenStdin: {type: boolean}
+        Slot: {type: integer, description: The replica whose volumes the task gets; by default the first.}
+
+    OneOffCreated:
+      type: object
+      description: A new one-off task.
+      properties:
+        ID: {type: string}
 
     RunCreated:
       type: object

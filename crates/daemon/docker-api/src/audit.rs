@@ -349,6 +349,7 @@ mod tests {
             ("POST /services/create/update", "service update: create"),
             ("POST /drover/services/web/rebalance", "service rebalance: web"),
             ("POST /drover/services/dump/run", "service run: dump"),
+            ("POST /drover/services/web/exec", "service exec: web"),
             ("DELETE /services/auth", "service remove: auth"),
             ("DELETE /secrets/session", "secret remove: session"),
             ("DELETE /images/a/wait", "image remove: a/wait"),

@@ -11,6 +11,8 @@ pub(crate) enum Permission {
     Validate,
     /// Changes the cluster state. `control` authorizes each change.
     Write,
+    /// Postpones the expiry of an object whose creation was recorded. `control` authorizes it.
+    Renew,
     /// Connects to the container of a task, or copies its files.
     AccessTask,
     /// A request that accompanies such an access.
@@ -53,6 +55,7 @@ impl Permission {
             Self::Read(_) => UserRole::View,
             Self::Validate
             | Self::Write
+            | Self::Renew
             | Self::AccessTask
             | Self::QueryTask
             | Self::CreateExec
@@ -67,6 +70,7 @@ impl Permission {
             Self::Write | Self::AccessTask | Self::CreateExec | Self::Administer => true,
             Self::Read(_)
             | Self::Validate
+            | Self::Renew
             | Self::QueryTask
             | Self::AccessExec
             | Self::Inspect

@@ -31,6 +31,7 @@ mod network_status;
 mod network_usage;
 mod node;
 mod node_drain;
+mod one_off;
 mod openapi;
 mod problem;
 mod rebalance;
@@ -121,6 +122,7 @@ fn all() -> Routes {
         .merge(service_routes::routes())
         .merge(certificate::routes())
         .merge(service_runs::routes())
+        .merge(one_off::routes())
         .merge(task::routes())
         .merge(secret::routes())
         .merge(network::routes())

@@ -540,6 +540,7 @@ pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
         endpoint: service.spec.endpoint.clone(),
         registry_auth: None,
         registry_logins: Vec::new(),
+        one_off: None,
     }
 }
 

@@ -38,9 +38,13 @@ pub(crate) fn plan(
     let is_new = |task: &Task| task.status.state == TaskState::New;
     let new_count = pending.iter().filter(|task| is_new(task)).count();
     // The tasks of a removed service are about to be removed too.
+    let has_service = |task: &Task| {
+        let source = view.template(task.template_id()).map_or(task.service, |spec| spec.source_service());
+        view.service(source).is_some()
+    };
     let specs: Vec<_> = pending
         .chunk_by(|a, b| a.template_id() == b.template_id())
-        .filter(|tasks| view.service(tasks[0].service).is_some() && tasks.iter().any(|task| is_new(task)))
+        .filter(|tasks| has_service(tasks[0]) && tasks.iter().any(|task| is_new(task)))
         .map(|tasks| (tasks, networks(view, tasks[0].template_id(), obstacles).ok()))
         .collect();
     let mut queue = Vec::with_capacity(new_count);

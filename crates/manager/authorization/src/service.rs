@@ -75,6 +75,7 @@ pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Resul
         endpoint: _,
         registry_auth: _,
         registry_logins: _,
+        one_off: _,
     } = template;
     if scope.view.template(template.id).is_none() {
         scope.check_labels(service_labels)?;
@@ -88,7 +89,10 @@ pub(crate) fn check_access(scope: Scope<'_>, task: &Task) -> Result<(), Denied> 
         return refuse("concerns a container outside of all services");
     };
     scope.check_labels(&template.service_labels)?;
-    scope.view.service(task.service).map_or(Ok(()), |service| scope.check_labels(&service.spec.labels))?;
+    scope
+        .view
+        .service(template.source_service())
+        .map_or(Ok(()), |service| scope.check_labels(&service.spec.labels))?;
     check_host_access(&template.task)
 }
 

@@ -229,6 +229,7 @@ impl Control {
             endpoint: spec.endpoint.clone(),
             registry_auth: self.registry_auth.clone().or(previous_auth),
             registry_logins: Vec::new(),
+            one_off: None,
         }
     }
 

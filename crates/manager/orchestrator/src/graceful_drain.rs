@@ -88,7 +88,9 @@ pub fn users_of<'a>(view: &'a View, replica: &'a Task) -> impl Iterator<Item = &
         let dependents = view.services().filter(move |service| {
             dependencies::depends_on(view, service, replica.service) && is_busy(service)
         });
-        local.filter_map(|task| view.service(task.service)).chain(dependents)
+        local
+            .filter_map(|task| view.service(view.template(task.template_id())?.source_service()))
+            .chain(dependents)
     });
     users.filter(|service| service.id != replica.service)
 }
@@ -121,7 +123,9 @@ pub(crate) fn keeps_global_tasks(service_plan: &mut ServicePlan<'_, '_>, node: &
         is_draining(view, task)
             && task.may_be_running()
             && !task.status.state.is_terminal()
-            && view.service(task.service).is_some_and(|service| service.spec.mode != Mode::Global)
+            && view
+                .service(task.service)
+                .map_or(is_started_job(task), |service| service.spec.mode != Mode::Global)
     };
     let is_waiting = node.drain_mode == DrainMode::Graceful && view.tasks_on_node(node.id).any(is_awaited);
     if is_waiting {

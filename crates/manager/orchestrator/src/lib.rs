@@ -23,6 +23,7 @@ mod incremental;
 mod job;
 mod node_loss;
 mod node_return;
+mod one_off;
 mod overcommit;
 mod overload;
 mod readiness;
@@ -81,6 +82,7 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
                 .keys()
                 .copied()
                 .chain(on_nodes)
+                .chain(services.keys().flat_map(|id| one_off::of_removed_service(view, *id)))
                 .chain(spreading.iter().map(|service| service.id))
                 .collect()
         }
@@ -114,6 +116,7 @@ fn plan_service(
                 Mode::ReplicatedJob { .. } | Mode::GlobalJob => job::plan(draft, service, excess_tasks, env),
             }
         }
+        None if one_off::plan(draft, id, env.now) => {}
         None => remove_tasks(draft, id, scope),
     }
     // A task that was stopped just now may have a replacement already.

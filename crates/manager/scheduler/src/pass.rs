@@ -283,15 +283,16 @@ impl<'a> Pass<'a> {
 
     /// Updates the bindings for the placement of a task, and returns its bound volumes.
     fn bind(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Task, node: NodeId) -> Vec<TaskVolume> {
-        let Some(service) = self.view.service(task.service) else { return Vec::new() };
+        let Some(service) = self.view.service(spec.source_service()) else { return Vec::new() };
         let replica = Replica::of(service, task.slot);
-        if service.spec.labels.extensions().has_volumes_per_node {
+        if service.spec.labels.extensions().has_volumes_per_node && spec.one_off.is_none() {
             for name in bound_volume_names(spec, task.slot) {
                 self.bindings.unbind_unless_on(&name, replica, node);
             }
         }
         let bound = group.volumes().iter().filter(|volume| !matches!(volume.location, Location::Mounted(_)));
-        bound.map(|volume| self.bindings.place(&volume.name, replica, node, task.id)).collect()
+        let place = if spec.one_off.is_some() { Bindings::place_one_off } else { Bindings::place };
+        bound.map(|volume| place(&mut self.bindings, &volume.name, replica, node, task.id)).collect()
     }
 
     /// Writes the reasons last, so that they include the tasks assigned in this pass.

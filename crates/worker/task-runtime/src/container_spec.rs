@@ -76,6 +76,7 @@ fn config(assignment: &TaskAssignment, host: &HostProperties, node: NodeId) -> C
         user: spec.user.clone(),
         tty: spec.tty,
         open_stdin: spec.open_stdin,
+        stdin_once: spec.open_stdin && assignment.spec.one_off.is_some(),
         env: [
             identity_variables(assignment, host, node),
             spec.env.clone(),

@@ -106,8 +106,9 @@ impl agent::Runtime for Runtime {
         bound.map_err(|error| runtime_error(&error))?;
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, &assignment.spec.credentials_for(&container.image)).await?;
-        self.image_gc.record_service(&assignment.task.service.to_string(), image.id).await;
-        self.pull_mounted_images(assignment.task.service, Arc::make_mut(&mut assignment.spec)).await?;
+        self.image_gc.record_service(&assignment.spec.source_service().to_string(), image.id).await;
+        self.pull_mounted_images(assignment.spec.source_service(), Arc::make_mut(&mut assignment.spec))
+            .await?;
         let assignment = &assignment;
         let attached = if container_spec::uses_host_network(assignment) {
             None
@@ -465,7 +466,7 @@ impl Runtime {
                 .await
                 .map_err(|error| runtime_error(&error))?;
             if !network.ingress {
-                self.networks.wait_for_service(network.id, assignment.task.service).await;
+                self.networks.wait_for_service(network.id, assignment.spec.source_service()).await;
             }
             overlays.push(OverlayAddress {
                 network_id,

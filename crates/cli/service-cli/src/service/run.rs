@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use clap::Args;
 use client::{Context, ExitError, Route};
+use container_cli::one_off::{self, OneOffFlags};
 use engine_json::{Run, RunCreated, Service};
 use format::{escape, short_id};
 
@@ -18,17 +19,22 @@ const EXIT_TIMED_OUT: u8 = 124;
 /// Arguments of `service run`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// The name or id of a scheduled job
+    /// The name or id of a service; without a command, of a scheduled job
     service: String,
     /// Print the number of the run, and do not wait for its end
-    #[arg(short, long)]
+    #[arg(short, long, conflicts_with = "command")]
     detach: bool,
     /// Suppress progress output
     #[arg(short, long)]
     quiet: bool,
+    #[command(flatten)]
+    one_off: OneOffFlags,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    if let Some(request) = arguments.one_off.into_request()? {
+        return one_off::run(context, &arguments.service, &request).await;
+    }
     let service = fetch_existing(context, &arguments.service).await?;
     let response =
         context.engine.post_empty(Route::new(format!("/drover/services/{}/run", service.id))).await?;

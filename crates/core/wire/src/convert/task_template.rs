@@ -1,6 +1,6 @@
 //! Conversion of versioned task templates.
 
-use model::{RegistryAuth, TaskTemplate};
+use model::{OneOff, RegistryAuth, TaskTemplate, Timestamp};
 
 use crate::field::{convert_list, convert_optional, convert_required, to_messages, to_optional_message};
 use crate::{Error, pb};
@@ -16,6 +16,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             endpoint,
             registry_auth,
             registry_logins,
+            one_off,
         } = spec;
         Self {
             id: Some((*id).into()),
@@ -26,6 +27,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             endpoint: Some(endpoint.into()),
             registry_auth: to_optional_message(registry_auth),
             registry_logins: to_messages(registry_logins),
+            one_off: to_optional_message(one_off),
         }
     }
 }
@@ -43,6 +45,7 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             endpoint,
             registry_auth,
             registry_logins,
+            one_off,
         } = spec;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -53,6 +56,27 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             endpoint: convert_required(endpoint, "endpoint")?,
             registry_auth: convert_optional(registry_auth, "registry_auth")?,
             registry_logins: convert_list(registry_logins, "registry_logins")?,
+            one_off: convert_optional(one_off, "one_off")?,
+        })
+    }
+}
+
+impl From<&OneOff> for pb::OneOff {
+    fn from(one_off: &OneOff) -> Self {
+        let OneOff { service, may_start, expires_at } = *one_off;
+        Self { service: Some(service.into()), may_start, expires_at: expires_at.0 }
+    }
+}
+
+impl TryFrom<pb::OneOff> for OneOff {
+    type Error = Error;
+
+    fn try_from(one_off: pb::OneOff) -> Result<Self, Error> {
+        let pb::OneOff { service, may_start, expires_at } = one_off;
+        Ok(Self {
+            service: convert_required(service, "service")?,
+            may_start,
+            expires_at: Timestamp(expires_at),
         })
     }
 }

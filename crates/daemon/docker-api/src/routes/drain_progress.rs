@@ -39,6 +39,7 @@ fn reason(view: &View, node: &Node, task: &Task) -> String {
                 .or_else(user)
                 .unwrap_or_else(|| "it has not been replaced yet".to_owned())
         }
+        (None, DrainMode::Graceful) if task.is_live() => "the one-off task is running".to_owned(),
         (None, _) | (Some(_), DrainMode::Immediate) => "it is stopping".to_owned(),
         (Some(Mode::ReplicatedJob { .. } | Mode::GlobalJob), DrainMode::Graceful) => {
             "the job is running".to_owned()

@@ -88,7 +88,7 @@ impl Api {
         let Some(route) = route.filter(|_| user.role != UserRole::Admin) else { return Ok(request) };
         match route.permission {
             Permission::Read(content) => check_read(&request, content).map(|()| request),
-            Permission::Validate | Permission::Write => Ok(request),
+            Permission::Validate | Permission::Write | Permission::Renew => Ok(request),
             Permission::AccessTask | Permission::QueryTask => with_container_id(view, user, route, request),
             Permission::CreateExec => {
                 let (parts, body) = with_container_id(view, user, route, request)?.into_parts();

@@ -5,6 +5,7 @@ mod events;
 mod graceful_drain;
 mod invariants;
 mod maintenance;
+mod one_off;
 mod rebalance;
 mod scheduled_jobs;
 

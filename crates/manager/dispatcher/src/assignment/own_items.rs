@@ -115,7 +115,7 @@ impl<'a> OwnItems<'a> {
         let view = &self.snapshot.view;
         // The labels of the template may name a former stack.
         let granted = view.registry_logins().iter().filter(|login| {
-            view.service(template.id.service)
+            view.service(template.source_service())
                 .is_some_and(|service| login.is_granted_to(service.requested_spec().stack()))
                 && template.task.images().any(|image| login.is_for(image))
         });

@@ -159,13 +159,15 @@ impl Snapshot {
         // All nodes get the endpoints of the ingress network, where only proxies open connections.
         let on = view.network(network).filter(|on| status.is_running || !on.spec.ingress)?;
         let is_starting = status.phase == EndpointPhase::Starting;
-        let has_names = (status.is_running || is_starting) && !on.spec.ingress;
+        let is_one_off =
+            task.is_job && view.template(task.template_id()).is_some_and(|spec| spec.one_off.is_some());
+        let has_names = (status.is_running || is_starting) && !on.spec.ingress && !is_one_off;
         let spec = has_names.then(|| view.template(task.template_id())).flatten();
         let is_node_live = self.is_live(host);
         let serving = is_node_live
             && match status.phase {
                 EndpointPhase::Starting => has_names && status.is_running,
-                EndpointPhase::Serving => true,
+                EndpointPhase::Serving => !is_one_off,
                 EndpointPhase::Draining | EndpointPhase::Gone => false,
             };
         Some(AssignmentItem::Endpoint(AssignedEndpoint {

@@ -46,6 +46,22 @@ impl<'a> Bindings<'a> {
         TaskVolume { name: name.to_owned(), id }
     }
 
+    /// Like [`Self::place`], but the slots of a copy stay as they are if the replica is among them.
+    pub(crate) fn place_one_off(
+        &mut self,
+        name: &str,
+        replica: Replica<'_>,
+        node: NodeId,
+        task: TaskId,
+    ) -> TaskVolume {
+        let binding = self.get(name).filter(|it| it.node_of(replica.name(), replica.slot) == Some(node));
+        let Some(id) = binding.and_then(|it| it.copies.get(&node)).map(|copy| copy.state.id()) else {
+            return self.place(name, replica, node, task);
+        };
+        self.edit(name).last_task = Some(task);
+        TaskVolume { name: name.to_owned(), id }
+    }
+
     /// Binds a replica to the copy on a node, which need not exist yet.
     pub(crate) fn bind(&mut self, name: &str, replica: Replica<'_>, node: NodeId) -> &BoundCopy {
         let reported = self.view.node(node).and_then(|node| node.volume(name));

@@ -51,7 +51,8 @@ pub(crate) fn requirements(
     slot: u32,
 ) -> Vec<VolumeRequirement> {
     let view = bindings.view();
-    let Some(service) = view.service(spec.id.service).filter(|service| service.spec.binds_volumes()) else {
+    let Some(service) = view.service(spec.source_service()).filter(|service| service.spec.binds_volumes())
+    else {
         return Vec::new();
     };
     let of_next_slot = bound_volume_names(spec, slot.wrapping_add(1));

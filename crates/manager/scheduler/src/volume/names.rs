@@ -66,7 +66,7 @@ pub fn bound_volume_names(spec: &TaskTemplate, slot: u32) -> Vec<String> {
 fn placeholders(spec: &TaskTemplate, slot: u32, variant: u128) -> Placeholders {
     let text = variant.to_string();
     let context = TaskContext {
-        service: spec.id.service,
+        service: spec.source_service(),
         service_name: &spec.service_name,
         service_labels: &spec.service_labels,
         task: TaskId::from_bits(variant),

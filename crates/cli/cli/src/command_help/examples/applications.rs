@@ -123,7 +123,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
     },
     Examples {
         commands: &["service run"],
-        lines: &[("Run the scheduled job dump now, and wait for its result", "drover service run dump")],
+        lines: &[
+            ("Run the scheduled job dump now, and wait for its result", "drover service run dump"),
+            ("Open a shell with the settings and volumes of web", "drover service run -it web -- sh"),
+        ],
     },
     Examples {
         commands: &["service rebalance"],
