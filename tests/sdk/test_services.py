@@ -65,10 +65,8 @@ class Services(TestCase):
         running_tasks(service, 1)
         second = build("second")
 
-        # `scale` would add the defaults to the task template, which replaces the first task.
         service.reload()
-        spec = service.attrs["Spec"] | {"Mode": {"Replicated": {"Replicas": 3}}}
-        send(manager, "POST", f"/services/{service.id}/update", params={"version": service.version}, json=spec)
+        service.scale(3)
 
         self.assertCountEqual([image_of(task) for task in running_tasks(service, 3)], [first, second, second])
 

@@ -273,8 +273,18 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
 pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     let normalized = |spec: &ServiceSpec| {
         let mut task = TaskSpec { placement: None, ..spec.task.clone() };
+        // Clients that read a spec with `insertDefaults`, as the SDK for Python does, send the defaults back.
+        task.container.stop_grace_period.get_or_insert(model::ContainerSpec::STOP_GRACE_DEFAULT);
+        task.container.dns.get_or_insert_default();
+        // Only the default is valid.
+        task.container.isolation.clear();
+        task.resources.get_or_insert_default();
+        if !spec.mode.is_job() {
+            task.restart.get_or_insert_default();
+        }
         if let Some(policy) = &mut task.restart {
             policy.window = policy.finite_window();
+            policy.delay.get_or_insert(model::RestartPolicy::DELAY_DEFAULT);
         }
         task
     };
