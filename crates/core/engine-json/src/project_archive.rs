@@ -10,6 +10,8 @@ pub struct ProjectArchives {
     pub archives: Vec<String>,
 }
 
+impl crate::ignored_fields::RequestBody for ProjectArchives {}
+
 /// An entry of a project archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]

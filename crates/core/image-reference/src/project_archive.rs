@@ -24,6 +24,8 @@ pub struct ProjectArchive {
 impl ProjectArchive {
     /// The name of the only top-level entry.
     pub const CONTENT: &str = "content";
+    /// An upper bound for the size of the image configuration.
+    pub const CONFIG_BYTES_MAX: u64 = 512;
 
     /// Returns the archive of a stack with this id.
     pub fn new(stack: &str, digest: Digest) -> Self {

@@ -61,6 +61,7 @@ fn entries(service: &Service) -> BTreeSet<(Attribute, ServiceId)> {
     attributes.extend(follows_nodes.then_some(Attribute::FollowsNodes));
     attributes.extend(service.spec.binds_volumes().then_some(Attribute::BindsVolumes));
     let images = service.images().filter_map(|image| Reference::parse_normalized(image).ok());
+    let images = images.filter(|image| !image.is_reserved());
     attributes.extend(images.map(|image| Attribute::Registry(image.registry().into())));
     attributes.extend((!is_allocated(service)).then_some(Attribute::UnallocatedEndpoint));
     attributes.into_iter().map(|attribute| (attribute, service.id)).collect()

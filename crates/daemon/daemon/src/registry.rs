@@ -264,18 +264,53 @@ impl registry_server::Peers for OtherNodes {
             ContentSource::Node(Content { size_bytes, stream }) => {
                 // The request counts as a reader of the other node until the stream is dropped.
                 let stream = stream.inspect(move |_| _ = &request).boxed();
-                Some(BlobContent { size_bytes, stream })
+                unless_project_archive(Content { size_bytes, stream }).await
             }
             ContentSource::Registry | ContentSource::Missing => None,
         }
     }
 
     async fn pulled_manifest(&self, digest: Digest) -> Option<BlobContent> {
-        let Content { size_bytes, stream } = self.images.read_content(digest).await?;
-        Some(BlobContent { size_bytes, stream })
+        unless_project_archive(self.images.read_content(digest).await?).await
     }
 
     async fn announce(&self) {
         self.exchange.announce().await;
+    }
+}
+
+/// Withholds the configuration of a project archive, which is the only way to learn the digest of its layer.
+async fn unless_project_archive(Content { size_bytes, mut stream }: Content) -> Option<BlobContent> {
+    let (mut document, bytes_max) = (Vec::new(), model::ProjectArchive::CONFIG_BYTES_MAX);
+    if size_bytes > bytes_max {
+        return Some(BlobContent { size_bytes, stream });
+    }
+    while let Some(chunk) = stream.next().await {
+        document.extend_from_slice(&chunk.ok()?);
+        if document.len() as u64 > bytes_max {
+            return None;
+        }
+    }
+    let is_public = model::ProjectArchive::from_config(&document).is_none();
+    is_public.then(|| BlobContent {
+        size_bytes,
+        stream: futures_util::stream::iter([Ok(document.into())]).boxed(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn registry_does_not_serve_project_archives() {
+        let layer = Digest::of(b"tar");
+        let longest = model::ProjectArchive::of_layer(&"a".repeat(255), layer).config(layer).unwrap();
+        for (document, is_served) in [(longest, false), (b"{}".to_vec(), true)] {
+            let size_bytes = document.len() as u64;
+            let stream = futures_util::stream::iter([Ok(document.into())]).boxed();
+
+            assert_eq!(unless_project_archive(Content { size_bytes, stream }).await.is_some(), is_served);
+        }
     }
 }

@@ -164,6 +164,34 @@ paths:
           description: The digest and the platforms.
           content: {application/json: {schema: {$ref: '#/components/schemas/Distribution'}}}
 
+  /drover/stacks/{name}/archives/missing:
+    post:
+      operationId: findMissingProjectArchives
+      summary: Return the project archives that no reachable node has, and keep the others for an hour
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ProjectArchives'}}}}
+      responses:
+        '200':
+          description: The archives to upload.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ProjectArchives'}}}
+
+  /drover/stacks/{name}/archives/{digest}:
+    get:
+      operationId: listProjectFiles
+      summary: List the entries of a project archive
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The entries, sorted by path.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ProjectFile'}}}}
+    put:
+      operationId: uploadProjectArchive
+      summary: Upload a project archive
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/x-tar: {}}}
+      responses:
+        '204': {description: The archive is verified and stored.}
+
   /drover/tags:
     get:
       operationId: listClusterTags
@@ -220,6 +248,19 @@ paths:
 
 components:
   schemas:
+    ProjectArchives:
+      type: object
+      description: Files and directories of a project, each of which belongs to a stack.
+      properties:
+        Archives: {type: array, items: {type: string}, description: 'The names, as mounts have them.'}
+    ProjectFile:
+      type: object
+      description: An entry of a project archive.
+      properties:
+        Path: {type: string, description: Empty for the source of the mount itself.}
+        Kind: {type: string, enum: [directory, file, executable, symlink]}
+        Digest: {type: string, description: 'Of the content, or of the target of a link.'}
+        Size: {type: integer}
     ClusterTag:
       type: object
       description: The image that a tag of the cluster means on one architecture.

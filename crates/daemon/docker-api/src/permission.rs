@@ -9,7 +9,7 @@ pub(crate) enum Permission {
     Read(Content),
     /// Changes nothing, but tries changes or contacts a registry.
     Validate,
-    /// Changes the cluster state. `control` authorizes each change.
+    /// Changes the cluster state. `control` authorizes each change, and the route an upload of project files.
     Write,
     /// Postpones the expiry of an object whose creation was recorded. `control` authorizes it.
     Renew,

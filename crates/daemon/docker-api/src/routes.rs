@@ -34,6 +34,7 @@ mod node_drain;
 mod one_off;
 mod openapi;
 mod problem;
+mod project_archive;
 mod rebalance;
 mod registry_login;
 mod revision;
@@ -114,6 +115,7 @@ fn all() -> Routes {
         .merge(service::routes())
         .merge(explanation::routes())
         .merge(problem::routes())
+        .merge(project_archive::routes())
         .merge(rebalance::routes())
         .merge(revision::routes())
         .merge(scaling::routes())

@@ -35,6 +35,9 @@ impl ImageStore {
         name: &Reference,
         auth: Option<&Auth>,
     ) -> Result<DistributionInfo, Error> {
+        if name.is_reserved() {
+            return Err(no_such_image(&name.familiar()));
+        }
         let known = if name.digest().is_none() {
             self.known_tag(name, TagUse::Pin).await
         } else {

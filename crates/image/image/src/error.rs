@@ -16,6 +16,8 @@ pub enum Error {
     /// No node that is up has the image of a tag, and no registry has replaced it.
     #[error("{}; the image of this tag was last on {holders}", .cause.error_chain())]
     Lost { holders: String, cause: Box<Error> },
+    #[error("no reachable node has the project files {0}: deploy the stack again, which uploads them")]
+    ArchiveLost(String),
     #[error("No such image: {0}")]
     NoSuchImage(String),
     /// The image's configuration or layers cannot be read. It counts as not found, so that clients pull it again.
@@ -120,6 +122,7 @@ impl Error {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoSuchImage(_)
+            | Self::ArchiveLost(_)
             | Self::Unreadable { .. }
             | Self::NoSuchTag(_)
             | Self::NoMatchingPlatform { .. }

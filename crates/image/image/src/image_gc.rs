@@ -66,6 +66,8 @@ impl ImageStore {
             // Unreadable images may be the only copies, so that only users remove them.
             let keep = keep.into_iter().chain(state.unreadable.keys().copied());
             let keep = keep.chain(state.tag_times.locally_tagged(state.index.tables()));
+            // Archives have a longer grace period, and a collection of their own.
+            let keep = keep.chain(state.index.tables().archives());
             let keep = keep.chain(state.pinned_uses().map(|pinned| pinned.image)).collect();
             let candidates =
                 find_candidates(state.index.tables(), &keep, timestamp::now_ms(), watermark.age_min);

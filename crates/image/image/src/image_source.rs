@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
-use model::{TagSource, TagUse};
+use model::{ProjectArchive, TagSource, TagUse};
 use registry_client::image_config::ConfigFile;
 use registry_client::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
 use registry_client::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
@@ -15,7 +15,7 @@ use serde::de::IgnoredAny;
 use crate::error::Error;
 use crate::inventory::TaggedImage;
 use crate::peers::{self, ContentSource, Fallback};
-use crate::store::{ImageStore, UnpackTasks};
+use crate::store::{ImageStore, UnpackTasks, no_such_image};
 
 /// An image that is being pulled.
 pub(crate) struct ImageSource {
@@ -76,6 +76,9 @@ impl ImageStore {
     ) -> BoxFuture<'a, Result<ImageSource, Error>> {
         // Boxed, so that the crates of callers get no copies of its code.
         Box::pin(async move {
+            if name.is_reserved() {
+                return Err(no_such_image(&name.familiar()));
+            }
             let registry = PullSource::new(name, auth, self.registry_config());
             if let Some(digest) = name.digest() {
                 let document = self.read_manifest(&registry, digest).await?;
@@ -119,8 +122,14 @@ impl ImageStore {
         Ok(registry.revalidate_manifest(&known).await?)
     }
 
-    /// Reads a manifest or configuration from this node or another, and verifies it.
+    /// Reads a manifest or configuration from this node or another, and verifies it. Finds none of a project archive.
     pub(crate) async fn read_stored(&self, digest: Digest) -> Option<Bytes> {
+        self.read_from_any_node(digest)
+            .await
+            .filter(|document| ProjectArchive::from_config(document).is_none())
+    }
+
+    pub(crate) async fn read_from_any_node(&self, digest: Digest) -> Option<Bytes> {
         if let Some(document) = self.read_document(digest).await {
             return Some(document);
         }
@@ -184,7 +193,7 @@ impl ImageStore {
         }
     }
 
-    fn complete_source(
+    pub(crate) fn complete_source(
         &self,
         registry: PullSource,
         digest: Digest,

@@ -334,7 +334,7 @@ impl ImageStore {
 /// nothing verifies. An image that was never in a registry has no digest there.
 fn references_of_pull(name: &Reference, source: &ImageSource) -> Vec<Reference> {
     let tag = name.tag().filter(|_| name.digest().is_none());
-    let by_digest = source.manifest.as_ref().map(|_| name.by_digest(source.digest));
+    let by_digest = (source.manifest.is_some() || name.is_reserved()).then(|| name.by_digest(source.digest));
     by_digest.into_iter().chain(tag.and_then(|tag| name.with_tag(tag).ok())).collect()
 }
 

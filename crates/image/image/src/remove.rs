@@ -130,7 +130,7 @@ impl ImageStore {
         .await
     }
 
-    /// Removes images that no container uses, except for the embedded one.
+    /// Removes images that no container uses, except for the embedded one and project archives.
     pub async fn prune(&self, filter: &PruneFilter, mut in_use: Vec<ImageUse>) -> Result<PruneResult, Error> {
         let (images, filter) = (self.clone(), filter.clone());
         self.run_removal(move || {
@@ -139,6 +139,7 @@ impl ImageStore {
             // The copy of an image that has a tag on another node may be the only other one.
             let is_spared = |id| {
                 (filter.scope == PruneScope::Dangling && state.tag_times.is_copy(id))
+                    || state.index.tables().is_archive(id)
                     || state.index.tables().embedded.values().any(|embedded| embedded.id == id)
             };
             let is_free =

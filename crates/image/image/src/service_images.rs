@@ -36,7 +36,9 @@ impl ImageStore {
     /// Returns the images that were neither pulled from a registry outside of the cluster nor pushed to one.
     pub fn images_without_registry(&self) -> BTreeSet<Digest> {
         let is_external = |name: Reference| {
-            name.digest().is_some() && name.registry_location() == RegistryLocation::Outside
+            name.digest().is_some()
+                && !name.is_reserved()
+                && name.registry_location() == RegistryLocation::Outside
         };
         let state = self.inner.lock_state();
         let tables = state.index.tables();

@@ -147,7 +147,8 @@ impl ImageStore {
             let layers = record.layers.iter().filter_map(|diff_id| self.inner.layers.get(*diff_id));
             self.describe(&state, *id, record, &config, &layers.collect::<Vec<_>>())
         };
-        state.index.tables().images.iter().map(describe).collect()
+        let archives = state.index.tables().archives();
+        state.index.tables().images.iter().filter(|(id, _)| !archives.contains(*id)).map(describe).collect()
     }
 
     /// Returns the image with a name, id or unique prefix of an id.
@@ -542,8 +543,14 @@ fn sweep(directory: &Path, keep: &BTreeSet<Digest>) -> Result<BTreeSet<Digest>, 
     Ok(remaining)
 }
 
-/// Resolves a name or id. As in Docker, names take precedence over prefixes of ids.
+/// Resolves a name or id, but never to a project archive.
 pub(crate) fn resolve_image(tables: &Tables, name_or_id: &str) -> Result<Digest, Error> {
+    let id = look_up(tables, name_or_id)?;
+    if tables.is_archive(id) { Err(no_such_image(name_or_id)) } else { Ok(id) }
+}
+
+/// As in Docker, names take precedence over prefixes of ids.
+fn look_up(tables: &Tables, name_or_id: &str) -> Result<Digest, Error> {
     let hex = name_or_id.strip_prefix("sha256:").unwrap_or(name_or_id);
     if let Some(id) = Digest::from_hex(hex) {
         return tables.images.contains_key(&id).then_some(id).ok_or_else(|| no_such_image(name_or_id));
@@ -564,7 +571,8 @@ pub(crate) fn resolve_image(tables: &Tables, name_or_id: &str) -> Result<Digest,
     if hex.is_empty() || !hex.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(no_such_image(name_or_id));
     }
-    let mut matching = tables.images.keys().filter(|id| id.hex().starts_with(hex));
+    let mut matching =
+        tables.images.keys().filter(|id| id.hex().starts_with(hex) && !tables.is_archive(**id));
     match (matching.next(), matching.next()) {
         (Some(id), None) => Ok(*id),
         (Some(_), Some(_)) => Err(Error::AmbiguousId(name_or_id.to_owned())),

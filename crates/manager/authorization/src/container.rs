@@ -36,7 +36,7 @@ pub(crate) fn check(container: &ContainerSpec) -> Result<(), Denied> {
         capability_add,
         ulimits,
         oom_score_adj,
-        // Images belong to no stack.
+        // Images belong to no stack. Project archives do, and are checked with the service.
         image: _,
         // These depend on the stack, and are checked with the service. The host name is a DNS name too.
         secrets: _,

@@ -7,7 +7,10 @@ use model::{
 };
 
 use crate::scope::Scope;
-use crate::{Denied, aliases, container, log_driver, middlewares, network, ports, refuse, routes, volumes};
+use crate::{
+    Denied, aliases, container, log_driver, middlewares, network, ports, project_archive, refuse, routes,
+    volumes,
+};
 
 /// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
 /// returns to what has run before, so only its effect on the middlewares of other stacks is checked.
@@ -57,6 +60,7 @@ fn check_spec(
             None => return refuse(format!("uses the unknown {} {}", mount.kind, mount.name)),
         }
     }
+    project_archive::check_spec(scope, spec)?;
     volumes::check(scope, id, spec, current)?;
     if current.is_none() {
         scope.check_name("service", name, labels)?;

@@ -540,3 +540,22 @@ fn secrets_of_the_acme_settings_are_neither_created_nor_mounted() {
     put(&mut view, secret);
     check(&view, service, "of the ACME settings");
 }
+
+#[test]
+fn project_archives_of_other_stacks_are_refused() {
+    let view = notation::parse("node a");
+    for (stack, expected) in [("shop", ""), ("bank", "another stack")] {
+        let name = format!("project.invalid/{stack}@sha256:{}", "0".repeat(64));
+        let volume =
+            VolumeOptions { labels: labels(&[("drover.project.source", &name)]), ..Default::default() };
+        let image = MountKind::Image { subpath: "content".into() };
+        for (kind, source) in [(image, name.as_str()), (MountKind::Volume(volume), "shop_a")] {
+            let mut service = notation::service("shop_web stack=shop volume=shop_a");
+            let mount = &mut service.spec.task.container.mounts[0];
+            (mount.kind, mount.source) = (kind, source.to_owned());
+
+            check(&view, service, expected);
+        }
+        assert_eq!(refusal(&view, Operation::AccessArchives(stack)).is_empty(), expected.is_empty());
+    }
+}

@@ -43,6 +43,7 @@ mod network_references;
 mod node;
 mod node_drain;
 mod one_off;
+mod project_archive;
 mod rebalance;
 mod registry_auth;
 mod registry_login;

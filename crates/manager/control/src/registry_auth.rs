@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use authorization::Operation;
 use image_reference::Reference;
-use model::{RegistryAuth, Revision, TaskSpec, TaskTemplate, TaskTemplateId};
+use model::{ProjectArchive, RegistryAuth, Revision, TaskSpec, TaskTemplate, TaskTemplateId};
 use store::{Change, View};
 
 use crate::{Control, Error, find};
@@ -50,7 +50,12 @@ pub(crate) fn for_revision(view: &View, target: &Revision) -> Option<RegistryAut
 /// Returns `true` if the credentials for `owner` reach no further registry through `other`. Nodes before format version
 /// 4 send them to the registry of each image.
 pub(crate) fn may_share(owner: &TaskSpec, other: &TaskSpec) -> bool {
-    let registries = |task: &TaskSpec| task.images().map(registry_of).collect::<BTreeSet<_>>();
+    let registries = |task: &TaskSpec| {
+        task.images()
+            .filter(|image| ProjectArchive::parse(image).is_none())
+            .map(registry_of)
+            .collect::<BTreeSet<_>>()
+    };
     registry_of(&other.container.image) == registry_of(&owner.container.image)
         && registries(other).is_subset(&registries(owner))
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use container_config::mounts::{Mount, MountSource};
 use engine_json::{Descriptor, OciPlatform};
-use image::{Image, ImageStore, ImageUse, Platform};
+use image::{Image, ImageStore, ImageUse, Platform, ProjectArchive};
 
 use crate::record::Record;
 use crate::{Engine, Error};
@@ -41,6 +41,10 @@ impl Engine {
             if let MountSource::Image { name, id, .. } = &mut mount.source
                 && id.is_empty()
             {
+                if let Some(archive) = self.find_archive(name) {
+                    *id = archive?.id.to_string();
+                    continue;
+                }
                 let image = self.find_image(name).map_err(|error| {
                     let reason = error.message();
                     Error::invalid(format!(
@@ -58,8 +62,20 @@ impl Engine {
         &self,
         record: &Record,
     ) -> Result<BTreeMap<String, Vec<PathBuf>>, Error> {
-        let ids = record.mounts.iter().filter_map(mounted_image);
-        ids.map(|id| Ok((id.to_owned(), self.find_image(id)?.layers))).collect()
+        let mut layers = BTreeMap::new();
+        for mount in &record.mounts {
+            if let MountSource::Image { name, id, .. } = &mount.source {
+                let image = self.find_archive(name).unwrap_or_else(|| self.find_image(id))?;
+                layers.insert(id.clone(), image.layers);
+            }
+        }
+        Ok(layers)
+    }
+
+    /// Returns `None` unless the name is that of a project archive, which cannot be found by its ID.
+    fn find_archive(&self, name: &str) -> Option<Result<Image, Error>> {
+        let found = self.images().project_archive(&ProjectArchive::parse(name)?);
+        Some(found.map_err(|error| Error::invalid(error.to_string())))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Image mounts: the layers of further images, mounted read-only with overlayfs.
 
+use std::cmp::Reverse;
+use std::fs::File;
 use std::path::Path;
 
 use libc::MS_PRIVATE;
@@ -9,27 +11,47 @@ use crate::detached_mount::{Depth, DetachedMount, flags};
 use crate::error::SetupError;
 use crate::paths::ContainerPaths;
 use crate::prepared_mount::{self, MountpointType, PreparedMount};
-use crate::{Mount, MountKind, rootfs};
+use crate::{Mount, MountKind, Spec, rootfs};
 
-/// Mounts the images of a spec in the shim's mount namespace, and returns them as detached mounts.
+/// Mounts the images of a spec in the shim's mount namespace, and adds them to its other detached mounts.
 ///
 /// Unlike bind mounts, images are mounted after the shim has left the host's mount namespace, so the host never sees
 /// them.
 pub(crate) fn mount_images(
     paths: &ContainerPaths,
-    mounts: &[Mount],
-) -> Result<Vec<PreparedMount>, SetupError> {
-    let mut prepared_mounts = Vec::new();
+    spec: &Spec,
+    prepared_mounts: &mut Vec<PreparedMount>,
+) -> Result<(), SetupError> {
+    // Inner mounts come first, since outer ones need the types of their mount points.
+    let mut mounts: Vec<&Mount> = spec.mounts.iter().collect();
+    mounts.sort_by_key(|mount| Reverse(mount.target.components().count()));
     for mount in mounts {
         let MountKind::Image { layers, subpath } = &mount.kind else { continue };
         let dir = paths.images().join(prepared_mounts.len().to_string());
-        // An empty directory is added as the lowest layer: without a writable layer, overlayfs requires at least two.
-        let (files, empty) = (dir.join("files"), dir.join("empty"));
-        for dir in [&files, &empty] {
+        // The lowest layer is added even if it is empty: without a writable layer, overlayfs requires at least two.
+        let (files, mountpoints) = (dir.join("files"), dir.join("mountpoints"));
+        for dir in [&files, &mountpoints] {
             std::fs::create_dir_all(dir)
                 .map_err(|error| SetupError::io(format!("create directory {}", dir.display()), error))?;
         }
-        let lower: Vec<&Path> = layers.iter().chain([&empty]).map(AsRef::as_ref).collect();
+        let source = subpath.as_deref().unwrap_or(Path::new(""));
+        // A missing subpath must not become an empty directory.
+        if layers.iter().any(|layer| layer.join(source).is_dir()) {
+            let targets = prepared_mounts.iter().map(|other| (&other.target, other.mountpoint_type));
+            let inline_files = spec.files.iter().map(|file| (&file.target, MountpointType::File));
+            for (target, mountpoint_type) in
+                targets.chain(inline_files).filter(|(target, _)| **target != mount.target)
+            {
+                if let Ok(inner) = target.strip_prefix(&mount.target) {
+                    create_mountpoint(
+                        &mountpoints,
+                        &Path::new("/").join(source).join(inner),
+                        mountpoint_type,
+                    )?;
+                }
+            }
+        }
+        let lower: Vec<&Path> = layers.iter().chain([&mountpoints]).map(AsRef::as_ref).collect();
         rootfs::mount_overlay(&files, &lower, "", MsFlags::MS_RDONLY)?;
         let failed = |error| SetupError::io(format!("mount an image at {}", mount.target.display()), error);
         let opened = prepared_mount::open_source(&files, subpath.as_deref())?;
@@ -40,5 +62,15 @@ pub(crate) fn mount_images(
         let mountpoint_type = if is_dir { MountpointType::Directory } else { MountpointType::File };
         prepared_mounts.push(PreparedMount { target: mount.target.clone(), mountpoint_type, tree });
     }
-    Ok(prepared_mounts)
+    Ok(())
+}
+
+/// Creates the mount point of a nested mount in the lowest layer, where the files of the image hide it.
+fn create_mountpoint(layer: &Path, path: &Path, mountpoint_type: MountpointType) -> Result<(), SetupError> {
+    let root =
+        File::open(layer).map_err(|error| SetupError::io(format!("open {}", layer.display()), error))?;
+    match mountpoint_type {
+        MountpointType::Directory => rootfs::make_dir(&root, path).map(drop),
+        MountpointType::File => rootfs::make_file(&root, path).map(drop),
+    }
 }

@@ -60,7 +60,7 @@ pub(crate) fn prepare(
     let shm = mounts::shared_memory(&spec.ipc)?;
     rootfs::unshare_mounts()?;
     rootfs::mount_scratch(&launch.paths, spec)?;
-    prepared_mounts.extend(image_mount::mount_images(&launch.paths, &spec.mounts)?);
+    image_mount::mount_images(&launch.paths, spec, &mut prepared_mounts)?;
     let rootfs = rootfs::mount_root(&launch.paths, &spec.layers)?;
     let user = user::look_up(&rootfs, &spec.user, &spec.groups)
         .map_err(|error| Failure::User { message: format::error_chain(&error) })?;

@@ -25,7 +25,7 @@ pub fn with_stopped_rootfs<T>(
     let mut prepared_mounts = prepared_mount::prepare_mounts(bind_mounts)?;
     rootfs::unshare_mounts()?;
     rootfs::mount_scratch(&launch.paths, spec)?;
-    prepared_mounts.extend(image_mount::mount_images(&launch.paths, &spec.mounts)?);
+    image_mount::mount_images(&launch.paths, spec, &mut prepared_mounts)?;
     let rootfs = rootfs::mount_root(&launch.paths, &spec.layers)?;
     let files = rootfs::write_files(&launch.paths, spec)?;
     prepared_mounts.extend(prepared_mount::prepare_files(spec, &files)?);

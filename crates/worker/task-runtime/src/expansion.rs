@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent::{RuntimeError, TaskAssignment};
 use container::InMemoryFile;
-use model::{NodeDescription, NodeId, Secret, SecretMount};
+use model::{NodeDescription, NodeId, ProjectArchive, Secret, SecretMount};
 use placeholder::{Placeholders, TaskContext};
 
 /// Returns the assignment with all placeholders expanded, and the files of its secrets and configs.
@@ -25,9 +25,19 @@ pub fn expand(
         Ok(InMemoryFile { target: reference.path().into(), content, uid, gid, mode })
     };
     let files = secrets.iter().map(file).collect::<Result<_, RuntimeError>>()?;
+    let stored: Vec<&str> = assignment.spec.task.images().collect();
     let mut assignment = assignment.clone();
     Arc::make_mut(&mut assignment.spec).task.container = container;
+    assignment.spec.task.images().try_for_each(|image| check_archive(image, &stored))?;
     Ok((assignment, files))
+}
+
+/// Refuses a project archive that the stored spec does not name, and that managers have thus not authorized.
+fn check_archive(expanded: &str, stored: &[&str]) -> Result<(), RuntimeError> {
+    if ProjectArchive::parse(expanded).is_some() && !stored.contains(&expanded) {
+        return Err(RuntimeError::new(format!("placeholders cannot name the project archive {expanded}")));
+    }
+    Ok(())
 }
 
 /// Returns the expanded names of the task's named volumes.
@@ -53,4 +63,19 @@ fn referenced_secrets(assignment: &TaskAssignment) -> Result<Vec<(&SecretMount, 
         Ok((reference, &**secret.ok_or_else(missing)?))
     });
     secrets.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn placeholders_cannot_name_a_project_archive() {
+        let archive = ProjectArchive::of_layer("bank", image::Digest::of(b"tar")).to_string();
+        let template = "{{.Service.Labels.source}}";
+
+        assert!(check_archive(&archive, &[template]).is_err());
+        assert!(check_archive(&archive, &[archive.as_str()]).is_ok());
+        assert!(check_archive("nginx", &[template]).is_ok());
+    }
 }

@@ -95,6 +95,7 @@ impl ImageGc {
     pub async fn run(&self, mut stopped: watch::Receiver<bool>) {
         let collections = async {
             loop {
+                self.collect_archives().await;
                 self.collect().await;
                 let _triggered = tokio::time::timeout(CHECK_INTERVAL, self.wake.notified()).await;
             }
@@ -138,6 +139,18 @@ impl ImageGc {
         let (services, present) = (self.services.clone(), self.services_with_containers());
         let task = spawn_blocking(move || services.images_in_use(&present, seconds_now()));
         task.await.expect("listing images does not panic")
+    }
+
+    /// Removes the project archives that nothing needs, whatever the disk usage, since users cannot remove them.
+    async fn collect_archives(&self) {
+        if !self.images.has_expired_archives() {
+            return;
+        }
+        let mut needed = self.protected_images().await.ids;
+        needed.extend(self.engine.images_in_use().into_iter().map(|used| used.image));
+        if let Err(error) = self.images.collect_archives(needed).await {
+            tracing::warn!(error = error.error_chain(), "cannot remove unused project archives");
+        }
     }
 
     async fn collect(&self) {

@@ -39,6 +39,16 @@ impl Runtime {
         Ok(HeldImage { id, is_in_registry })
     }
 
+    /// Returns a project archive of this node, or copies it from another one.
+    pub(crate) async fn fetch_archive(
+        &self,
+        archive: &model::ProjectArchive,
+    ) -> Result<image::Image, RuntimeError> {
+        let fetched = self.images.fetch_project_archive(archive).await;
+        fetched
+            .map_err(|error| RuntimeError::with_cause(model::EndCause::ImageUnavailable, error.error_chain()))
+    }
+
     /// Copies the image with this id from another node.
     pub(crate) async fn copy_image(&self, name: &str) -> Result<image::Image, RuntimeError> {
         let unavailable =

@@ -263,7 +263,7 @@ impl agent::Runtime for Runtime {
     }
 
     async fn wait_for_image_removal(&self, id: &str) {
-        self.wait_for_images(|| self.images.find(id).is_none()).await;
+        self.wait_for_images(|| !id.parse().is_ok_and(|id| self.images.contains(id))).await;
     }
 
     async fn wait_for_image(&self, name: &str) {
@@ -369,6 +369,9 @@ impl Runtime {
         name: &str,
         credentials: &[&model::RegistryAuth],
     ) -> Result<image::Image, RuntimeError> {
+        if let Some(archive) = model::ProjectArchive::parse(name) {
+            return self.fetch_archive(&archive).await;
+        }
         let reference = name.parse::<Reference>();
         if !reference.as_ref().is_ok_and(|reference| self.images.has_tag(reference))
             && let Some(image) = self.images.find(&unambiguous_name(name))
@@ -435,6 +438,9 @@ impl Runtime {
                 continue;
             }
             let mounted = self.image(&mount.source, &spec.credentials_for(&mount.source)).await?;
+            if model::ProjectArchive::parse(&mount.source).is_some() {
+                continue;
+            }
             self.image_gc.record_service(&format!("{service}{}", mount.target), mounted.id).await;
             if self.images.find(&mount.source).is_none_or(|named| named.id != mounted.id) {
                 spec.task.container.mounts[index].source = mounted.id.to_string();

@@ -1,5 +1,6 @@
 //! Images for the Engine API.
 
+mod archives;
 mod responses;
 mod transfer;
 
@@ -9,6 +10,7 @@ use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest,
 use docker_api::{ApiError, Status};
 use engine::{Action, EventSubject, PrunedObjects};
 use engine_json as json;
+use model::ProjectArchive;
 use time::OffsetDateTime;
 
 use super::Daemon;
@@ -77,6 +79,18 @@ impl Images for Daemon {
         tree: ByteStream,
     ) -> Result<ProgressStream, ApiError> {
         self.transfer().import(import, tree).await
+    }
+
+    async fn add_project_archive(&self, archive: &ProjectArchive, tar: ByteStream) -> Result<(), ApiError> {
+        archives::add(&self.images, archive, tar).await
+    }
+
+    async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<(), ApiError> {
+        self.images.fetch_project_archive(archive).await.map(drop).map_err(|error| image_error(&error))
+    }
+
+    async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError> {
+        archives::files(&self.images, archive).await
     }
 
     async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError> {

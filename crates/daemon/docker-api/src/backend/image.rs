@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use builder::Platform;
 use engine_json as json;
+use model::ProjectArchive;
 
 use crate::backend::error::ApiError;
 use crate::backend::{ByteStream, ProgressStream};
@@ -54,6 +55,15 @@ pub trait Images: Send + Sync + 'static {
     /// Creates an image with one layer from a tree of files.
     async fn import_image(&self, import: ImportRequest, tree: ByteStream)
     -> Result<ProgressStream, ApiError>;
+
+    /// Verifies a project archive, and stores it on this host.
+    async fn add_project_archive(&self, archive: &ProjectArchive, tar: ByteStream) -> Result<(), ApiError>;
+
+    /// Copies a project archive to this host if necessary, and restarts its grace period.
+    async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<(), ApiError>;
+
+    /// Returns the entries of a project archive that any node has.
+    async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError>;
 
     /// Adds a name to an image on this host.
     async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError>;

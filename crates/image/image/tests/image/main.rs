@@ -15,6 +15,7 @@ mod names;
 mod oci_formats;
 mod parent_directories;
 mod peers;
+mod project_archive;
 mod pull;
 mod push;
 mod store;

@@ -18,6 +18,9 @@ const LOST_DELAY: Duration = Duration::from_secs(5);
 /// The time after which a copy in progress counts as stalled.
 const COPY_DELAY: Duration = Duration::from_secs(600);
 
+const ARCHIVE_REMEDY: &str =
+    "these are files of the project: deploy the stack again with the same files, which uploads them";
+
 /// Returns the problems of images. One of the `other` problems of a service explains an image that cannot be pulled.
 pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
     let affected: BTreeSet<&String> = other.iter().map(|found| &found.problem.object.id).collect();
@@ -68,6 +71,8 @@ fn examine(view: &View, service: &Service, image: &KeptImage) -> Option<Detected
         ),
         (None, _) => return None,
     };
+    let is_lost_archive = copies.holders.is_empty() && model::ProjectArchive::parse(name).is_some();
+    let text = if is_lost_archive { ARCHIVE_REMEDY.to_owned() } else { text };
     let remedy = Remedy::new(text, "none, unless another image is deployed, which replaces the tasks");
     let detected = Detected::new(kind, Severity::Warning, Object::service(service), cause, remedy);
     let evidence = copies.failure.map(|failure| format!("last on {}: {}", failure.node, failure.message));

@@ -153,12 +153,18 @@ pub fn image_mounts_are_read_only(host: &TestHost) {
         mount("busybox", "/all", ""),
         mount("busybox", "/part", "store"),
         mount("busybox", "/one", "store/seed"),
+        mount("busybox", "/part/new/file", "store/seed"),
+        mount("busybox", "/part/dir", "store"),
     ];
 
-    host.run("box", "cat /all/store/seed /part/seed /one; touch /all/x || echo read-only", config(&mounts));
+    host.run(
+        "box",
+        "cat /all/store/seed /part/seed /one /part/new/file /part/dir/seed; touch /all/x || echo read-only",
+        config(&mounts),
+    );
 
     let logs = wait_for_logs(host, "box");
-    assert!(logs.starts_with("seed\nseed\nseed\n") && logs.contains("read-only"), "{logs}");
+    assert!(logs.starts_with(&"seed\n".repeat(5)) && logs.contains("read-only"), "{logs}");
     let inspect = host.inspect("box");
     let mount_point = inspect.mounts.iter().find(|mount| mount.destination == "/part").unwrap();
     assert_eq!(

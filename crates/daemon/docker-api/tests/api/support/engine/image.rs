@@ -6,6 +6,7 @@ use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest,
 use docker_api::{ApiError, Status};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
+use model::ProjectArchive;
 
 use super::{FakeEngine, drain};
 
@@ -57,6 +58,19 @@ impl Images for FakeEngine {
         self.record(format!("load {size} {quiet}"));
         let progress = [json::Progress::stream("Loaded image: drover/whoami:latest\n")];
         Ok(stream::iter(progress).boxed())
+    }
+
+    async fn add_project_archive(&self, archive: &ProjectArchive, tar: ByteStream) -> Result<(), ApiError> {
+        drop(tar);
+        Err(ApiError::bad_request(archive.to_string()))
+    }
+
+    async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<(), ApiError> {
+        Err(ApiError::not_found(archive.to_string()))
+    }
+
+    async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError> {
+        Err(ApiError::not_found(archive.to_string()))
     }
 
     async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError> {

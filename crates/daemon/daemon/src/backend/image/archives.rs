@@ -1,0 +1,61 @@
+//! Uploads and lists of project archives.
+
+use std::io;
+use std::time::Duration;
+
+use ::image::ImageStore;
+use blocking_task::spawn_blocking;
+use docker_api::ApiError;
+use docker_api::backend::ByteStream;
+use engine_json::ProjectFile;
+use futures_util::TryStreamExt;
+use model::ProjectArchive;
+use project_archive::TAR_BYTES_MAX;
+use tokio::sync::Semaphore;
+use tokio_util::io::{StreamReader, SyncIoBridge};
+
+use super::image_error;
+
+/// Bounds the memory of uploads, which are validated before anything is written.
+static UPLOADS: Semaphore = Semaphore::const_new(2);
+/// The time after which a silent client gives way to other uploads.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(super) async fn add(
+    images: &ImageStore,
+    archive: &ProjectArchive,
+    body: ByteStream,
+) -> Result<(), ApiError> {
+    let _permit = UPLOADS.acquire().await;
+    let invalid = |error: project_archive::Error| ApiError::bad_request(format::error_chain(&error));
+    let tar = receive(body).await.map_err(invalid)?;
+    let validated = spawn_blocking(move || project_archive::list(tar.as_slice()).map(|_| tar)).await;
+    let tar = validated.map_err(|error| ApiError::internal(error.to_string()))?.map_err(invalid)?;
+    images.add_project_archive(archive, tar.into()).await.map_err(|error| image_error(&error))
+}
+
+async fn receive(mut body: ByteStream) -> Result<Vec<u8>, project_archive::Error> {
+    let mut tar = Vec::new();
+    while let Some(chunk) =
+        tokio::time::timeout(IDLE_TIMEOUT, body.try_next()).await.map_err(io::Error::from)??
+    {
+        if tar.len() + chunk.len() > TAR_BYTES_MAX {
+            return Err(project_archive::Error::TooLarge);
+        }
+        tar.extend_from_slice(&chunk);
+    }
+    Ok(tar)
+}
+
+pub(super) async fn files(
+    images: &ImageStore,
+    archive: &ProjectArchive,
+) -> Result<Vec<ProjectFile>, ApiError> {
+    let image = images.fetch_project_archive(archive).await.map_err(|error| image_error(&error))?;
+    let lost = || image_error(&::image::Error::ArchiveLost(archive.to_string()));
+    let layer = *image.diff_ids.first().ok_or_else(lost)?;
+    let tar = SyncIoBridge::new(StreamReader::new(images.read_content(layer).await.ok_or_else(lost)?.stream));
+    let listed = spawn_blocking(move || project_archive::list(tar)).await;
+    let listed = listed.map_err(|error| ApiError::internal(error.to_string()))?;
+    listed.map_err(|error| ApiError::internal(format::error_chain(&error)))
+}

@@ -1,0 +1,56 @@
+"""The files of a project, as `stack deploy` sends them."""
+
+import hashlib
+import io
+import json
+import tarfile
+
+from requests import HTTPError
+
+from lab import IMAGE, TestCase, eventually, manager, send, worker
+
+ARCHIVES = "/drover/stacks/files/archives"
+REPOSITORY = "project.invalid/files"
+
+
+def digest(content: bytes) -> str:
+    return f"sha256:{hashlib.sha256(content).hexdigest()}"
+
+
+def archive(content: bytes) -> tuple[str, bytes]:
+    """Returns the digest and the tar file of an archive of one file."""
+    output, entry = io.BytesIO(), tarfile.TarInfo("content")
+    entry.size = len(content)
+    with tarfile.open(fileobj=output, mode="w") as tar:
+        tar.addfile(entry, io.BytesIO(content))
+    layers = {"type": "layers", "diff_ids": [digest(output.getvalue())]}
+    config = {"projectArchive": REPOSITORY, "os": "linux", "rootfs": layers}
+    return digest(json.dumps(config, separators=(",", ":")).encode()), output.getvalue()
+
+
+class ProjectArchives(TestCase):
+    def test_uploaded_archive_is_listed_and_mounted_on_another_node(self) -> None:
+        identifier, tar = archive(b"shipped\n")
+        name, path = f"{REPOSITORY}@{identifier}", f"{ARCHIVES}/{identifier}"
+        headers = {"Content-Type": "application/x-tar"}
+
+        def missing() -> object:
+            return send(manager, "POST", f"{ARCHIVES}/missing", json={"Archives": [name]}).json()["Archives"]
+
+        with self.assertRaises(HTTPError):
+            send(manager, "PUT", path, data=archive(b"other")[1], headers=headers)
+        self.assertEqual(missing(), [name])
+        send(manager, "PUT", path, data=tar, headers=headers)
+        mount = {"Type": "image", "Source": name, "Target": "/file", "ImageOptions": {"Subpath": "content"}}
+        task = {
+            "ContainerSpec": {"Image": IMAGE, "Command": ["cat", "/file"], "User": "1234", "Mounts": [mount]},
+            "Placement": {"Constraints": ["node.role==worker"]},
+            "RestartPolicy": {"Condition": "on-failure"},
+        }
+        send(manager, "POST", "/services/create", json={"Name": "files", "TaskTemplate": task})
+        self.addCleanup(manager.api.remove_service, "files")
+
+        eventually("it logs", lambda: b"shipped\n" in send(manager, "GET", "/services/files/logs?stdout=1").content)
+        self.assertEqual(missing(), [])
+        self.assertEqual([file["Digest"] for file in send(manager, "GET", path).json()], [digest(b"shipped\n")])
+        self.assertNotIn(identifier, worker.api.images(quiet=True, all=True))
