@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod anonymous_volumes;
 mod api_versions;
 mod attached_containers;
 mod autoscaling;

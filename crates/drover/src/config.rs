@@ -14,6 +14,7 @@ mod networks;
 mod ports;
 mod registries;
 mod runtime;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -85,6 +86,8 @@ pub struct Args {
     #[command(flatten)]
     log_archive: LogArchiveArgs,
     #[command(flatten)]
+    volumes: volumes::VolumeArgs,
+    #[command(flatten)]
     runtime: RuntimeArgs,
     #[command(flatten)]
     networks: NetworkArgs,
@@ -123,6 +126,7 @@ pub struct Config {
     pub backups: Option<BackupConfig>,
     pub container_defaults: DaemonDefaults,
     pub log_retention: LogRetention,
+    pub anonymous_volume_age_max: std::time::Duration,
     pub runtime: RuntimeConfig,
     pub networks: NetworkConfig,
     /// The subnets that are left to the bridges of dockerd.
@@ -175,6 +179,7 @@ impl Config {
             monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,
             backups: backups::read(args.backups, &mut file)?,
             container_defaults: containers::read(args.containers, &mut file)?,
+            anonymous_volume_age_max: volumes::read(args.volumes, &mut file)?,
             log_retention: log_archive::read(args.log_archive, &mut file)?,
             runtime: RuntimeConfig::read(args.runtime, &mut file)?,
             docker_subnets: docker

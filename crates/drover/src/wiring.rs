@@ -192,8 +192,11 @@ async fn open_engine(
         dns: Arc::new(names.clone()),
         cluster_networks: Arc::new(overlays.clone()),
     };
-    let records =
-        engine::Config { root: config.data_root.join("engine"), defaults: config.container_defaults.clone() };
+    let records = engine::Config {
+        root: config.data_root.join("engine"),
+        anonymous_volume_age_max: config.anonymous_volume_age_max,
+        defaults: config.container_defaults.clone(),
+    };
     let engine = engine::Engine::open(records, dependencies).await.context("restore the containers")?;
     Ok((engine, names, overlays))
 }

@@ -35,6 +35,9 @@ pub struct Ls {
     /// Only display names
     #[arg(short, long)]
     quiet: bool,
+    /// Only the anonymous volumes of this node that tasks have written to, with their replicas, targets and expiry
+    #[arg(long, conflicts_with = "all_nodes")]
+    retained: bool,
     /// List the copies on all nodes of the cluster, with the replicas that use them; on a manager. The only filter is
     /// `name`
     #[arg(long)]
@@ -61,11 +64,19 @@ pub(crate) async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
     let VolumeList { mut volumes, warnings } = context.engine.get(route).await?;
     warnings.iter().for_each(|warning| context.console.write_error_line(&format!("WARNING: {warning}")));
     volumes.sort_by(|a, b| natural::compare(&a.name, &b.name));
+    if arguments.retained {
+        volumes.retain(|volume| volume.status.contains_key(Volume::REPLICA));
+        volumes.sort_by_key(|volume| std::time::SystemTime::from(volume.created_at));
+    }
     if arguments.quiet && arguments.format.is_none() {
         let names: String = volumes.iter().map(|volume| format!("{}\n", volume.name)).collect();
         return Ok(context.console.write(&names)?);
     }
-    let listing = Listing { columns: COLUMNS, extra: EXTRA, rows: volumes.iter().map(row).collect() };
+    let listing = if arguments.retained {
+        Listing { columns: RETAINED_COLUMNS, extra: &[], rows: volumes.iter().map(retained_row).collect() }
+    } else {
+        Listing { columns: COLUMNS, extra: EXTRA, rows: volumes.iter().map(row).collect() }
+    };
     let output = listing.render(arguments.format.as_deref())?;
     Ok(context.console.write(&output)?)
 }
@@ -101,6 +112,24 @@ pub fn row(volume: &Volume) -> Value {
         "Scope": volume.scope,
         "Size": format_figure(usage.map(|usage| usage.size), size::decimal),
         "Status": "N/A",
+    })
+}
+
+const RETAINED_COLUMNS: &[(&str, &str)] = &[
+    ("Name", "VOLUME NAME"),
+    ("Replica", "REPLICA"),
+    ("Target", "TARGET"),
+    ("CreatedAt", "CREATED"),
+    ("Expires", "EXPIRES"),
+];
+
+fn retained_row(volume: &Volume) -> Value {
+    json!({
+        "CreatedAt": volume.created_at,
+        "Expires": volume.status.get(Volume::EXPIRES).map_or("task exists", String::as_str),
+        "Name": volume.name,
+        "Replica": volume.status.get(Volume::REPLICA),
+        "Target": volume.status.get(Volume::TARGET),
     })
 }
 

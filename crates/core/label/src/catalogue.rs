@@ -73,6 +73,17 @@ catalogue! {
         example: "/srv/shop/data",
         summary: "directories of bind mounts that [bind](../storage.md#host-directories) a single replica to its node",
     };
+    ANONYMOUS_VOLUMES = Label {
+        name: "drover.anonymous_volumes",
+        object: Object::Service,
+        value: Type::Choice(&["slot", "disposable"]),
+        since: FormatVersion::V5,
+        change: Change::ReplacesTasks,
+        flag: Some("--anonymous-volumes"),
+        compose_key: Some("deploy.anonymous_volumes"),
+        example: "slot",
+        summary: "[anonymous volumes](../storage.md#anonymous-volumes) stay with their slot, or are deleted with their task",
+    };
     AUTOSCALE = Label {
         name: "drover.autoscale",
         object: Object::Service,

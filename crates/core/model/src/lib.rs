@@ -9,6 +9,7 @@
 //! It never does I/O, never reads a clock, and knows neither JSON nor a wire format.
 
 mod address_pool;
+mod anonymous_volume;
 mod attachment;
 mod certificate;
 mod cluster;
@@ -62,6 +63,7 @@ mod volume_binding;
 mod volume_import;
 
 pub use address_pool::check_pools;
+pub use anonymous_volume::{AnonymousVolumes, slot_volume_name};
 pub use attachment::Attachment;
 pub use certificate::{
     AcmeAccount, Certificate, DnsRecord, FinalizedOrder, IssuedCertificate, OrderFailure, Revocation,

@@ -105,6 +105,7 @@ impl ServiceSpec {
         port::validate(&self.labels.extensions().ports, &self.endpoint)?;
         self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;
+        crate::anonymous_volume::validate(self)?;
         job_schedule::validate(self)?;
         dependency::validate(&self.name, &self.labels.extensions().dependencies)?;
         self.validate_networks()
@@ -113,7 +114,7 @@ impl ServiceSpec {
     /// Returns `true` if the replicas are bound to the nodes that have their volumes.
     pub fn binds_volumes(&self) -> bool {
         self.mode.has_slots()
-            && self.task.container.mounts.iter().any(Mount::is_local_volume)
+            && self.mounts().any(Mount::is_local_volume)
             && !self.labels.extensions().has_volumes_per_node
     }
 

@@ -54,7 +54,7 @@ impl TaskTemplate {
             mount.is_persistent_writable_volume()
                 || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
         };
-        crate::fencing_delay(self).is_none() && !self.task.container.mounts.iter().any(has_data)
+        crate::fencing_delay(self).is_none() && !self.mounts().any(has_data)
     }
 }
 

@@ -202,7 +202,7 @@ components:
         Name: {type: string}
         Options: {type: [object, 'null'], additionalProperties: {type: string}}
         Scope: {type: string, description: Always `local`.}
-        Status: {$ref: '#/components/schemas/StringMap', description: 'Details, such as the `Services` that are bound to it.'}
+        Status: {$ref: '#/components/schemas/StringMap', description: 'Details, such as the `Services` that are bound to it, or `Replica`, `Target` and `Expires` of an anonymous volume with data.'}
         UsageData: {$ref: '#/components/schemas/VolumeUsage', description: 'The usage, only if requested.'}
 
     VolumeState:

@@ -19,20 +19,19 @@ pub struct LogArchiveArgs {
 }
 
 pub fn read(args: LogArchiveArgs, file: &mut ConfigFile) -> anyhow::Result<LogRetention> {
-    let age_max = file.parse("log-archive-max-age", args.log_archive_max_age, |text| {
-        let nanoseconds =
-            format::duration::parse_with_days(&text).ok().and_then(|age| u64::try_from(age).ok());
-        nanoseconds
-            .with_context(|| format!("{text:?} cannot be used: expected a duration such as 12h or 30d"))
-    })?;
+    let age_max = file.parse("log-archive-max-age", args.log_archive_max_age, |text| parse_age(&text))?;
     let size_bytes_max = file.parse("log-archive-max-size", args.log_archive_max_size, |text| {
         let bytes = format::size::parse(&text).ok().and_then(|size| u64::try_from(size).ok());
         bytes.with_context(|| format!("{text:?} cannot be used: expected a size such as 500m or 10g"))
     })?;
-    Ok(LogRetention {
-        age_max: age_max.map_or(LogRetention::default().age_max, Duration::from_nanos),
-        size_bytes_max,
-    })
+    Ok(LogRetention { age_max: age_max.unwrap_or(LogRetention::default().age_max), size_bytes_max })
+}
+
+pub(super) fn parse_age(text: &str) -> anyhow::Result<Duration> {
+    let nanoseconds = format::duration::parse_with_days(text).ok().and_then(|age| u64::try_from(age).ok());
+    nanoseconds
+        .map(Duration::from_nanos)
+        .with_context(|| format!("{text:?} cannot be used: expected a duration such as 12h or 30d"))
 }
 
 #[cfg(test)]

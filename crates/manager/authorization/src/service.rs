@@ -109,7 +109,8 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
     // A new extension has to be classified here.
     let ServiceExtensions {
         // These concern only the service itself.
-        task: TaskExtensions { drain_timeout: _, drain_idle_timeout: _, fencing_timeout: _ },
+        task:
+            TaskExtensions { drain_timeout: _, drain_idle_timeout: _, fencing_timeout: _, anonymous_volumes: _ },
         dependencies: _,
         has_volumes_per_node: _,
         // It has an effect only together with a bind mount.

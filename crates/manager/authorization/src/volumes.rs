@@ -14,12 +14,12 @@ pub(crate) fn check(
     spec: &ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Result<(), Denied> {
-    for mount in &spec.task.container.mounts {
+    for mount in spec.mounts() {
         let Some(options) = mount.named_volume() else { continue };
         scope.check_shared(&options.labels)?;
         placeholders::check("volume", &mount.source)?;
         scope.check_prefix("volume", &placeholders::fixed_prefix(&mount.source, &spec.name), &spec.labels)?;
-        let mut present = current.iter().flat_map(|current| &current.task.container.mounts);
+        let mut present = current.iter().flat_map(|current| current.mounts());
         let is_new = !present.any(|old| old.source == mount.source && old.named_volume().is_some());
         for volume in existing_volumes(scope, service, spec, mount)? {
             let name = &volume.name;

@@ -86,7 +86,7 @@ fn reported_copies<'a>(view: &'a View, node: &'a Node) -> Vec<VolumeCopy<'a>> {
         let Some(spec) = view.template(task.template_id()) else { continue };
         let is_job = view.service(task.service).is_some_and(|service| service.spec.mode.is_job());
         let replica = Replica { service: &spec.service_name, slot: if is_job { 0 } else { task.slot } };
-        for mount in spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some()) {
+        for mount in spec.mounts().filter(|mount| mount.named_volume().is_some()) {
             let task_name = task_name(view, task);
             let context = TaskContext::new(task, &task_name, spec, (node.id, description));
             if let Ok(name) = Placeholders::new(context).expand_source(mount) {

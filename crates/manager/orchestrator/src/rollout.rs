@@ -91,8 +91,8 @@ fn awaits_silent_node(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig)
 /// monitoring period, it is at least that period: a version that crashes soon would otherwise replace all replicas
 /// before its first failure.
 fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Duration {
-    let mounts = &service_plan.service.spec.task.container.mounts;
-    if config.order == UpdateOrder::StartFirst && !mounts.iter().any(Mount::is_persistent_writable_volume) {
+    let mut mounts = service_plan.service.spec.mounts();
+    if config.order == UpdateOrder::StartFirst && !mounts.any(Mount::is_persistent_writable_volume) {
         // Each old task stays for the monitoring period anyway.
         return config.delay;
     }

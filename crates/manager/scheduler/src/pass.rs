@@ -247,7 +247,7 @@ impl<'a> Pass<'a> {
     ) -> Vec<&'a Arc<Task>> {
         let nodes = group.assign_nodes(&mut self.node_set, tasks.len());
         let unassigned = tasks[nodes.len()..].to_vec();
-        let has_volumes = spec.task.container.mounts.iter().any(Mount::is_local_volume);
+        let has_volumes = spec.mounts().any(Mount::is_local_volume);
         for (task, node) in tasks.into_iter().zip(nodes) {
             let volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
             let generic = self.named_resources.assign(self.view, node, spec);

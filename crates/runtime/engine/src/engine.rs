@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, MutexGuard};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use container::Containers;
 use container_config::DaemonDefaults;
@@ -27,6 +27,8 @@ pub struct Config {
     pub root: PathBuf,
     /// What new containers get unless they set it themselves.
     pub defaults: DaemonDefaults,
+    /// The time for which an anonymous volume with data outlives the container of its task.
+    pub anonymous_volume_age_max: Duration,
 }
 
 /// The components that containers are built from. All are handles on shared state.
@@ -97,6 +99,10 @@ impl Engine {
     /// Returns the defaults of new containers.
     pub fn defaults(&self) -> &DaemonDefaults {
         &self.inner.config.defaults
+    }
+
+    pub(crate) fn anonymous_volume_age_max(&self) -> Duration {
+        self.inner.config.anonymous_volume_age_max
     }
 
     /// Returns the event stream.

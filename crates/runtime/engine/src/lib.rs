@@ -11,6 +11,7 @@
 //! their ID, configuration and networks from the caller, and are never restarted here. The cluster's networks are
 //! accessed through the trait [`ClusterNetworks`].
 
+mod anonymous_volumes;
 mod attach;
 mod commit;
 mod container_id;
@@ -56,6 +57,7 @@ mod usage_events;
 mod volumes;
 mod wait;
 
+pub use anonymous_volumes::{AnonymousPolicy, TASK_NAME_LABEL};
 pub use attach::AttachOptions;
 pub use commit::CommitOptions;
 pub use container::{

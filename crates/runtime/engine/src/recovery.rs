@@ -64,6 +64,7 @@ impl Engine {
         if let Err(error) = run_blocking(move || volumes.unmount_unused()).await {
             tracing::warn!(%error, "failed to unmount unused volumes");
         }
+        engine.register_existing_volumes().await;
         engine.refresh_volumes_periodically();
         engine.network_service().update_all_dns();
         for entry in entries {

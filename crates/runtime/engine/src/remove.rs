@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::time::Duration;
+use std::time::Duration;
 
 use container::{Removal, Signal};
 use container_config::mounts::MountSource;
@@ -143,6 +144,7 @@ impl Engine {
         removal: Removal,
     ) -> Result<(), Error> {
         let record = entry.record().clone();
+        let run_time = self.run_time(&record);
         let remove = async {
             match self.containers().remove(&entry.id, removal).await {
                 Err(container::Error::NotFound { .. }) => Ok(()),
@@ -157,7 +159,7 @@ impl Engine {
                 self.release_resources(&record).await;
             }
         }
-        self.unregister(&record, with_volumes).await;
+        self.unregister(&record, with_volumes, run_time).await;
         entry.lifecycle.send_modify(|lifecycle| lifecycle.state = LifecycleState::Removed);
         self.publish_event(entry, Action::Destroy, []);
         Ok(())
@@ -166,6 +168,7 @@ impl Engine {
     /// Deletes the resources of a container that is not running. Errors are only logged.
     pub(crate) async fn delete_resources(&self, entry: &ContainerEntry, with_volumes: bool) {
         let record = entry.record().clone();
+        let run_time = self.run_time(&record);
         match self.containers().remove(&record.id, Removal::Forced).await {
             Ok(()) | Err(container::Error::NotFound { .. }) => {}
             Err(error) => {
@@ -173,22 +176,22 @@ impl Engine {
             }
         }
         self.release_resources(&record).await;
-        self.unregister(&record, with_volumes).await;
+        self.unregister(&record, with_volumes, run_time).await;
     }
 
     /// Removes a deleted container from the table, and then its anonymous volumes and its record.
-    async fn unregister(&self, record: &Record, with_volumes: bool) {
+    async fn unregister(&self, record: &Record, with_volumes: bool, run_time: Duration) {
         self.images().unpin(&record.id);
         self.table().remove(&record.id);
         if with_volumes {
-            self.remove_anonymous_volumes(record).await;
+            self.remove_anonymous_volumes(record, run_time).await;
         }
         if let Err(error) = self.records().remove(&record.id) {
             tracing::warn!(container = record.id.as_str(), %error, "failed to remove the record of a container");
         }
     }
 
-    async fn remove_anonymous_volumes(&self, record: &Record) {
+    async fn remove_anonymous_volumes(&self, record: &Record, run_time: Duration) {
         let anonymous = record.mounts.iter().filter_map(|mount| match &mount.source {
             MountSource::Volume { name, is_anonymous: true, .. } if !name.is_empty() => Some(name.clone()),
             MountSource::Volume { .. }
@@ -197,7 +200,9 @@ impl Engine {
             | MountSource::Tmpfs { .. } => None,
         });
         for name in anonymous.collect::<Vec<_>>() {
-            if !self.inner.table.containers_using_volume(&name).is_empty() {
+            if !self.inner.table.containers_using_volume(&name).is_empty()
+                || self.retain_volume(record, &name, run_time).await
+            {
                 continue;
             }
             let (volumes, volume) = (self.volumes().clone(), name.clone());

@@ -15,6 +15,7 @@ use image::Image;
 use network::AttachmentStatus;
 use volume::VolumeId;
 
+use crate::anonymous_volumes::{AnonymousPolicy, is_slot_directory};
 use crate::create::name_anonymous_volumes;
 use crate::engine::{json_time, run_blocking};
 use crate::events::Action;
@@ -36,6 +37,7 @@ pub struct TaskContainer {
     /// The settings, which include the [defaults of the daemon](Engine::defaults).
     pub settings: HostSettings,
     pub mounts: Vec<Mount>,
+    pub anonymous: AnonymousPolicy,
     /// The ids that volumes must have, by name.
     pub volume_ids: BTreeMap<String, VolumeId>,
     /// The settings and mounts in the format of the Engine API, for inspect.
@@ -54,7 +56,11 @@ pub struct TaskContainer {
 impl Engine {
     /// Creates the container of a task.
     pub async fn create_task(&self, task: TaskContainer) -> Result<(), Error> {
-        self.run_to_completion(|engine| async move { engine.create_task_inner(task).await }).await
+        self.run_to_completion(|engine| async move {
+            engine.create_slot_volume(&task).await?;
+            engine.create_task_inner(task).await
+        })
+        .await
     }
 
     async fn create_task_inner(&self, task: TaskContainer) -> Result<(), Error> {
@@ -65,6 +71,7 @@ impl Engine {
             config,
             settings,
             mounts,
+            anonymous,
             volume_ids,
             host_config,
             files,
@@ -81,7 +88,7 @@ impl Engine {
         let resolved_mounts = self.resolve_mounted_images(mounts::resolve_for_task(&config, mounts)?)?;
         self.table().reserve_name(Some(&name), &id)?;
         let record = Record {
-            mounts: name_anonymous_volumes(resolved_mounts),
+            mounts: name_anonymous_volumes(anonymous.apply(resolved_mounts, &config.labels)),
             id,
             name,
             created: Time::now(),
@@ -108,10 +115,11 @@ impl Engine {
             }
             None => NetworkNamespace::Host,
         };
-        match self
+        let created = self
             .create_task_resources(&entry, &settings, image.layers, network_namespace, files, volume_ids)
-            .await
-        {
+            .await;
+        self.register_new_volumes(&entry, &anonymous).await;
+        match created {
             Ok(()) => {
                 self.table().insert(entry.clone());
                 self.publish_event(&entry, Action::Create, []);
@@ -173,13 +181,13 @@ impl Engine {
                 spec
             })
         };
-        if record
-            .mounts
-            .iter()
-            .any(|mount| matches!(mount.source, MountSource::Volume { is_populated: true, .. }))
-        {
+        if record.mounts.iter().any(|mount| {
+            matches!(mount.source, MountSource::Volume { is_populated: true, .. })
+                || is_slot_directory(&record, mount)
+        }) {
             self.containers().define(&build_spec(&[], NetworkNamespace::Absent)?).await?;
             self.populate_volumes(&record).await?;
+            self.prepare_slot_directories(&record).await?;
             self.containers().redefine(&build_spec(&record.mounts, network_namespace)?).await?;
         } else {
             self.containers().create(&build_spec(&record.mounts, network_namespace)?).await?;
@@ -233,7 +241,7 @@ impl Engine {
         Ok(self.containers().stop(id, None, grace).await?)
     }
 
-    /// Removes the container of a task and its anonymous volumes; succeeds if it does not exist.
+    /// Removes the container of a task and its anonymous volumes that are not retained; succeeds if it does not exist.
     pub async fn remove_task(&self, id: &ContainerId) -> Result<(), Error> {
         self.stop_volume_writer(id).await;
         match self.remove(id, RemoveOptions { force: true, volumes: true, link: false }).await {

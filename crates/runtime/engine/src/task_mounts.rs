@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use container::Phase;
 use container_config::mounts::{Mount, MountSource};
 
+use crate::anonymous_volumes::may_have_moved_to;
 use crate::record::Origin;
 use crate::stop::stop_timeout;
 use crate::table::ContainerEntry;
@@ -30,7 +31,9 @@ impl Engine {
             let record = entry.record();
             let of_task = record.mounts.iter().filter(|_| record.origin == Origin::Task);
             let found = of_task.filter_map(|mount| {
-                let volume = volumes.iter().find(|name| mount.volume_name() == Some(name))?;
+                let volume = volumes.iter().find(|name| {
+                    mount.volume_name() == Some(name) || may_have_moved_to(&record, mount, name)
+                })?;
                 Some(TaskMount {
                     container: record.name.clone(),
                     labels: record.config.labels.clone(),
@@ -97,7 +100,7 @@ impl Engine {
         }
     }
 
-    fn has_process(&self, id: &ContainerId) -> bool {
+    pub(crate) fn has_process(&self, id: &ContainerId) -> bool {
         self.containers().status(id).is_ok_and(|status| match status.phase {
             Phase::Running(_) | Phase::Paused(_) => true,
             Phase::Created | Phase::Exited(_) => false,

@@ -100,7 +100,12 @@ impl VolumeService {
     fn describe_volume(&self, volume: Volume) -> Json {
         let services = self.bound_volumes.borrow().get(&volume.name).cloned();
         let status = services.map(|services| (Json::SERVICES.to_owned(), services));
-        Json { status: status.into_iter().collect(), ..to_json(volume) }
+        let of_task = self.written_by_task(&volume).into_iter().flat_map(crate::anonymous_volumes::status);
+        Json { status: status.into_iter().chain(of_task).collect(), ..to_json(volume) }
+    }
+
+    fn written_by_task(&self, volume: &Volume) -> Option<volume::TaskRecord> {
+        if volume.is_anonymous() { self.volumes.written_by_task(&volume.name) } else { None }
     }
 
     /// Creates a volume and publishes an event, or returns the existing one of this name.
@@ -157,13 +162,15 @@ impl VolumeService {
         Ok(())
     }
 
-    /// Removes unused volumes: the anonymous ones, or all with the filter `all`.
+    /// Removes unused volumes: the anonymous ones that are not retained, or all with the filter `all`.
     pub async fn prune(&self, filters: Filters) -> Result<VolumesPruned, Error> {
         filters.check(PRUNE_FILTERS).map_err(|error| Error::invalid(error.to_string()))?;
         let service = self.clone();
         let pruned = run_blocking(move || {
             let is_selected = |volume: &Volume| {
-                matches_prune_filters(&filters, volume.is_anonymous(), &volume.labels)
+                let is_retained =
+                    service.written_by_task(volume).is_some_and(|record| record.retention.is_some());
+                matches_prune_filters(&filters, volume.is_anonymous() && !is_retained, &volume.labels)
                     && service.table.containers_using_volume(&volume.name).is_empty()
                     && !service.bound_volumes.borrow().contains_key(&volume.name)
             };

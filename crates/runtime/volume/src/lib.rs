@@ -13,9 +13,11 @@
 //! This crate knows nothing of containers: a user of a volume is any string, and callers must prevent the removal of
 //! volumes that stopped containers still need.
 
+mod anonymous;
 mod content;
 mod disk;
 mod error;
+mod fingerprint;
 mod identity;
 mod import;
 mod inventory;
@@ -23,16 +25,20 @@ mod name;
 mod options;
 mod relocation;
 mod rename;
+mod retention;
+mod slot;
 mod tombstones;
 mod usage;
 mod volume;
 mod volumes;
 
+pub use anonymous::{Owner, Retention, TaskRecord};
 pub use disk::find_mount;
 pub use error::Error;
 pub use import::{ImportMode, ImportOptions, Imported, InPlaceReason};
 pub use model::{VolumeId, VolumeInventory};
 pub use name::check as check_name;
 pub use relocation::CopyProgress;
+pub use slot::slot_directory;
 pub use volume::{ANONYMOUS_LABEL, CreateOptions, DRIVER, RemovalCondition, Unreadable, Volume, VolumeState};
 pub use volumes::Volumes;

@@ -97,5 +97,5 @@ impl VolumeGate {
 }
 
 fn mounts(assignment: &TaskAssignment) -> impl Iterator<Item = &Mount> {
-    assignment.spec.task.container.mounts.iter()
+    assignment.spec.mounts()
 }

@@ -49,6 +49,11 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
         name: assignment.container_name(),
         config: config(assignment, host, node),
         mounts: mounts(assignment)?,
+        anonymous: engine::AnonymousPolicy {
+            volumes: assignment.spec.service_labels.extensions().anonymous_volumes,
+            is_job: assignment.task.is_job,
+            stack: assignment.spec.service_labels.get(model::STACK_LABEL).cloned(),
+        },
         volume_ids: volume_ids(assignment),
         host_config: defaults.apply(inspect::host_config(assignment, &settings)),
         settings: defaults.apply_to_task(settings),
@@ -121,7 +126,7 @@ fn labels(assignment: &TaskAssignment, node: NodeId) -> BTreeMap<String, String>
     let system_labels = [
         ("com.docker.swarm.task", String::new()),
         (TASK_LABEL, task.id.to_string()),
-        ("com.docker.swarm.task.name", assignment.container_name()),
+        (engine::TASK_NAME_LABEL, assignment.container_name()),
         ("com.docker.swarm.node.id", node.to_string()),
         (engine_json::container::SERVICE_LABEL, task.service.to_string()),
         ("com.docker.swarm.service.name", spec.service_name.clone()),

@@ -1,5 +1,6 @@
 //! The section of the node's report about tasks: the last output of failed ones, and the sockets and symptoms of running ones.
 
+mod anonymous_data;
 mod last_output;
 mod symptoms;
 
@@ -21,7 +22,7 @@ use crate::container_id;
 const TICK: Duration = Duration::from_secs(2);
 /// The number of ticks for which a task counts as new, and between two reads of the others.
 const TICKS_PER_ROUND: u64 = 4;
-/// The limits that keep the section below 550 KiB.
+/// The limits that keep the section below 600 KiB.
 const FAILURES_MAX: usize = 40;
 const SOCKET_REPORTS_MAX: usize = 150;
 const UNREACHABLE_MAX: usize = 5;
@@ -38,6 +39,7 @@ struct State {
     failures: BTreeMap<ServiceId, Failure>,
     running: BTreeMap<TaskId, WatchedTask>,
     symptoms: BTreeMap<String, Symptoms>,
+    anonymous_data: BTreeMap<String, Vec<String>>,
 }
 
 struct Failure {
@@ -104,10 +106,17 @@ impl TaskEvidence {
 
     async fn observe_symptoms_forever(&self, engine: &Engine) -> Infallible {
         let mut observer = symptoms::Observer::default();
+        let mut volumes = anonymous_data::Observer::default();
         loop {
             let symptoms = observer.observe(engine).await;
             if self.state().symptoms != symptoms {
                 self.state().symptoms = symptoms;
+                self.changed.notify_one();
+            }
+            if let Some(anonymous_data) = volumes.observe(engine).await
+                && self.state().anonymous_data != anonymous_data
+            {
+                self.state().anonymous_data = anonymous_data;
                 self.changed.notify_one();
             }
             tokio::time::sleep(symptoms::INTERVAL).await;
@@ -199,6 +208,7 @@ impl State {
                 .collect(),
             sockets: sockets.take(SOCKET_REPORTS_MAX).collect(),
             symptoms: self.symptoms.clone(),
+            anonymous_data: self.anonymous_data.clone(),
         }
     }
 }

@@ -49,7 +49,7 @@ pub fn volume_names(
     let name = assignment.container_name();
     let placeholders =
         Placeholders::new(TaskContext::new(&assignment.task, &name, &assignment.spec, (node, description)));
-    let mounts = assignment.spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some());
+    let mounts = assignment.spec.mounts().filter(|mount| mount.named_volume().is_some());
     let names: Result<_, _> = mounts.map(|mount| placeholders.expand_source(mount)).collect();
     names.map_err(|error| RuntimeError::new(error.to_string()))
 }

@@ -95,6 +95,12 @@ const DEPLOY_KEYS: &[Key] = &[
         "as `--rebalance` ([scaling](scaling.md)); `docker` needs the label",
     ),
     supported(
+        "anonymous_volumes",
+        ValueSyntax::Scalar,
+        "slot",
+        "as `--anonymous-volumes` ([storage](storage.md#anonymous-volumes)); `docker` needs the label",
+    ),
+    supported(
         "schedule",
         ValueSyntax::Scalar,
         "\"0 3 * * *\"",

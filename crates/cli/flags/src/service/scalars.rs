@@ -15,6 +15,9 @@ use super::{fencing, host, pairs};
 /// Flags with one value.
 #[derive(Debug, Args)]
 pub struct ScalarFlags {
+    /// `slot` keeps anonymous volumes, also those of the image, for the next task; `disposable` deletes them with their task
+    #[arg(long, value_name = "MODE")]
+    anonymous_volumes: Option<String>,
     /// Windows credential spec, `config://`, `file://` or `registry://`; it has no effect on Linux
     #[arg(long, value_name = "CREDENTIAL", value_parser = pairs::credential_spec)]
     credential_spec: Option<CredentialSpec>,
@@ -113,6 +116,9 @@ impl ScalarFlags {
         self.mode(spec)?;
         if let Some(mode) = &self.endpoint_mode {
             spec.endpoint_spec.get_or_insert_default().mode.clone_from(mode);
+        }
+        if let Some(mode) = &self.anonymous_volumes {
+            super::label_value::set(&mut spec.labels, &label::ANONYMOUS_VOLUMES, mode)?;
         }
         if let Some(timeout) = self.fencing_timeout {
             fencing::set_timeout(&mut spec.labels, timeout)?;

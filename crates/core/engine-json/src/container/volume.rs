@@ -32,6 +32,12 @@ pub struct Volume {
 impl Volume {
     /// The key of `status` with the existing services that are bound to the volume.
     pub const SERVICES: &str = "Services";
+    /// The key of `status` with the service and slot, such as `db.1`, whose task has written to an anonymous volume.
+    pub const REPLICA: &str = "Replica";
+    /// The key of `status` with the path at which that task mounts the volume.
+    pub const TARGET: &str = "Target";
+    /// The key of `status` with the time at which a retained volume is removed.
+    pub const EXPIRES: &str = "Expires";
 }
 
 /// The usage of a volume; -1 means unknown.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Extensions, ParsedLabels, Reader, fencing};
-use crate::ServiceLabels;
+use crate::{AnonymousVolumes, ServiceLabels};
 
 /// Long enough for most requests, and short enough to wait for.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -25,6 +25,7 @@ pub struct TaskExtensions {
     pub drain_idle_timeout: Duration,
     /// The time without a manager after which a node stops the task, if it does.
     pub fencing_timeout: Option<Duration>,
+    pub anonymous_volumes: AnonymousVolumes,
 }
 
 impl Extensions for TaskExtensions {
@@ -39,6 +40,9 @@ impl Extensions for TaskExtensions {
                 .value(&label::DRAIN_IDLE_TIMEOUT, label::value::duration)
                 .unwrap_or(DRAIN_IDLE_TIMEOUT_DEFAULT),
             fencing_timeout: reader.parse(&label::FENCING_TIMEOUT, fencing::parse),
+            anonymous_volumes: reader
+                .value(&label::ANONYMOUS_VOLUMES, AnonymousVolumes::parse)
+                .unwrap_or_default(),
         }
     }
 }

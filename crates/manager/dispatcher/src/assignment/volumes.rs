@@ -26,7 +26,7 @@ pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
     for service in view.services().take_while(|_| has_volumes).filter(|service| service.spec.binds_volumes())
     {
         let spec = &service.spec;
-        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume());
+        let mounts = spec.mounts().filter(|mount| mount.is_local_volume());
         for pattern in VolumePattern::all(service.id, spec, mounts, Some(node), TaskId::from_bits(0)) {
             let matching: Vec<&mut BTreeSet<&str>> = match pattern.as_name() {
                 Some(name) => users.get_mut(name).into_iter().collect(),

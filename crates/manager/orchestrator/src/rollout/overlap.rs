@@ -32,7 +32,7 @@ impl Replacement<'_> {
         let Self { old, new } = self;
         let writable = |task: &Task| {
             let template = view.template(task.template_id());
-            let mounts = template.into_iter().flat_map(|template| &template.task.container.mounts);
+            let mounts = template.into_iter().flat_map(|template| template.mounts());
             mounts.filter(|mount| mount.is_persistent_writable_volume())
         };
         new.status.listeners.as_ref().is_some_and(|listeners| listeners.open.is_empty())

@@ -28,7 +28,7 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
 }
 
 /// Returns the newest task of a slot that has been started.
-fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
+pub(super) fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Option<&'a Arc<Task>> {
     let was_started = |task: &&Arc<Task>| {
         task.running_since.is_some()
             || matches!(task.status.state, TaskState::Starting | TaskState::Running | TaskState::Complete)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use model::{BoundCopy, Node, NodeId, NodeState, Service, TaskTemplate, VolumeBinding, VolumeContent};
 use store::View;
 
+use super::adoption::last_started;
 use super::{Bindings, Replica, bound_volume_names, is_single_replica};
 use crate::request::parse_constraints;
 
@@ -177,7 +178,7 @@ impl Query<'_> {
             current().map(|node| node.id).filter(|id| !local.contains(id)).collect();
         let rivals = self.eligible(&self.with_files(&local));
         if mounted.is_empty() {
-            if local.is_empty() { Location::New } else { self.choose(local) }
+            if local.is_empty() { self.locate_new() } else { self.choose(local) }
         } else if rivals.is_empty() {
             Location::Mounted(mounted)
         } else if self.eligible(&mounted).is_empty() {
@@ -185,6 +186,17 @@ impl Query<'_> {
         } else {
             Location::Ambiguous(&mounted | &rivals)
         }
+    }
+
+    /// Locates a volume that no node has. A slot volume takes over the anonymous volumes of the slot's last task.
+    fn locate_new(&self) -> Location {
+        if self.name != model::slot_volume_name(&self.service.spec.name, self.slot) {
+            return Location::New;
+        }
+        last_started(self.view.tasks_of_slot(self.service.id, self.slot))
+            .filter(|task| task.volumes.iter().all(|volume| volume.name != self.name))
+            .and_then(|task| self.view.node(task.node?))
+            .map_or(Location::New, |node| Location::Copies([node.id].into()))
     }
 
     /// Chooses among copies. An empty one is not the data if another one has files.

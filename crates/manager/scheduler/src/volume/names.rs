@@ -45,7 +45,7 @@ pub(crate) fn is_single_replica(service: &Service) -> bool {
 /// Returns the sorted names of the volumes whose data a slot keeps from one task to the next. A name that depends on
 /// the node or on the task asks for other data there, and is left out.
 pub fn bound_volume_names(spec: &TaskTemplate, slot: u32) -> Vec<String> {
-    let mounts = spec.task.container.mounts.iter().filter(|mount| mount.is_local_volume());
+    let mounts = spec.mounts().filter(|mount| mount.is_local_volume());
     // All mounts share the budget of a task. The node rejects a task whose placeholders cannot be expanded.
     let variants = LazyCell::new(|| [1, 2].map(|variant| placeholders(spec, slot, variant)));
     let stable_name = |mount: &Mount| {

@@ -48,6 +48,7 @@ async fn task(host: &TestHost, number: u32, script: &str) -> TaskContainer {
             read_only: false,
             mode: String::new(),
         }],
+        anonymous: engine::AnonymousPolicy::default(),
         volume_ids: BTreeMap::new(),
         host_config: HostConfig::default(),
         addresses: attached.bridge_address.into_iter().collect(),

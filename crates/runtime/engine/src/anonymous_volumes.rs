@@ -1,0 +1,241 @@
+//! The anonymous volumes of tasks: their retention, and slot volumes.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use container::Phase;
+use container_config::mounts::{Mount, MountSource};
+use engine_json::Labels;
+use engine_json::container::{SERVICE_LABEL, Volume as Json};
+use model::AnonymousVolumes;
+use volume::{CreateOptions, Owner, TaskRecord};
+
+use crate::engine::{json_time, run_blocking};
+use crate::record::{Origin, Record};
+use crate::{Engine, Error};
+
+/// The label of a task's container with the value `SERVICE.SLOT.TASK`.
+pub const TASK_NAME_LABEL: &str = "com.docker.swarm.task.name";
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The treatment of a task's anonymous volumes.
+#[derive(Debug, Clone, Default)]
+pub struct AnonymousPolicy {
+    pub volumes: AnonymousVolumes,
+    pub is_job: bool,
+    /// The stack of the service, to which a slot volume belongs.
+    pub stack: Option<String>,
+}
+
+impl AnonymousPolicy {
+    /// Replaces the anonymous volumes of a container with these labels by directories of its slot volume, if it has one.
+    pub(crate) fn apply(&self, mut mounts: Vec<Mount>, labels: &Labels) -> Vec<Mount> {
+        let Some(slot_volume) = self.slot_volume(labels) else { return mounts };
+        for mount in mounts.iter_mut().filter(|mount| may_hold_data(mount)) {
+            if let MountSource::Volume { name, is_anonymous, subpath, .. } = &mut mount.source {
+                name.clone_from(&slot_volume);
+                *is_anonymous = false;
+                *subpath = volume::slot_directory(&mount.target);
+            }
+        }
+        mounts
+    }
+
+    fn slot_volume(&self, labels: &Labels) -> Option<String> {
+        if self.volumes == AnonymousVolumes::Slot { slot_volume_name(labels) } else { None }
+    }
+}
+
+impl Engine {
+    /// Creates the slot volume of a task. The replica is bound to it even if its image has no volumes.
+    pub(crate) async fn create_slot_volume(&self, task: &crate::TaskContainer) -> Result<(), Error> {
+        let name = task.anonymous.slot_volume(&task.config.labels);
+        // A bound copy that is missing must not be replaced.
+        let Some(name) = name.filter(|name| !task.volume_ids.contains_key(name)) else { return Ok(()) };
+        let stack = task.anonymous.stack.clone().map(|stack| (model::STACK_LABEL.to_owned(), stack));
+        let options = CreateOptions { labels: stack.into_iter().collect(), ..CreateOptions::named(&name) };
+        let volumes = self.volumes().clone();
+        Ok(run_blocking(move || volumes.create(options).map(|_| volumes.require_report(&name))).await?)
+    }
+
+    /// Creates the missing directories of the slot volume. The container must be defined without mounts.
+    pub(crate) async fn prepare_slot_directories(&self, record: &Record) -> Result<(), Error> {
+        if !record.mounts.iter().any(|mount| is_slot_directory(record, mount)) {
+            return Ok(());
+        }
+        let (engine, own) = (self.clone(), record.clone());
+        let prepare = move |root: &std::fs::File| -> Result<(), Error> {
+            let root = archive::Root::from_directory(root).map_err(|error| Error::internal(&error))?;
+            let is_running = |name: &str| !engine.running_task_mounts(&[name.to_owned()]).is_empty();
+            for mount in own.mounts.iter().filter(|mount| is_slot_directory(&own, mount)) {
+                if let MountSource::Volume { name, is_populated, .. } = &mount.source
+                    && let Some(owner) = owner(&own, mount)
+                {
+                    engine.volumes().prepare_slot_directory(
+                        name,
+                        &owner,
+                        is_populated.then_some(&root),
+                        is_running,
+                    )?;
+                }
+            }
+            Ok(())
+        };
+        self.containers().with_rootfs(&record.id, prepare).await?
+    }
+
+    /// Records the initial content of a new task's anonymous volumes.
+    pub(crate) async fn register_new_volumes(
+        &self,
+        entry: &crate::table::ContainerEntry,
+        policy: &AnonymousPolicy,
+    ) {
+        let owned = owned_volumes(&entry.record());
+        let is_disposable = policy.volumes == AnonymousVolumes::Disposable;
+        for (name, owner) in owned {
+            let (volumes, owner) =
+                (self.volumes().clone(), Owner { is_job: policy.is_job, is_disposable, ..owner });
+            log_registration(run_blocking(move || volumes.register_new(&name, owner)).await);
+        }
+    }
+
+    /// Records the owners of the anonymous volumes of recovered tasks, where that is missing.
+    pub(crate) async fn register_existing_volumes(&self) {
+        let entries = self.table().all();
+        let owned: Vec<_> = entries.iter().flat_map(|entry| owned_volumes(&entry.record())).collect();
+        for (name, owner) in owned {
+            let volumes = self.volumes().clone();
+            log_registration(run_blocking(move || volumes.register_existing(&name, owner)).await);
+        }
+    }
+
+    /// Returns the labels of running tasks, with the targets of the anonymous volumes that each has written to. Jobs are left out.
+    pub async fn written_anonymous_volumes(&self) -> Vec<(Labels, Vec<String>)> {
+        let engine = self.clone();
+        run_blocking(move || {
+            let mut written = Vec::new();
+            let entries = engine.table().all();
+            for entry in entries {
+                let owned = owned_volumes(&entry.record());
+                let running = owned.keys().filter(|_| engine.has_process(&entry.id));
+                let records = running.filter_map(|name| engine.volumes().written_by_task(name));
+                let targets: Vec<String> =
+                    records.filter(|it| !it.owner.is_job).map(|it| it.owner.target).collect();
+                if !targets.is_empty() {
+                    written.push((entry.record().config.labels.clone(), targets));
+                }
+            }
+            written
+        })
+        .await
+    }
+
+    /// Returns the time from the creation of a container to its exit.
+    pub(crate) fn run_time(&self, record: &Record) -> Duration {
+        let end = match self.containers().status(&record.id).map(|status| status.phase) {
+            Ok(Phase::Created) => return Duration::ZERO,
+            Ok(Phase::Exited(exit)) => exit.finished_at,
+            Ok(Phase::Running(_) | Phase::Paused(_)) | Err(_) => SystemTime::now(),
+        };
+        end.duration_since(record.created.into()).unwrap_or_default()
+    }
+
+    /// Retains an anonymous volume of a removed container if a task has written to it; returns `false` if it can be removed.
+    pub(crate) async fn retain_volume(&self, record: &Record, name: &str, run_time: Duration) -> bool {
+        let age_max = self.anonymous_volume_age_max();
+        let Some(owner) = owned_volumes(record).remove(name).filter(|_| !age_max.is_zero()) else {
+            return false;
+        };
+        let (volumes, volume) = (self.volumes().clone(), name.to_owned());
+        match run_blocking(move || volumes.retain(&volume, owner, run_time, SystemTime::now() + age_max))
+            .await
+        {
+            Ok(false) | Err(volume::Error::NotFound { .. }) => return false,
+            Ok(true) => tracing::info!(volume = name, task = record.name, "retained an anonymous volume"),
+            Err(error) => tracing::warn!(volume = name, %error, "kept an anonymous volume without an expiry"),
+        }
+        self.expire_volumes().await;
+        true
+    }
+
+    /// Removes retained volumes when they expire.
+    pub async fn expire_volumes_forever(self) {
+        loop {
+            self.expire_volumes().await;
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+        }
+    }
+
+    async fn expire_volumes(&self) {
+        let volumes = self.volumes().clone();
+        for name in run_blocking(move || volumes.no_longer_retained(SystemTime::now())).await {
+            match self.volume_service().remove(&name, true).await {
+                Ok(()) => tracing::info!(volume = name, "removed a retained volume"),
+                // A container or an export uses it; the next round tries again.
+                Err(error) => tracing::debug!(volume = name, %error, "failed to remove a retained volume"),
+            }
+        }
+    }
+}
+
+/// Returns the entries for the status of a volume that a task has written to.
+pub(crate) fn status(TaskRecord { owner, retention, .. }: TaskRecord) -> Vec<(String, String)> {
+    let expires = retention.map(|retention| (Json::EXPIRES, json_time(retention.expires).to_string()));
+    let entries =
+        [(Json::REPLICA, format!("{}.{}", owner.service, owner.slot)), (Json::TARGET, owner.target)];
+    entries.into_iter().chain(expires).map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// Returns `true` if a mount is a directory of the task's slot volume.
+pub(crate) fn is_slot_directory(record: &Record, mount: &Mount) -> bool {
+    let MountSource::Volume { name, subpath, .. } = &mount.source else { return false };
+    *subpath == volume::slot_directory(&mount.target) && is_slot_volume(record, name)
+}
+
+/// Returns `true` if the directory of a task's anonymous volume may have been moved into the volume of this name.
+pub(crate) fn may_have_moved_to(record: &Record, mount: &Mount, name: &str) -> bool {
+    may_hold_data(mount) && is_slot_volume(record, name)
+}
+
+fn is_slot_volume(record: &Record, name: &str) -> bool {
+    slot_volume_name(&record.config.labels).is_some_and(|own| own == name)
+}
+
+/// Returns `true` for a writable anonymous volume whose files are on this node.
+fn may_hold_data(mount: &Mount) -> bool {
+    let MountSource::Volume { is_anonymous, create_options, .. } = &mount.source else { return false };
+    *is_anonymous && create_options.options.is_empty() && !mount.read_only
+}
+
+fn owned_volumes(record: &Record) -> BTreeMap<String, Owner> {
+    let mounts = record.mounts.iter().filter(|mount| record.origin == Origin::Task && may_hold_data(mount));
+    mounts.filter_map(|mount| Some((mount.volume_name()?.to_owned(), owner(record, mount)?))).collect()
+}
+
+fn owner(record: &Record, mount: &Mount) -> Option<Owner> {
+    let (service, slot) = service_and_slot(&record.config.labels)?;
+    Some(Owner {
+        service_id: record.config.labels.get(SERVICE_LABEL)?.clone(),
+        service: service.to_owned(),
+        slot: slot.to_owned(),
+        target: mount.target.clone(),
+        created: record.created.into(),
+        is_job: false,
+        is_disposable: false,
+    })
+}
+
+fn slot_volume_name(labels: &Labels) -> Option<String> {
+    service_and_slot(labels).map(|(service, slot)| model::slot_volume_name(service, slot))
+}
+
+fn service_and_slot(labels: &Labels) -> Option<(&str, &str)> {
+    labels.get(TASK_NAME_LABEL)?.rsplit_once('.')?.0.rsplit_once('.')
+}
+
+fn log_registration(result: Result<(), volume::Error>) {
+    match result {
+        Ok(()) | Err(volume::Error::NotFound { .. }) => {}
+        Err(error) => tracing::warn!(%error, "failed to record the task of an anonymous volume"),
+    }
+}
