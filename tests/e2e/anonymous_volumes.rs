@@ -26,6 +26,10 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
     };
     let log = lab.host_dir("m1").join("data/volumes/db.1.anonymous/_data/data/log");
     wait_for_rows("volume ls --retained --quiet", 2);
+    eventually(60, "the written volume is a problem", || {
+        let text = drover("why db").stdout;
+        if text.contains("anonymous volume at /data") { Ok(()) } else { Err(text) }
+    });
 
     old.remove();
     for (flag, expected) in

@@ -125,7 +125,7 @@ fn anonymous_volumes_of_the_image_are_warned_about() {
     let created = drover(&format!("service create --name db {flags} {HTTP} --autoscale 0..1 localhost/db"));
     let updated = drover("service update --detach --mount-add source=data,target=/data db");
 
-    assert!(created.stderr.contains(r#"anonymous volumes ["/data"]"#), "{}", created.stderr);
+    assert!(created.stderr.contains("anonymous volume at /data"), "{}", created.stderr);
     assert!(updated.is_success() && !updated.stderr.contains("anonymous"), "{}", updated.stderr);
 }
 

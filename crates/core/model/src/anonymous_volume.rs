@@ -58,6 +58,11 @@ impl ServiceSpec {
             .chain(self.labels.extensions().task.anonymous_volumes.implied_mount())
     }
 
+    /// Returns `true` if the user has not said what happens to anonymous volumes. The tasks of a job expect no earlier data.
+    pub fn may_lose_anonymous_data(&self) -> bool {
+        !self.mode.is_job() && self.labels.extensions().task.anonymous_volumes == AnonymousVolumes::Task
+    }
+
     /// Returns the sorted targets of the writable anonymous volumes without mount options.
     pub fn anonymous_targets(&self, of_image: &[String]) -> Vec<String> {
         let mut paths: BTreeSet<&Path> = of_image.iter().map(Path::new).collect();

@@ -11,7 +11,7 @@ pub(crate) use enforcement::with_acceptance;
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RiskFacts {
-    /// The paths of the anonymous volumes to which tasks have written, and that their slots do not keep.
+    /// The paths of the anonymous volumes that may have data: all before a change, and afterwards those that tasks have written to.
     pub anonymous_data: Vec<String>,
     pub unpushed_builds: Vec<UnpushedBuild>,
 }
@@ -69,7 +69,16 @@ pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
     let RiskFacts { anonymous_data, unpushed_builds } = facts;
     let mut found = volume::risks(view, spec);
-    found.extend(anonymous_data.iter().map(String::as_str).map(anonymous_volume));
+    if spec.may_lose_anonymous_data() {
+        let targets = spec.anonymous_targets(anonymous_data);
+        found.extend(
+            anonymous_data
+                .iter()
+                .filter(|path| targets.contains(path))
+                .map(String::as_str)
+                .map(anonymous_volume),
+        );
+    }
     found.extend(unpushed_builds.iter().map(outdated_image));
     let recorded = view.service_by_name(&spec.name).into_iter().flat_map(|service| &service.recorded_risks);
     found
@@ -81,7 +90,8 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
 
 fn anonymous_volume(path: &str) -> RiskFinding {
     let text = format!("the next task does not get the data in the anonymous volume at {path}");
-    RiskFinding::new(Risk::AnonymousVolume, text, "mount a named volume there")
+    let remedy = "set --anonymous-volumes (deploy.anonymous_volumes) to `slot`, which keeps the data, or to `disposable`";
+    RiskFinding::new(Risk::AnonymousVolume, text, remedy)
 }
 
 fn outdated_image(UnpushedBuild { tag, node }: &UnpushedBuild) -> RiskFinding {

@@ -1,5 +1,6 @@
 //! The risks that are not accepted, as problems.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use control::{OpenRisk, RiskFacts};
@@ -10,6 +11,8 @@ use store::View;
 
 /// The time for which a result is reused while no spec changes, since some rules compare all pairs of services.
 const REUSE_PERIOD: Duration = Duration::from_secs(5);
+/// Bounds the evidence that workers can add to a problem.
+const PATHS_MAX: usize = 20;
 
 /// The detector, with its last result.
 #[derive(Default)]
@@ -36,8 +39,13 @@ impl Detector {
     }
 }
 
-fn facts(_view: &View, _reports: &Reports, _service: &Service) -> RiskFacts {
-    RiskFacts::default()
+fn facts(view: &View, reports: &Reports, service: &Service) -> RiskFacts {
+    let written = view.tasks_of_service(service.id).filter_map(|task| {
+        let of_node = &reports.get(&task.node?)?.tasks.anonymous_data;
+        if of_node.is_empty() { None } else { of_node.get(&task.id.to_string()) }
+    });
+    let paths: BTreeSet<&String> = written.flatten().collect();
+    RiskFacts { anonymous_data: paths.into_iter().take(PATHS_MAX).cloned().collect(), ..RiskFacts::default() }
 }
 
 fn of_service(view: &View, reports: &Reports, service: &Service) -> Vec<Detected> {

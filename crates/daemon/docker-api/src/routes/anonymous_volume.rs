@@ -1,40 +1,50 @@
-//! Warnings about anonymous volumes, whose data no later task of a service gets.
+//! The anonymous volumes of a spec, as evidence for their risk.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use engine_json::RegistryAuth;
+use model::ServiceSpec;
+use store::View;
 
-use model::{Mount, MountKind, ServiceSpec};
-
+use super::registry_login::credentials;
+use super::service_image::{WARNING_TIMEOUT, stored_auth};
 use crate::request::App;
 
-/// Returns a warning if autoscaling or `--rebalance` may remove a task with an anonymous volume.
-pub(super) async fn scaling_warning(app: &App, spec: &ServiceSpec) -> Option<String> {
-    let moves = spec.labels.extensions().has_auto_rebalance && spec.rebalance_obstacle().is_none();
-    if !moves && spec.autoscale_bounds().is_none() {
+/// Returns the targets of the anonymous volumes whose data the next task does not get.
+pub(super) async fn targets(
+    app: &App,
+    view: &View,
+    spec: &ServiceSpec,
+    auth: Option<&RegistryAuth>,
+) -> Vec<String> {
+    if !spec.may_lose_anonymous_data() {
+        return Vec::new();
+    }
+    let of_image: Vec<String> = match app.backend.image(&spec.task.container.image).await {
+        Ok(image) => image.config.unwrap_or_default().volumes.keys().cloned().collect(),
+        Err(_) => {
+            let answer = tokio::time::timeout(WARNING_TIMEOUT, of_remote_image(app, view, spec, auth)).await;
+            answer.ok().flatten().unwrap_or_default()
+        }
+    };
+    spec.anonymous_targets(&of_image)
+}
+
+/// Asks other nodes or the registry, but only for a change that can add the risk: registries limit requests.
+async fn of_remote_image(
+    app: &App,
+    view: &View,
+    spec: &ServiceSpec,
+    auth: Option<&RegistryAuth>,
+) -> Option<Vec<String>> {
+    let (service, new) = (view.service_by_name(&spec.name), &spec.task.container);
+    let is_unchanged = service.map(|service| service.requested_spec()).is_some_and(|current| {
+        let old = &current.task.container;
+        current.may_lose_anonymous_data() && old.image == new.image && old.mounts == new.mounts
+    });
+    if is_unchanged {
         return None;
     }
-    Some(format!("service {}: {}", spec.name, warning(app, spec).await?))
-}
-
-/// Returns a warning if the tasks have anonymous volumes. Those of the image are known if this node has it.
-pub(super) async fn warning(app: &App, spec: &ServiceSpec) -> Option<String> {
-    let container = &spec.task.container;
-    let config =
-        app.backend.image(&container.image).await.ok().and_then(|image| image.config).unwrap_or_default();
-    let paths = anonymous_paths(&container.mounts, config.volumes.keys());
-    (!paths.is_empty()).then(|| {
-        format!("tasks that are scaled down or moved lose the data of their anonymous volumes {paths:?}: mount named volumes to keep it")
-    })
-}
-
-fn anonymous_paths<'a>(mounts: &'a [Mount], of_image: impl Iterator<Item = &'a String>) -> Vec<&'a Path> {
-    let mut paths: BTreeSet<&Path> = of_image.map(Path::new).collect();
-    for mount in mounts {
-        if matches!(mount.kind, MountKind::Volume(_)) && mount.source.is_empty() && !mount.read_only {
-            paths.insert(Path::new(&mount.target));
-        } else {
-            paths.remove(Path::new(&mount.target));
-        }
-    }
-    paths.into_iter().collect()
+    let own = auth.filter(|auth| !auth.is_anonymous()).cloned();
+    let own = own.or_else(|| stored_auth(view, service?, &new.image)).unwrap_or_default();
+    let auth = credentials(app, &new.image, &own).ok()?.into_iter().next().unwrap_or_default();
+    app.backend.remote_image_volumes(&new.image, auth).await.ok()
 }

@@ -30,9 +30,9 @@ async fn inspect(app: App, Name(id): Name) -> RouteResult {
         return Err(ApiError::new(Status::NotFound, format!("service {name} has not been rebalanced")));
     };
     let mut message = rebalance.message.clone();
-    if (rebalance.moved_count > 0 || !rebalance.moving.is_empty())
-        && let Some(warning) = anonymous_volume::warning(&app, &service.spec).await
-    {
+    let paths = anonymous_volume::targets(&app, &view, service.requested_spec(), None).await;
+    if (rebalance.moved_count > 0 || !rebalance.moving.is_empty()) && !paths.is_empty() {
+        let warning = format!("moved tasks start without the data of their anonymous volumes {paths:?}");
         message = if message.is_empty() { warning } else { format!("{message}; {warning}") };
     }
     let node_name = |id| view.node(id).map_or_else(|| id.to_string(), |node| node.name());

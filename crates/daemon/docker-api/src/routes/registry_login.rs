@@ -93,7 +93,7 @@ pub(super) async fn distribution(
 }
 
 /// Clients ask for a digest before they name a service, so the logins of all stacks that the user may deploy count.
-fn credentials(app: &App, image: &str, own: &RegistryAuth) -> Result<Vec<RegistryAuth>, ApiError> {
+pub(super) fn credentials(app: &App, image: &str, own: &RegistryAuth) -> Result<Vec<RegistryAuth>, ApiError> {
     let Some(control) = app.backend.control() else { return Ok(vec![own.clone()]) };
     let view = control.view();
     let user = app.principal.as_ref().map(|principal| principal.find(&view)).transpose()?;

@@ -18,7 +18,7 @@ pub(super) async fn facts(
 ) -> RiskFacts {
     RiskFacts {
         unpushed_builds: service_image::unpushed_builds(app, view, spec, auth).await,
-        ..RiskFacts::default()
+        anonymous_data: super::anonymous_volume::targets(app, view, spec, auth).await,
     }
 }
 

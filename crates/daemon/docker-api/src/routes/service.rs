@@ -134,7 +134,6 @@ async fn create(
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
     let mut warnings = control::spec_warnings(&control.view(), &spec);
-    warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
     let view = control.view();
     let facts = super::risk::facts(&app, &view, &spec, credentials.as_ref()).await;
     warnings.extend(control::risk_warnings(&view, &spec, &facts));
@@ -173,7 +172,6 @@ async fn update(
             }
             resolve_networks(&app, &mut spec).await?;
             let mut warnings = control::spec_warnings(&view, &spec);
-            warnings.extend(super::anonymous_volume::scaling_warning(&app, &spec).await);
             let is_requested = query.strict_flag("resolveImage")?;
             if is_requested || query.text("resolveImage").is_empty() {
                 service_image::authorize(&app, &view, service)?;

@@ -15,7 +15,7 @@ use crate::ApiError;
 use crate::request::App;
 
 /// The time for which a warning waits for a registry.
-const WARNING_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const WARNING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Fails unless the user may edit the service, whose credentials a resolution uses.
 pub(super) fn authorize(app: &App, view: &View, service: &Arc<Service>) -> Result<(), ApiError> {
@@ -198,7 +198,7 @@ async fn is_manifest(app: &App, image: &str, pinned: Digest, auth: Option<Regist
 }
 
 /// Returns the credentials of a service, if they are for the registry of this image.
-fn stored_auth(view: &View, service: &Service, image: &str) -> Option<RegistryAuth> {
+pub(super) fn stored_auth(view: &View, service: &Service, image: &str) -> Option<RegistryAuth> {
     let template = view.template(service.requested_template_id())?;
     RegistryAuth::from_header(&template.credentials_for(image).pop()?.0).ok()
 }

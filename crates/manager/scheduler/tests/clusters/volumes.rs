@@ -352,3 +352,19 @@ fn upgrade_binds_existing_tasks() {
         ],
     );
 }
+
+#[test]
+fn slot_volume_is_created_on_the_node_of_the_last_task() {
+    let db = "db drover.anonymous_volumes=slot : 1→b complete, 1 pending";
+    for (nodes, expected) in [("node a | node b", Some("b")), ("node a | node b drain", None)] {
+        let mut cluster = TestCluster::parse(&format!("{nodes} | {db}"));
+
+        cluster.run_stage(plan);
+
+        let view = &cluster.view;
+        let node =
+            view.volume_binding("db.1.anonymous").and_then(|binding| view.node(binding.node_of("db", 1)?));
+        assert_eq!(node.map(|node| node.name()).as_deref(), expected);
+        assert_eq!(view.tasks().all(|task| task.node.is_some()), expected.is_some());
+    }
+}
