@@ -33,8 +33,12 @@ impl Volumes {
             return Ok(());
         }
         let predecessors = self.task_records().into_iter().filter(|(volume, record)| {
-            let Owner { service_id, slot, target, .. } = &record.owner;
-            (service_id, slot, target) == (&owner.service_id, &owner.slot, &owner.target)
+            let Owner { service_id, service, slot, target, is_job, .. } = &record.owner;
+            // A one-off task has a service id of its own, and may be the first user of the slot volume.
+            let is_current = *service_id == owner.service_id || record.retention.is_none();
+            (service, slot, target) == (&owner.service, &owner.slot, &owner.target)
+                && is_current
+                && !is_job
                 && (is_running(volume) || self.has_task_data(volume, record))
         });
         if let Some((previous, _)) = predecessors.max_by_key(|(_, record)| record.owner.created) {
