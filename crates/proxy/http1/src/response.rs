@@ -81,10 +81,13 @@ pub fn parse_response<T>(
         Err(httparse::Error::TooManyHeaders) => return Err(ResponseError("too many header fields")),
         Err(_) => return Err(ResponseError("malformed header")),
     };
-    if has_bare_lf(&input[..head_bytes]) {
+    let (Some(status), Some(minor)) = (parsed.code, parsed.version) else { return Ok(None) };
+    // CGI scripts end lines with a bare LF (RFC 9112, section 2.2). It could also be part of a value that a client has
+    // chosen, so nothing after such a response is read as another one.
+    let is_last = has_bare_lf(&input[..head_bytes]);
+    if is_last && status < 200 {
         return Err(ResponseError("bare LF in the header"));
     }
-    let (Some(status), Some(minor)) = (parsed.code, parsed.version) else { return Ok(None) };
     let headers = &*parsed.headers;
     let kinds = HeaderKinds::of(headers);
     let info = HeaderInfo::of(headers, &kinds)?;
@@ -94,7 +97,7 @@ pub fn parse_response<T>(
         reply.keeps_alive && !body.is_close_delimited() && !info.needs_close_delimiter(reply, body);
     let options = info.options;
     let keeps_alive = if minor == 0 { options.keep_alive } else { !options.close };
-    let keeps_alive = keeps_alive && !body.is_close_delimited();
+    let keeps_alive = keeps_alive && !is_last && !body.is_close_delimited();
     let response = Response { head_bytes, status, body, keeps_alive, keeps_client };
     let fields = ForwardedFields { headers, kinds: &kinds, options, status, version: reply.version };
     Ok(Some((response, convert(&response, parsed.reason.unwrap_or_default(), fields))))
@@ -401,8 +404,9 @@ mod tests {
             "HTTP/1.1 200 OK|Content-Length: 1, 1",
             "HTTP/1.1 200 OK|Transfer-Encoding: gzip, chunked",
             "HTTP/1.1 200 OK|A: b| c",
-            "HTTP/1.1 200 OK|A: b\nContent-Length: 1",
-            "HTTP/1.1 200 OK\nA: b",
+            "HTTP/1.1 200 OK|A: b\nContent-Length: 1|Content-Length: 2",
+            "HTTP/1.1 200 OK|A: b\rC: d",
+            "HTTP/1.1 103 Early\nA: b",
             "HTTP/1.1 2000 OK",
             "HTTP/1.1 099 OK",
             "HTTP/2.0 200 OK",
@@ -410,6 +414,17 @@ mod tests {
         ] {
             assert!(read(invalid, &PLAIN).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn bare_lf_is_forwarded_as_crlf_and_ends_the_backend_connection() {
+        let (input, mut out) = (b"HTTP/1.1 200 OK\r\nA: b\nContent-Length: 1\n\nx", Vec::new());
+
+        let response = read_response(input, &PLAIN, &mut out).unwrap().unwrap();
+
+        assert_eq!(out, b"HTTP/1.1 200 OK\r\nA: b\r\nContent-Length: 1\r\n\r\n");
+        assert_eq!(response.head_bytes, input.len() - 1);
+        assert!(response.keeps_client && !response.keeps_alive);
     }
 
     #[test]
