@@ -73,5 +73,11 @@ async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<Servi
         submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Allowed).await?;
     }
     context.console.write_line(&format!("{name} scaled to {replicas}"))?;
+    if replicas == 0 && spec.autoscale_bounds().is_some_and(|bounds| bounds.min == 0) {
+        context.console.write_error_line(&format!(
+            "WARNING: {name} scales from zero, so the next request starts it again. To keep it stopped, run \
+             `drover service update --autoscale none {name}`, which starts one replica, and scale it to 0 again"
+        ));
+    }
     Ok(service)
 }
