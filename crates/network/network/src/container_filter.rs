@@ -8,10 +8,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use netlink::nft::{self, VerifiedGeneration};
 use netlink::{ChangeMonitor, Protocol, Socket, conntrack};
 use packet_filter::dns_redirect::{self, DnsTarget};
+use packet_filter::hostname_redirect::HostnameRedirect;
 use packet_filter::return_path::ReturnPath;
 use packet_filter::{BackendTable, balance};
 
 use crate::drift::{Action, CheckResult, CheckScope, NamespaceSnapshot};
+use crate::hostname_redirect::HostnameRedirectState;
 use crate::namespace::{self, NamespaceHandle};
 use crate::proxy_redirect::{ProxyRedirects, RedirectState};
 use crate::return_path::ReturnPathState;
@@ -57,6 +59,7 @@ struct Filter {
     balanced: BalanceState,
     dns_target: Option<DnsTarget>,
     return_path: ReturnPathState,
+    hostname: HostnameRedirectState,
     redirect: RedirectState,
     verified: VerifiedTables,
 }
@@ -103,6 +106,7 @@ impl ContainerFilter {
             dns_target: None,
             redirect,
             return_path: ReturnPathState::default(),
+            hostname: HostnameRedirectState::default(),
             verified: VerifiedTables::default(),
         };
         ContainerFilter { path, filter: Mutex::new(filter), interfaces: Mutex::default() }
@@ -242,6 +246,23 @@ impl ContainerFilter {
         return_path.reconcile(scope, action, || self.namespace(), socket)
     }
 
+    /// Installs the redirect to the host name, unless the namespace has it already.
+    pub(crate) fn set_hostname_redirect(&self, desired: HostnameRedirect) -> Result<(), Error> {
+        let mut filter = self.filter();
+        if !filter.hostname.is(&desired) {
+            let state = HostnameRedirectState::install(desired, filter.socket(&self.namespace()?)?);
+            filter.hostname = state;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn reconcile_hostname_redirect(&self, action: Action) -> Result<CheckResult, Error> {
+        let Filter { socket: Some(socket), hostname, .. } = &mut *self.filter() else {
+            return Ok(CheckResult::default());
+        };
+        hostname.reconcile(action, socket)
+    }
+
     /// Lists the conntrack entries; none if the container has never had a table.
     pub(crate) fn flows(&self) -> Result<Vec<conntrack::Flow>, Error> {
         let flows = self.filter().socket.as_ref().map_or(Ok(Vec::new()), conntrack::flows);
@@ -262,7 +283,7 @@ impl ContainerFilter {
 /// Keeps the translation of a half-closed connection for an hour, as kube-proxy does. The kernel forgets it after a
 /// minute, and a later answer of the backend would be lost. A value that the user chose stays. The calling thread
 /// must be in the container's namespace.
-fn extend_close_wait() -> Result<(), Error> {
+pub(crate) fn extend_close_wait() -> Result<(), Error> {
     const SYSCTL: &str = "net/netfilter/nf_conntrack_tcp_timeout_close_wait";
     const KERNEL_DEFAULT: &str = "60";
     match std::fs::read_to_string(format!("/proc/sys/{SYSCTL}")) {
@@ -327,6 +348,7 @@ impl Filter {
         let Some((before, after)) = states else { return Ok(()) };
         let advance = |seen: VerifiedGeneration| seen.filter(|seen| *seen == before).map(|_| after);
         self.return_path.verified = advance(self.return_path.verified);
+        self.hostname.verified = advance(self.hostname.verified);
         self.verified = match touched {
             Touched::Names => VerifiedTables { names: Some(after), balance: advance(seen.balance) },
             Touched::BalanceInPart => {

@@ -29,6 +29,7 @@ mod error;
 mod firewall;
 mod host_networks;
 mod host_port;
+mod hostname_redirect;
 mod interface_options;
 mod ipv6;
 mod ipv6_proxy;

@@ -330,6 +330,7 @@ impl NetworkController {
             differences,
             repaired: filter_repaired.and(wired.repaired),
         };
+        let result = result.and(inside.reconcile_hostname_redirect(check.action));
         Ok(result.and(inside.reconcile_return_path(scope, check.action)))
     }
 

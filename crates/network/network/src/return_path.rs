@@ -11,16 +11,17 @@ use netlink::nft::{VerifiedGeneration, netmask};
 use netlink::policy_routing::{self, Selector};
 use netlink::{Batch, Differences, Protocol, Socket};
 use nix::sched::{CloneFlags, unshare};
+use packet_filter::hostname_redirect::HostnameRedirect;
 use packet_filter::return_path::{ReturnPath, Side};
 
 use crate::container::LOOPBACK_INDEX;
-use crate::container_filter::ContainerFilter;
+use crate::container_filter::{ContainerFilter, extend_close_wait};
 use crate::controller::{ContainerEntry, ContainerResources, NetworkController};
 use crate::drift::{Action, CheckResult, CheckScope};
 use crate::namespace::{self, NamespaceHandle};
 use crate::overlay::OverlayNamespace;
 use crate::record::AttachmentRecord;
-use crate::{Difference, Error, Ipv4Net, mac_of};
+use crate::{Difference, Error, Ipv4Net, hostname_redirect, mac_of};
 
 /// The routing table, and the priority of its rule.
 const TABLE: u8 = 198;
@@ -119,6 +120,7 @@ fn install(path: &ReturnPath, namespace: &NamespaceHandle, netfilter: &Socket) -
                 namespace::set_sysctl(&format!("net/ipv4/conf/{}/src_valid_mark", path.link), "1")?;
                 // Longer than the proxy keeps a flow by default.
                 namespace::set_sysctl_if_supported("net/netfilter/nf_conntrack_udp_timeout", "120")?;
+                extend_close_wait()?;
                 // The gateway stands for all proxies: its MAC address is replaced in each frame.
                 let (link, gateway) = (link_index(&socket, &path.link)?, path.proxy_subnet());
                 batch.put_neighbour("put a neighbour", neighbour::arp_entry(link, gateway, mac_of(gateway)));
@@ -160,7 +162,7 @@ pub(crate) fn open(protocol: Protocol) -> Result<Socket, Error> {
 }
 
 impl NetworkController {
-    /// Installs the return paths that containers lack: of one that was just attached, or of all.
+    /// Installs the return paths and redirects to host names that containers lack: of one that was just attached, or of all.
     pub(crate) fn update_return_paths(&self, only: Option<&str>) -> Result<(), Error> {
         let desired: Vec<(Arc<ContainerFilter>, ContainerLinks)> = {
             let state = self.state();
@@ -175,6 +177,9 @@ impl NetworkController {
             attached.collect()
         };
         let update = |(filter, links): (Arc<ContainerFilter>, ContainerLinks)| {
+            if let Some(redirect) = links.hostname_redirect() {
+                self.unless_detached(&filter, filter.set_hostname_redirect(redirect))?;
+            }
             links
                 .return_path()
                 .map_or(Ok(()), |path| self.unless_detached(&filter, filter.set_return_path(path)))
@@ -192,6 +197,18 @@ struct ContainerLinks {
 impl ContainerLinks {
     fn of(resources: &ContainerResources) -> ContainerLinks {
         ContainerLinks { record: resources.record.clone(), overlays: resources.overlays.clone() }
+    }
+
+    fn hostname_redirect(&self) -> Option<HostnameRedirect> {
+        let mut ingress_address = None;
+        for endpoint in &self.record.overlays {
+            let overlay = self.overlays.iter().find(|overlay| overlay.id() == endpoint.network_id)?;
+            if overlay.attach_settings().ok()?.is_isolated {
+                ingress_address = Some(endpoint.address);
+            }
+        }
+        // That probe also tries the socket lookup of nftables.
+        hostname_redirect::desired(&self.record, ingress_address).filter(|_| supports_transparent_proxies())
     }
 
     fn return_path(&self) -> Option<ReturnPath> {

@@ -5,7 +5,7 @@
 //! A host has one [`Table`] for its own bridges, one for those of networks that users created, an
 //! [`Ipv6Table`], a [`TransparentProxyTable`], and its own [`Firewall`], in which container traffic is accepted.
 //! Each container's namespace has the tables of
-//! [`balance`], [`dns_redirect`], [`proxy_redirect`] and [`return_path`]. Every change is one transaction, and each table can be compared with its
+//! [`balance`], [`dns_redirect`], [`hostname_redirect`], [`proxy_redirect`] and [`return_path`]. Every change is one transaction, and each table can be compared with its
 //! desired contents, as [`Difference`]s.
 //!
 //! [`port_redirect`] accepts the connections to a port that dockerd still holds.
@@ -23,6 +23,7 @@ mod element_format;
 mod firewall;
 mod firewall_drop;
 mod host_bridges;
+pub mod hostname_redirect;
 mod input;
 pub mod iptables_legacy;
 mod ipv6;

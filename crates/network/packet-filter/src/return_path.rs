@@ -17,13 +17,15 @@ use netlink::{Difference, Error, Ipv4Net, Socket};
 
 use crate::Protocol;
 use crate::element_format::ELEMENT_FORMATTER;
+use crate::hostname_redirect::PREROUTING;
 
 const TABLE: &str = "drover_return_path";
 const FIRST: Register = Register::FIRST;
 /// Before conntrack.
 const RAW: Hook = Hook { kind: "filter", number: 0, priority: -300 };
 const MANGLE: Hook = Hook { kind: "filter", number: 0, priority: -150 };
-const DNAT: Hook = Hook { kind: "nat", number: 0, priority: -100 };
+/// After the redirect to the host name: only the first translation of a flow applies.
+const DNAT: Hook = Hook { priority: PREROUTING.priority + 1, ..PREROUTING };
 const INPUT: Hook = Hook { kind: "filter", number: 1, priority: 0 };
 const INPUT_SNAT: Hook = Hook { kind: "nat", number: 1, priority: 100 };
 const REROUTE: Hook = Hook { kind: "route", number: 3, priority: -150 };

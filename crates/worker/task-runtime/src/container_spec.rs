@@ -66,6 +66,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
 }
 
 /// Programs bind and advertise the address of their hostname, and other tasks reach only those on overlays.
+/// The crate `network` redirects published ports to the first one.
 fn hostname_addresses(assignment: &TaskAssignment, on_bridge: Option<Ipv4Addr>) -> Vec<Ipv4Addr> {
     let all = assignment.task.addresses.iter().zip(&assignment.networks);
     let (ingress, overlays): (Vec<_>, Vec<_>) = all.partition(|(_, network)| network.ingress);
