@@ -49,3 +49,50 @@ fn tasks_see_the_address_of_the_client() {
     }
     lab.drover("w1", "network doctor").success();
 }
+
+/// Serves two ports on the address of the host name. Its CGI script ends the lines of its header with LF alone.
+const HOST_NAME_SERVER: &str = r##"busybox sh -c 'mkdir -p /www/cgi-bin; cd /www
+    printf "#!/bin/sh\necho Content-Type: text/plain; echo; env\n" >cgi-bin/env; chmod +x cgi-bin/env
+    httpd -p $(hostname -i):3001; exec httpd -f -p $(hostname -i):3000'"##;
+
+#[test]
+fn server_on_its_host_name_is_served_from_the_proxy_subnet() {
+    let lab = Lab::start("host-name-server", 1, 0);
+    crate::support::Client::both(&lab, "m1")[0].load("busybox");
+    lab.drover("m1", "network create --driver overlay --subnet 10.77.0.0/24 back").success();
+    let flags = "--network back --stop-grace-period 1s --route http://web.test --publish 3000:3000 \
+        --publish mode=host,published=4000,target=3000";
+    Service::create(&lab, "m1", "web", &format!("{flags} {HOST_NAME_SERVER}")).wait_until_running(1);
+    let get = |address: &str, port: u16| {
+        let url = format!("http://{address}:{port}/cgi-bin/env");
+        lab.sh("m1", &format!("curl -sSf --noproxy '*' --max-time 5 -H 'Host: web.test' {url}"))
+    };
+    let node = lab.address("m1").to_string();
+    let expect = |port: u16, client: &str| {
+        eventually(30, &format!("port {port} sees the client {client}"), || {
+            let text = get(&node, port).into_result()?;
+            if text.contains(&format!("REMOTE_ADDR={client}")) { Ok(()) } else { Err(text) }
+        });
+    };
+
+    expect(80, PROXY);
+    expect(3000, &node);
+    expect(4000, "");
+    let container = lab.drover("m1", "ps --quiet").success();
+    let shown = lab.drover("m1", &format!("exec {} ip addr show eth2", container.trim())).success();
+    let on_bridge = shown.split_once("inet ").unwrap().1.split_once('/').unwrap().0;
+    get(on_bridge, 3000).success();
+    assert!(!get(on_bridge, 3001).is_success());
+
+    lab.drover("m1", "swarm update --proxy-subnet 10.77.0.0/16").fails_with(&["network back"]);
+    lab.drover("m1", "swarm update --proxy-subnet 10.254.0.0/16").success();
+    lab.drover("m1", "network create --driver overlay --subnet 10.254.1.0/24 other")
+        .fails_with(&["proxy subnet"]);
+    expect(80, "10.254.");
+    expect(3000, &node);
+    lab.drover("m1", "network doctor").success();
+
+    lab.drover("m1", "swarm update --proxy-subnet=").success();
+    expect(80, PROXY);
+    assert_eq!(lab.drover("m1", "ps --quiet").success(), container);
+}

@@ -10,6 +10,9 @@ use crate::{Cluster, Level, Risk, Service};
 
 const RESTART_CONDITION: &str = "/TaskTemplate/RestartPolicy/Condition";
 
+const PROXY_SUBNET_HINT: &str = "Drover's routes connect from 198.18.0.0/16, but many applications accept \
+    X-Forwarded-* only from private addresses: run 'drover swarm update --proxy-subnet 10.254.0.0/16'";
+
 /// The last part of the name of an image, and what replaces it.
 const REPLACEMENTS: [(&str, &str); 2] = [
     (
@@ -38,8 +41,13 @@ pub(crate) fn check(source: &Value, tasks: &[&Value], cluster: &Cluster, service
     if let Some((_, hint)) = REPLACEMENTS.iter().find(|(name, _)| program == Some(name)) {
         findings.add(Level::Hint, hint);
     }
-    if is_true(&spec["Labels"]["traefik.enable"]) && is_enabled(&label::TRAEFIK_LABELS) {
+    let has_proxy_subnet = at(&cluster.settings, "/Spec/Labels")[label::PROXY_SUBNET.name].is_string();
+    let gets_routes = is_true(&spec["Labels"]["traefik.enable"]) && is_enabled(&label::TRAEFIK_LABELS);
+    if gets_routes {
         findings.add(Level::Changed, "Labels: those of Traefik become routes");
+    }
+    if !has_proxy_subnet && (gets_routes || program == Some("traefik")) {
+        findings.add(Level::Hint, PROXY_SUBNET_HINT);
     }
     if is_cronjob(spec) && is_enabled(&label::CRONJOB_LABELS) {
         findings.add(

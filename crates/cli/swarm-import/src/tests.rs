@@ -219,6 +219,7 @@ fn node_ids_assigned_ports_and_the_socket_are_rewritten() {
         "published on 30001",
         "becomes /run/drover.sock",
         "--traefik-labels",
+        "--proxy-subnet",
     ]);
 }
 

@@ -498,6 +498,9 @@ catalogue! {
     TRUSTED_PROXY_HEADER = cluster_setting!("drover.trusted_proxy_header", "--trusted-proxy-header", V4,
         Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
         "the header in which they do so");
+    PROXY_SUBNET = cluster_setting!("drover.proxy_subnet", "--proxy-subnet", V5,
+        Type::Text("a private subnet (RFC 1918) with a prefix length from 16 to 24"), "10.254.0.0/16",
+        "the [addresses of the proxies](../networks.md#proxy-subnet), as replicas see them");
     HEALTH_PORT = cluster_setting!("drover.health_port", "--health-port", V5,
         Type::Text("a port from 1024"), "8099",
         "the TCP port on which each node answers [health checks](../load-balancers.md#health-checks)");

@@ -216,6 +216,8 @@ pub struct AssignedNode {
     pub bound_volumes: model::Labels,
     /// Only for the node itself.
     pub trusted_proxies: route::TrustedProxies,
+    /// Only for the node itself: the subnet in which its tasks see the proxies.
+    pub proxy_subnet: Option<Subnet>,
     /// Only for the node itself.
     pub health: route::NodeHealth,
     pub data_path: AssignedDataPath,
@@ -487,6 +489,7 @@ mod tests {
                     manager_address: None,
                     bound_volumes: Default::default(),
                     trusted_proxies: Default::default(),
+                    proxy_subnet: None,
                     health: Default::default(),
                     data_path: Default::default(),
                 }),

@@ -32,6 +32,10 @@ impl Member {
         }
         self.check_not_in_cluster(active.as_ref())?;
         let request = ValidatedInit::validate(request, self.host.swarm_ports().as_ref())?;
+        if request.spec.labels.extensions().proxy_subnet.is_some() {
+            let description = self.host.describe().await.map_err(NodeError::Describe)?;
+            control::check_proxy_subnet(&request.spec, description.host_networks.iter().copied())?;
+        }
         let node = NodeId::from_bits(rand::random());
         let started = self.create_cluster(node, request).await.map_err(Error::from);
         self.activate_or_discard(&mut active, started)

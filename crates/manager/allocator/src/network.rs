@@ -107,7 +107,12 @@ fn subnet_for(
     subnet_of: &dyn Fn(&Network) -> Option<Subnet>,
 ) -> Result<FreeSubnet, AllocationError> {
     let occupied = || view.networks().filter_map(|other| Some((subnet_of(other)?, other)));
+    let proxy_subnet = view.cluster().and_then(|cluster| cluster.spec.labels.extensions().proxy_subnet);
     if let Some(requested) = requested_subnet(spec) {
+        if let Some(subnet) = proxy_subnet.filter(|subnet| subnet.overlaps(requested)) {
+            let reason = format!("cannot have subnet {requested}: the proxy subnet is {subnet}");
+            return Err(AllocationError::SubnetTaken(reason));
+        }
         return match occupied().find(|(subnet, _)| subnet.overlaps(requested)) {
             Some((subnet, other)) => Err(AllocationError::SubnetTaken(format!(
                 "cannot have subnet {requested}: network {} has {subnet}",
@@ -124,6 +129,7 @@ fn subnet_for(
     let allocate_beside = |is_avoided: &dyn Fn(&Subnet) -> bool| {
         let mut occupied: Vec<Subnet> = view.host_networks().filter(is_avoided).collect();
         occupied.extend(&of_networks);
+        occupied.extend(proxy_subnet);
         occupied.sort();
         allocate_from_pools(cluster, &occupied)
     };

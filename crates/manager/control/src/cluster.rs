@@ -170,6 +170,7 @@ impl Control {
         next.spec = spec;
         data_path::update_settings(&view, cluster, &mut next)?;
         crate::reserved_ports::check_health_port(&view, &cluster.spec, &next.spec)?;
+        crate::proxy_subnet::check_update(&view, &cluster.spec, &next.spec)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
         crate::format::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
         traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels);

@@ -42,6 +42,8 @@ pub struct Flow {
     pub original_destination: SocketAddrV4,
     /// The source of the reply direction: the destination after NAT.
     pub reply_source: SocketAddrV4,
+    /// The destination of the reply direction: the source after NAT.
+    pub reply_destination: SocketAddrV4,
     /// The attributes of the original tuple as the kernel sent them, by which it finds the entry.
     key: Vec<u8>,
 }
@@ -145,6 +147,7 @@ fn flow(payload: &[u8]) -> Option<Flow> {
         original_source: SocketAddrV4::new(addresses(key)?.0, port(key, CTA_PROTO_SRC_PORT)),
         original_destination: SocketAddrV4::new(addresses(key)?.1, port(key, CTA_PROTO_DST_PORT)),
         reply_source: SocketAddrV4::new(addresses(reply)?.0, port(reply, CTA_PROTO_SRC_PORT)),
+        reply_destination: SocketAddrV4::new(addresses(reply)?.1, port(reply, CTA_PROTO_DST_PORT)),
         key: key.to_vec(),
     })
 }

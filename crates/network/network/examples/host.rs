@@ -77,6 +77,7 @@ fn overlay(nodes: Nodes, count: u32) -> Result<Overlay> {
         virtual_ips: vec![VirtualIp { address: VIRTUAL, backends }],
         is_isolated: false,
         transparent_proxies: None,
+        translated_proxies: None,
         overflow_subnet: None,
     })
 }

@@ -91,7 +91,7 @@ impl NetworkController {
 }
 
 impl AffectedConnections {
-    /// Lists the connections to lost endpoints, in a container also those through virtual IPs.
+    /// Lists the connections to lost endpoints, in a container also those with translated addresses.
     fn find(
         namespace: NamespaceHandle,
         container: Option<&ContainerFilter>,
@@ -102,16 +102,18 @@ impl AffectedConnections {
         let listed_at = Instant::now();
         waiting.retain(|it| !it.is_orphan && (it.can_receive || it.unacknowledged_bytes > 0));
         let flows = container.filter(|_| !waiting.is_empty()).map(|filter| filter.flows()).transpose()?;
-        let backends: BTreeMap<(SocketAddr, SocketAddr), SocketAddr> = flows
+        let endpoints: BTreeMap<(SocketAddr, SocketAddr), SocketAddr> = flows
             .iter()
             .flatten()
             .filter(|flow| i32::from(flow.protocol) == libc::IPPROTO_TCP)
-            .map(|flow| {
-                ((flow.original_source.into(), flow.original_destination.into()), flow.reply_source.into())
+            .flat_map(|flow| {
+                let outbound = (flow.original_source, flow.original_destination, flow.reply_source);
+                [outbound, (flow.reply_source, flow.reply_destination, flow.original_source)]
             })
+            .map(|(local, peer, endpoint)| ((local.into(), peer.into()), endpoint.into()))
             .collect();
         let with_loss = |connection: Connection| {
-            let peer = backends.get(&(connection.local, connection.peer)).unwrap_or(&connection.peer);
+            let peer = endpoints.get(&(connection.local, connection.peer)).unwrap_or(&connection.peer);
             let IpAddr::V4(address) = peer.ip() else { return None };
             Some((connection, address, *lost.iter().find_map(|lost| lost.get(&address))?))
         };

@@ -223,12 +223,13 @@ impl ContainerFilter {
         filter.redirect.set(desired, namespace, socket, host)
     }
 
-    /// Installs a return path, unless the namespace has it already.
-    pub(crate) fn set_return_path(&self, desired: ReturnPath) -> Result<(), Error> {
+    /// Installs a return path, unless the namespace has it already. `desired` is called under the lock, so that it
+    /// returns the latest state.
+    pub(crate) fn set_return_path(&self, desired: impl FnOnce() -> Option<ReturnPath>) -> Result<(), Error> {
         let mut filter = self.filter();
-        if filter.return_path.is(&desired) {
+        let Some(desired) = desired().filter(|desired| !filter.return_path.is(desired)) else {
             return Ok(());
-        }
+        };
         let (namespace, mut state) = (self.namespace()?, ReturnPathState::default());
         state.set(desired, &namespace, filter.socket(&namespace)?);
         filter.return_path = state;

@@ -64,6 +64,7 @@ pub(crate) struct AttachSettings {
     pub(crate) is_isolated: bool,
     pub(crate) subnet: Ipv4Net,
     pub(crate) transparent_proxies: Option<Ipv4Net>,
+    pub(crate) translated_proxies: Option<Ipv4Net>,
 }
 
 impl AttachSettings {
@@ -73,6 +74,7 @@ impl AttachSettings {
         self.is_isolated = overlay.is_isolated;
         self.subnet = overlay.subnet;
         self.transparent_proxies = overlay.transparent_proxies;
+        self.translated_proxies = overlay.translated_proxies;
     }
 }
 
@@ -197,6 +199,7 @@ impl OverlayNamespace {
                 is_isolated: false,
                 subnet,
                 transparent_proxies: None,
+                translated_proxies: None,
             };
             settings.set(overlay, underlay);
             status.attach_settings = Some(settings);

@@ -38,6 +38,8 @@ pub struct Overlay {
     /// The subnet of the `node_addresses` of all nodes, if proxies there connect with the addresses of their clients. It
     /// needs [`supports_transparent_proxies`](crate::supports_transparent_proxies), and a prefix of at least 16 bits.
     pub transparent_proxies: Option<Ipv4Net>,
+    /// The subnet in which containers see these proxies on TCP connections, instead of their own.
+    pub translated_proxies: Option<Ipv4Net>,
 }
 
 /// An endpoint of an overlay and its node.
@@ -375,6 +377,7 @@ mod tests {
             virtual_ips: Vec::new(),
             is_isolated: false,
             transparent_proxies: None,
+            translated_proxies: None,
             overflow_subnet: None,
         };
         for part in text.split('|').map(str::trim).filter(|part| !part.is_empty()) {

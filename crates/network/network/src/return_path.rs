@@ -47,7 +47,7 @@ fn probe() -> Result<(), Error> {
     unshare(CloneFlags::CLONE_NEWNET).map_err(|errno| Error::kernel("create a namespace")(errno.into()))?;
     let netfilter = open(Protocol::Netfilter)?;
     let proxies = Ipv4Net::new(Ipv4Addr::LOCALHOST, 16).expect("16 is a prefix length");
-    for side in [Side::Proxy, Side::Container { sources: vec![proxies] }] {
+    for side in [Side::Proxy, Side::Container { sources: vec![proxies], translated_proxies: None }] {
         ReturnPath { link: "lo".to_owned(), proxies, side }.replace(&netfilter)?;
     }
     policy_routing::has_rule(&open(Protocol::Route)?, TABLE)?;
@@ -180,9 +180,7 @@ impl NetworkController {
             if let Some(redirect) = links.hostname_redirect() {
                 self.unless_detached(&filter, filter.set_hostname_redirect(redirect))?;
             }
-            links
-                .return_path()
-                .map_or(Ok(()), |path| self.unless_detached(&filter, filter.set_return_path(path)))
+            self.unless_detached(&filter, filter.set_return_path(|| links.return_path()))
         };
         desired.into_iter().map(update).fold(Ok(()), Result::and)
     }
@@ -215,12 +213,16 @@ impl ContainerLinks {
         let (mut ingress, mut sources) = (None, Vec::new());
         for (position, endpoint) in self.record.overlays.iter().enumerate() {
             let overlay = self.overlays.iter().find(|overlay| overlay.id() == endpoint.network_id)?;
-            match overlay.attach_settings().ok()?.transparent_proxies {
-                Some(proxies) => ingress = Some((format!("eth{position}"), proxies)),
+            let settings = overlay.attach_settings().ok()?;
+            match settings.transparent_proxies {
+                Some(proxies) => {
+                    ingress = Some((format!("eth{position}"), proxies, settings.translated_proxies))
+                }
                 None => sources.extend(Ipv4Net::new(endpoint.address, endpoint.prefix)),
             }
         }
         sources.extend(self.record.bridge_address.and_then(|address| Ipv4Net::new(address, 0)));
-        ingress.map(|(link, proxies)| ReturnPath { link, proxies, side: Side::Container { sources } })
+        let (link, proxies, translated_proxies) = ingress?;
+        Some(ReturnPath { link, proxies, side: Side::Container { sources, translated_proxies } })
     }
 }

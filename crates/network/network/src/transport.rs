@@ -89,6 +89,7 @@ impl Transport {
             virtual_ips: Vec::new(),
             is_isolated: false,
             transparent_proxies: None,
+            translated_proxies: None,
         };
         Some((overlay, carrier))
     }

@@ -23,6 +23,7 @@ fn element(map: &str, key: &[u8]) -> Option<String> {
         "ports_at" => address(0)
             .zip(port(8))
             .map(|(address, port)| format!("the published port {address}:{port}/{}", protocol(4))),
+        "targets" => port(4).map(|port| format!("the target port {port}/{}", protocol(0))),
         "virtual" => address(0).map(|address| format!("the virtual IP {address}")),
         "virtual_ports" => {
             address(0).zip(port(4)).map(|(address, port)| format!("port {port} of the virtual IP {address}"))

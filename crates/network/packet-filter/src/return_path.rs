@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 
 use netlink::nft::Expression::{
     self, Accept, DnatAddress, Equal, Immediate, Load, Mask, NotEqual, RejectWithReset, SetConnectionMark,
-    SetDestinationMacSuffix, SetMark, SetOriginalZone,
+    SetDestinationMacSuffix, SetMark, SetOriginalZone, SetPrefix, SnatAddress,
 };
 use netlink::nft::{
     self, Family, Field, Hook, Register, Transaction, VerifiedGeneration, link_name, netmask,
@@ -49,6 +49,8 @@ pub enum Side {
         /// The container's addresses from which it sends to their subnets. That of the default route is last, with the
         /// prefix length 0.
         sources: Vec<Ipv4Net>,
+        /// The subnet in which the container sees the proxies on TCP connections, instead of their own.
+        translated_proxies: Option<Ipv4Net>,
     },
 }
 
@@ -96,9 +98,12 @@ impl ReturnPath {
                 table.add_link_chain("egress", EGRESS, &self.link);
                 self.add_marked_rule(&mut table, "egress", Field::Mark, SetDestinationMacSuffix(FIRST));
             }
-            Side::Container { sources } => {
+            Side::Container { sources, translated_proxies } => {
                 self.add_marking(&mut table);
                 self.add_udp_translation(&mut table, sources);
+                if let Some(subnet) = translated_proxies {
+                    self.add_proxy_translation(&mut table, *subnet);
+                }
             }
         }
         table
@@ -133,6 +138,27 @@ impl ReturnPath {
         // A TCP socket keeps the mark itself; a UDP socket has many clients.
         table.add_chain("output", Some(REROUTE));
         self.add_marked_rule(table, "output", Field::ConnectionMark, SetMark(FIRST));
+    }
+
+    /// Translates the addresses of proxies into a subnet. Answers are routed by their mark, so the subnet needs no route,
+    /// and conntrack keeps open connections as they are when the subnet changes.
+    fn add_proxy_translation(&self, table: &mut Transaction, subnet: Ipv4Net) {
+        let (link, proxies) = (link_name(&self.link), self.proxy_subnet().octets());
+        let protocol = [Protocol::Tcp.number()];
+        let is_of_proxy = [
+            Load(Field::InputName, FIRST),
+            Equal(FIRST, &link),
+            Load(Field::Protocol, FIRST),
+            Equal(FIRST, &protocol),
+            Load(Field::Source, FIRST),
+            Mask(FIRST, netmask(self.proxies)),
+            Equal(FIRST, &proxies),
+        ];
+        let mark = [Load(Field::SourceMacSuffix(4), FIRST), SetMark(FIRST), SetConnectionMark(FIRST)];
+        let translate = [Load(Field::Source, FIRST), SetPrefix(FIRST, subnet), SnatAddress(FIRST)];
+        for (chain, action) in [("mark", mark), ("snat", translate)] {
+            table.add_rule(chain, &[&is_of_proxy[..], &action[..]].concat());
+        }
     }
 
     /// A UDP server on all addresses answers from the one that its routes choose. The answer belongs to the flow only if

@@ -233,12 +233,14 @@ fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
         manager_address: _,
         bound_volumes: _,
         trusted_proxies,
+        proxy_subnet,
         health,
         data_path,
     } = new;
     old.address == *address
         && old.number == *number
         && old.trusted_proxies == *trusted_proxies
+        && old.proxy_subnet == *proxy_subnet
         && old.health == *health
         && old.data_path.tunnel == data_path.tunnel
         && old.data_path.path_mtu == data_path.path_mtu
@@ -351,6 +353,7 @@ mod tests {
             manager_address,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            proxy_subnet: None,
             health: Default::default(),
             data_path: Default::default(),
         })

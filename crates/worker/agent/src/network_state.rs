@@ -68,6 +68,8 @@ pub struct Overlay {
     pub is_ingress: bool,
     /// The node's number, from which its address in the ingress network is derived; absent in other networks.
     pub ingress_number: Option<u32>,
+    /// On the ingress network, the subnet in which tasks see the proxies, if the cluster has chosen one.
+    pub proxy_subnet: Option<Subnet>,
     /// The endpoints on other nodes, for the forwarding database (FDB) of the VXLAN device.
     pub peers: Vec<Peer>,
     /// Numbers and addresses of the other nodes, in the ingress network only.
@@ -201,6 +203,7 @@ impl NetworkState {
                 mtu: network.mtu,
                 is_ingress: network.ingress,
                 ingress_number: own.and_then(|node| node.number).filter(|_| network.ingress),
+                proxy_subnet: own.and_then(|node| node.proxy_subnet).filter(|_| network.ingress),
                 peers: peers(own_node, network, endpoints_on(network.id), &nodes),
                 ingress_peers: if network.ingress { ingress_peers(own_node, &nodes) } else { Vec::new() },
                 services: services.remove(&network.id).unwrap_or_default(),
@@ -438,6 +441,7 @@ mod tests {
             manager_address: None,
             bound_volumes: Default::default(),
             trusted_proxies: Default::default(),
+            proxy_subnet: None,
             health: Default::default(),
             data_path: Default::default(),
         })

@@ -35,6 +35,7 @@ mod overlays;
 mod port_failures;
 mod port_takeover;
 mod proxied_services;
+mod proxy_subnets;
 mod pull;
 mod reserved_ports;
 mod switch_probes;

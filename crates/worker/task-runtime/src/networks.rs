@@ -11,8 +11,7 @@ use blocking_task::spawn_blocking;
 use dataplane::{Dataplane, ListenFailure};
 use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
 use network::{
-    Attachment, AttachmentStatus, Bridge, DrainedWhen, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp,
-    mac_of,
+    Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
 use problem::node_report::Reporter;
 use tokio::sync::{Mutex, watch};
@@ -24,16 +23,17 @@ use crate::lost_endpoints::LostEndpoints;
 use crate::network_monitor::{NetworkMonitor, ProbeTargets};
 use crate::node_tunnel::NodeTunnel;
 use crate::proxied_services::{self, VirtualIps};
+use crate::proxy_subnets::ProxySubnets;
 use crate::reserved_ports::ReservedPorts;
 use crate::{NetworkError, clock, port_failures};
 
 /// The range of the nodes' own addresses on the ingress network, so that they take none from its subnet. RFC 2544
 /// reserves it for benchmarks, so that it is not in use on the public internet.
-const NODE_SUBNET: (Ipv4Addr, u8) = (Ipv4Addr::new(198, 18, 0, 0), 15);
+pub(crate) const NODE_SUBNET: (Ipv4Addr, u8) = (Ipv4Addr::new(198, 18, 0, 0), 15);
 
 /// The prefix length of the part of that range in which nodes have their numbers. The rest is
 /// [`Subnet::INGRESS_OVERFLOW`].
-const PROXIES_PREFIX: u8 = 16;
+pub(crate) const PROXIES_PREFIX: u8 = 16;
 
 /// Timeout for a network to be applied again that was removed with its last container. Managers have already assigned
 /// it for the next one.
@@ -73,6 +73,7 @@ pub struct Networks {
     /// The published ports that the proxy does not get, since they are reserved. Written as `port_failures`.
     withheld_ports: watch::Sender<Vec<ListenFailure>>,
     lost_endpoints: LostEndpoints,
+    proxy_subnets: watch::Sender<ProxySubnets>,
 }
 
 impl Networks {
@@ -96,6 +97,7 @@ impl Networks {
             probe_targets: watch::Sender::default(),
             withheld_ports: watch::Sender::default(),
             lost_endpoints: LostEndpoints::default(),
+            proxy_subnets: watch::Sender::default(),
         }
     }
 
@@ -249,9 +251,11 @@ impl Networks {
             let connections = self.network.container_sockets(id).await?;
             let (mut idle_checks, mut pause) = (0, CHECK_INTERVAL);
             let mut progress = DrainProgress::default();
+            let proxies = self.proxy_subnets.borrow().clone();
             while idle_checks < IDLE_CHECKS {
                 tokio::time::sleep(if idle_checks == 0 { pause } else { CHECK_INTERVAL }).await;
-                let activity = connections.activity(|client, port| drained_when(scope, client, port)).await?;
+                let activity =
+                    connections.activity(|client, port| proxies.drained_when(scope, client, port)).await?;
                 if progress.is_drained(scope, start.elapsed(), activity) {
                     idle_checks += 1;
                 } else {
@@ -313,6 +317,7 @@ impl Networks {
         self.dns_server.set_overlays(&state.overlays);
         self.dns_server.restore_stacks(&state.task_stacks);
         self.dns_server.resume_pending().await;
+        self.proxy_subnets.send_modify(|subnets| subnets.update(&state.overlays));
         self.tunnel.apply(&state, &overlays).await?;
         let virtual_ips = proxied_services::virtual_ips(&state);
         // Comes before the table, with which the proxy closes the listeners of an earlier daemon.
@@ -484,20 +489,6 @@ impl Networks {
     }
 }
 
-/// Returns the state in which the connection of a client to a port of a stopping task is drained.
-fn drained_when(scope: &DrainScope, client: IpAddr, port: u16) -> DrainedWhen {
-    let DrainScope::Active { idle_timeout, has_http_ingress, balanced_ports, .. } = scope else {
-        return DrainedWhen::Closed;
-    };
-    let proxies = Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX);
-    let is_ingress_proxy =
-        matches!(client, IpAddr::V4(address) if proxies.is_some_and(|net| net.contains(address)));
-    if *has_http_ingress && is_ingress_proxy || balanced_ports.contains(&port) {
-        return DrainedWhen::Closed;
-    }
-    DrainedWhen::IdleFor(*idle_timeout)
-}
-
 fn named_services(state: &NetworkState) -> BTreeSet<(NetworkId, ServiceId)> {
     let overlays = state.overlays.iter();
     overlays.flat_map(|overlay| overlay.services.iter().map(|service| (overlay.id, service.id))).collect()
@@ -534,6 +525,7 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
         is_isolated: overlay.is_ingress,
         transparent_proxies: Ipv4Net::new(NODE_SUBNET.0, PROXIES_PREFIX)
             .filter(|_| overlay.is_ingress && network::supports_transparent_proxies()),
+        translated_proxies: overlay.proxy_subnet.map(|subnet| net(subnet.base, subnet.prefix)).transpose()?,
     })
 }
 

@@ -65,6 +65,9 @@ pub struct Settings {
     /// [default: true, once Traefik's labels are enabled]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_strict: Option<bool>,
+    /// Private subnet from which replicas see the proxy connect, such as 10.254.0.0/16; empty for 198.18.0.0/16
+    #[arg(long, value_name = "SUBNET")]
+    proxy_subnet: Option<String>,
     /// Addresses and ranges of the load balancers that may name the client of a request, between commas; empty for none
     #[arg(long, value_name = "RANGES")]
     trusted_proxies: Option<String>,
@@ -105,6 +108,7 @@ impl Settings {
             task_history_limit,
             traefik_labels,
             traefik_strict,
+            proxy_subnet,
             trusted_proxies,
             trusted_proxy_header,
             cronjob_labels,
@@ -121,6 +125,7 @@ impl Settings {
             (label::ACME_PROFILE.name, acme_profile),
             (label::DATA_PATH_ENCRYPTION_PORT.name, &data_path_encryption_port.map(|port| port.to_string())),
             (label::HEALTH_PORT.name, health_port),
+            (label::PROXY_SUBNET.name, proxy_subnet),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),
@@ -144,15 +149,9 @@ impl Settings {
         if let Some(autolock) = autolock {
             spec.encryption_config.auto_lock_managers = *autolock;
         }
-        if let Some(expiry) = cert_expiry {
-            spec.ca_config.node_cert_expiry = *expiry;
-        }
-        if let Some(period) = dispatcher_heartbeat {
-            spec.dispatcher.heartbeat_period = *period;
-        }
-        if let Some(interval) = snapshot_interval {
-            spec.raft.snapshot_interval = *interval;
-        }
+        spec.ca_config.node_cert_expiry = cert_expiry.unwrap_or(spec.ca_config.node_cert_expiry);
+        spec.dispatcher.heartbeat_period = dispatcher_heartbeat.unwrap_or(spec.dispatcher.heartbeat_period);
+        spec.raft.snapshot_interval = snapshot_interval.unwrap_or(spec.raft.snapshot_interval);
         spec.raft.keep_old_snapshots = max_snapshots.or(spec.raft.keep_old_snapshots);
         let limit = &mut spec.orchestration.task_history_retention_limit;
         *limit = task_history_limit.or(*limit);

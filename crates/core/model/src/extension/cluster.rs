@@ -5,7 +5,7 @@ use route::{ProxyHeader, TrustedProxies};
 
 use super::definitions::{self, Definitions};
 use super::{Extensions, ParsedLabels, Reader};
-use crate::AcmeSettings;
+use crate::{AcmeSettings, Subnet};
 
 /// The labels of the cluster.
 pub type ClusterLabels = ParsedLabels<ClusterExtensions>;
@@ -27,6 +27,8 @@ pub struct ClusterExtensions {
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
     pub trusted_proxies: TrustedProxies,
+    /// The subnet in which tasks see the ingress proxies, if the user has chosen one.
+    pub proxy_subnet: Option<Subnet>,
     pub option_sets: Definitions,
     pub encrypts_data_path: bool,
     /// The UDP port of WireGuard, if the user has chosen one.
@@ -51,6 +53,7 @@ impl Extensions for ClusterExtensions {
                 header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),
                 ..reader.value(&label::TRUSTED_PROXIES, TrustedProxies::parse).unwrap_or_default()
             },
+            proxy_subnet: reader.value(&label::PROXY_SUBNET, proxy_subnet),
             option_sets: definitions::read_sets(reader),
             encrypts_data_path: reader.boolean(&label::DATA_PATH_ENCRYPTION),
             tunnel_port: reader.value(&label::DATA_PATH_ENCRYPTION_PORT, unprivileged_port),
@@ -74,6 +77,11 @@ fn unprivileged_port(text: &str) -> Option<u16> {
     text.trim().parse().ok().filter(|port| *port >= 1024)
 }
 
+fn proxy_subnet(text: &str) -> Option<Subnet> {
+    let subnet: Subnet = text.trim().parse().ok()?;
+    (subnet.base.is_private() && (16..=24).contains(&subnet.prefix)).then_some(subnet)
+}
+
 fn http_url(text: &str) -> Option<String> {
     let url = text.trim();
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"))?;
@@ -88,6 +96,16 @@ fn http_url(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn proxy_subnet_is_private_and_of_moderate_size() {
+        for valid in ["10.254.0.0/16", "172.29.16.0/20", "192.168.9.0/24"] {
+            assert!(proxy_subnet(valid).is_some(), "{valid}");
+        }
+        for invalid in ["10.0.0.0/15", "10.0.0.0/25", "172.32.0.0/16", "10.0.0.1", "fd00::/16"] {
+            assert_eq!(proxy_subnet(invalid), None, "{invalid}");
+        }
+    }
 
     #[test]
     fn webhook_needs_an_http_url_with_a_host() {

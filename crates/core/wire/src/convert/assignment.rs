@@ -296,6 +296,7 @@ impl From<&AssignedNode> for pb::AssignedNode {
             bound_volumes,
             trusted_proxies,
             health,
+            proxy_subnet,
             data_path,
         } = node;
         Self {
@@ -306,6 +307,7 @@ impl From<&AssignedNode> for pb::AssignedNode {
             bound_volumes: bound_volumes.clone(),
             trusted_proxies: trusted_proxies.ranges.iter().map(ToString::to_string).collect(),
             proxies_use_forwarded: trusted_proxies.header == ProxyHeader::Forwarded,
+            proxy_subnet: proxy_subnet.as_ref().map(Into::into),
             health_port: health.port.map(u32::from),
             is_drained: health.is_drained,
             ends_keep_alive: health.ends_keep_alive,
@@ -326,6 +328,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             bound_volumes,
             trusted_proxies,
             proxies_use_forwarded,
+            proxy_subnet,
             health_port,
             is_drained,
             ends_keep_alive,
@@ -355,6 +358,7 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
             manager_address,
             bound_volumes,
             trusted_proxies,
+            proxy_subnet: convert_optional(proxy_subnet, "proxy_subnet")?,
             health: route::NodeHealth { port: port.transpose()?, is_drained, ends_keep_alive },
             data_path: convert_optional(data_path, "data_path")?.unwrap_or_default(),
         })

@@ -44,9 +44,10 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
     let health = any::<(Option<u16>, bool, bool)>().prop_map(|(port, is_drained, ends_keep_alive)| {
         route::NodeHealth { port, is_drained, ends_keep_alive }
     });
-    let proxy = (maybe(Just(trusted)), health);
+    let proxy = (maybe(Just(trusted)), health, maybe(subnet()));
     let node = (node, any::<Option<u32>>(), maybe(text()), labels(), proxy, encryption::data_path())
-        .prop_map(|((id, address), number, manager_address, bound_volumes, (trusted, health), data_path)| {
+        .prop_map(|((id, address), number, manager_address, bound_volumes, proxy, data_path)| {
+            let (trusted, health, proxy_subnet) = proxy;
             assignment::AssignedNode {
                 id,
                 address,
@@ -54,6 +55,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
                 manager_address,
                 bound_volumes,
                 trusted_proxies: trusted.unwrap_or_default(),
+                proxy_subnet,
                 health,
                 data_path,
             }

@@ -62,6 +62,7 @@ impl<'a> OwnItems<'a> {
                     bound_volumes: volumes::bound_on(view, node),
                     data_path: data_path::of_receiver(view),
                     trusted_proxies: routes::trusted_proxies(view),
+                    proxy_subnet: view.cluster().and_then(|it| it.spec.labels.extensions().proxy_subnet),
                     health: routes::health(view, node),
                     ..self.snapshot.peer(node)
                 })

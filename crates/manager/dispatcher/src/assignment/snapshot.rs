@@ -98,6 +98,7 @@ impl Snapshot {
             bound_volumes: Default::default(),
             data_path: data_path::of_peer(&self.view, node, is_probing),
             trusted_proxies: Default::default(),
+            proxy_subnet: None,
             health: Default::default(),
         }
     }

@@ -86,6 +86,8 @@ pub enum Expression<'a> {
     Immediate(&'a [u8], Register),
     /// Keeps only these bits of the register (bitwise and).
     Mask(Register, [u8; 4]),
+    /// Replaces the leading bits of the address in the register by those of the subnet.
+    SetPrefix(Register, Ipv4Net),
     /// Keeps only these bits of the IPv6 address that starts at the register.
     Ipv6Mask(Register, [u8; 16]),
     /// Ends the rule unless the register starts with the value.
@@ -106,6 +108,8 @@ pub enum Expression<'a> {
     Ipv6Dnat(Register),
     /// Rewrites the destination address (DNAT) to that in the register and keeps the port.
     DnatAddress(Register),
+    /// Rewrites the source address (SNAT) to that in the register, and keeps the port if it is free.
+    SnatAddress(Register),
     /// Delivers the packet, unchanged, to the socket with `IP_TRANSPARENT` that listens at the address and port that
     /// start at the register (TPROXY); ends the rule if there is none.
     TransparentProxy(Register),
@@ -159,11 +163,14 @@ impl Expression<'_> {
                 Field::ConnectionStatus | Field::ConnectionState | Field::ConnectionMark => "ct",
                 Field::SocketTransparent => "socket",
             },
-            Expression::Mask(..) | Expression::Ipv6Mask(..) => "bitwise",
+            Expression::Mask(..) | Expression::Ipv6Mask(..) | Expression::SetPrefix(..) => "bitwise",
             Expression::Equal(..) | Expression::NotEqual(..) => "cmp",
             Expression::Lookup(..) | Expression::InSet(..) | Expression::VerdictMap(..) => "lookup",
             Expression::Random(..) => "numgen",
-            Expression::Dnat(_) | Expression::Ipv6Dnat(_) | Expression::DnatAddress(_) => "nat",
+            Expression::Dnat(_)
+            | Expression::Ipv6Dnat(_)
+            | Expression::DnatAddress(_)
+            | Expression::SnatAddress(_) => "nat",
             Expression::TransparentProxy(_) => "tproxy",
             Expression::Reject | Expression::RejectWithReset => "reject",
             Expression::SetMark(_) => "meta",
@@ -183,8 +190,9 @@ impl Expression<'_> {
                 data.number(1, register.0);
                 data.value(NFTA_IMMEDIATE_DATA, value);
             }
-            Expression::Mask(register, mask) => bitwise_and(data, register, &mask),
-            Expression::Ipv6Mask(register, mask) => bitwise_and(data, register, &mask),
+            Expression::Mask(register, mask) => bitwise(data, register, (mask, [0; 4])),
+            Expression::Ipv6Mask(register, mask) => bitwise(data, register, (mask, [0; 16])),
+            Expression::SetPrefix(register, subnet) => set_prefix(data, register, subnet),
             Expression::Equal(register, value) => compare(data, register, NFT_CMP_EQ, value),
             Expression::NotEqual(register, value) => compare(data, register, NFT_CMP_NEQ, value),
             Expression::Lookup(map, register) => lookup(data, map, register, Some(register)),
@@ -205,6 +213,7 @@ impl Expression<'_> {
                 data.number(5, register.next(4).0);
             }
             Expression::DnatAddress(register) => redirect(data, NFPROTO_IPV4, register),
+            Expression::SnatAddress(register) => translate_source(data, register),
             Expression::TransparentProxy(register) => {
                 data.number(1, NFPROTO_IPV4.into());
                 data.number(2, register.0);
@@ -256,12 +265,27 @@ fn lookup(data: &mut AttributeWriter<'_>, set: &str, key: Register, destination:
     }
 }
 
-fn bitwise_and<const BYTES: usize>(data: &mut AttributeWriter<'_>, register: Register, mask: &[u8; BYTES]) {
+fn set_prefix(data: &mut AttributeWriter<'_>, register: Register, subnet: Ipv4Net) {
+    bitwise(data, register, ((!subnet.mask()).to_be_bytes(), subnet.network().address().octets()));
+}
+
+fn bitwise<const BYTES: usize>(
+    data: &mut AttributeWriter<'_>,
+    register: Register,
+    (mask, xor): ([u8; BYTES], [u8; BYTES]),
+) {
     data.number(1, register.0);
     data.number(2, register.0);
     data.number(3, BYTES as u32);
-    data.value(4, mask);
-    data.value(5, &[0; BYTES]);
+    data.value(4, &mask);
+    data.value(5, &xor);
+}
+
+fn translate_source(data: &mut AttributeWriter<'_>, address: Register) {
+    const NFT_NAT_SNAT: u32 = 0;
+    data.number(1, NFT_NAT_SNAT);
+    data.number(2, NFPROTO_IPV4.into());
+    data.number(3, address.0);
 }
 
 fn redirect(data: &mut AttributeWriter<'_>, family: u8, address: Register) {

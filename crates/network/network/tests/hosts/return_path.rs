@@ -151,6 +151,7 @@ fn damaged_return_path_is_repaired() {
     for (namespace, damage) in [
         (&cluster.replica, "nft delete table ip drover_return_path"),
         (&cluster.replica, "nft delete table netdev drover_return_path"),
+        (&cluster.replica, "nft delete table ip drover_hostname"),
         (&cluster.replica, "ip rule delete table 198"),
         (&cluster.replica, "ip route flush table 198"),
         (&cluster.proxy(1), "nft delete table ip drover_return_path"),

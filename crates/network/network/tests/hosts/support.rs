@@ -173,6 +173,7 @@ pub fn overlay(id: &str, vni: u32, endpoints: &[(Ipv4Addr, usize)]) -> Overlay {
         virtual_ips: Vec::new(),
         is_isolated: false,
         transparent_proxies: None,
+        translated_proxies: None,
         overflow_subnet: None,
     }
 }

@@ -49,6 +49,7 @@ impl FakeClusterNetworks {
             virtual_ips: Vec::new(),
             is_isolated: false,
             transparent_proxies: None,
+            translated_proxies: None,
             overflow_subnet: None,
         };
         self.network.set_underlay(Some(Ipv4Addr::LOCALHOST.into())).await.unwrap();

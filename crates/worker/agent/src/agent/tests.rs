@@ -48,6 +48,7 @@ fn node(id: NodeId) -> AssignmentItem {
         manager_address: None,
         bound_volumes,
         trusted_proxies: Default::default(),
+        proxy_subnet: None,
         health: Default::default(),
         data_path: Default::default(),
     };

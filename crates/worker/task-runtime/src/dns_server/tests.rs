@@ -170,6 +170,7 @@ fn state(log_index: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoi
         mtu: Some(1300),
         is_ingress: false,
         ingress_number: None,
+        proxy_subnet: None,
         peers: Vec::new(),
         ingress_peers: Vec::new(),
         services,
