@@ -145,6 +145,14 @@ impl Mount {
                 Some("field Source must not be empty".to_owned())
             }
             MountKind::Bind(_) if is_relative(&self.source) => Some(relative(&self.source)),
+            // This excludes placeholders too, which would select an archive after the authorization.
+            MountKind::Volume(_)
+                if self
+                    .initial_archive()
+                    .is_some_and(|name| crate::ProjectArchive::parse(name).is_none()) =>
+            {
+                Some(format!("the label {} must name a project archive", label::PROJECT_SOURCE.name))
+            }
             MountKind::Tmpfs(_) if has_source => Some("field Source must not be specified".to_owned()),
             MountKind::Bind(_) | MountKind::Volume(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => None,
         }
@@ -160,7 +168,13 @@ mod tests {
         let bind = || MountKind::Bind(BindOptions::default());
         let volume = || MountKind::Volume(VolumeOptions::default());
         let tmpfs = || MountKind::Tmpfs(TmpfsOptions::default());
+        let project = |source: &str| {
+            let labels = [(label::PROJECT_SOURCE.name.to_owned(), source.to_owned())].into();
+            MountKind::Volume(VolumeOptions { labels, ..VolumeOptions::default() })
+        };
         for (kind, source, target, expected_error) in [
+            (project(EMPTY_PROJECT_SOURCE), "v", "/b", None),
+            (project("{{.Service.Name}}"), "v", "/b", Some("must name a project archive")),
             (bind(), "/a", "/b", None),
             (bind(), "{{.Service.Name}}/x", "/b", None),
             (bind(), "", "/b", Some("type \"bind\": field Source must not be empty")),

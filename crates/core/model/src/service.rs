@@ -214,11 +214,12 @@ pub struct TaskSpec {
 }
 
 impl TaskSpec {
-    /// Returns the images that a task needs: those of its mounts, and that of its container.
+    /// Returns the images that a task needs: those of its mounts and project volumes, and that of its container.
     pub fn images(&self) -> impl Iterator<Item = &str> {
         let mounts =
             self.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
-        mounts.map(|mount| mount.source.as_str()).chain([self.container.image.as_str()])
+        let archives = self.container.mounts.iter().filter_map(Mount::initial_archive);
+        mounts.map(|mount| mount.source.as_str()).chain(archives).chain([self.container.image.as_str()])
     }
 
     /// Returns the resources to reserve for each task, if any.

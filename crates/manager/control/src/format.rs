@@ -19,6 +19,9 @@ pub(crate) fn check_service(
     current: Option<&ServiceSpec>,
 ) -> Result<(), Error> {
     check_labels(view.format(), Object::Service, &spec.labels, current.map(|current| &*current.labels))?;
+    for volume in spec.task.container.mounts.iter().filter_map(model::Mount::named_volume) {
+        check_labels(view.format(), Object::Volume, &volume.labels, None)?;
+    }
     let current = current.map(|current| &*current.task.container.labels);
     check_labels(view.format(), Object::Container, &spec.task.container.labels, current)
 }

@@ -252,7 +252,7 @@ pub(crate) fn name_anonymous_volumes(mut mounts: Vec<Mount>) -> Vec<Mount> {
     mounts
 }
 
-fn check_bind_source(path: &str) -> Result<(), Error> {
+pub(crate) fn check_bind_source(path: &str) -> Result<(), Error> {
     if Path::new(path).exists() {
         return Ok(());
     }

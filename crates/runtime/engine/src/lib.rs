@@ -36,6 +36,7 @@ mod networks;
 mod overlays;
 mod port_forward;
 mod probe;
+mod project_volumes;
 mod prune;
 mod reattach;
 mod record;

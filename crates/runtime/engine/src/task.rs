@@ -20,6 +20,7 @@ use crate::create::name_anonymous_volumes;
 use crate::engine::{json_time, run_blocking};
 use crate::events::Action;
 use crate::lifecycle::{Lifecycle, LifecycleState};
+use crate::project_volumes::project_source;
 use crate::record::{Origin, Record, Stage};
 use crate::remove::RemoveOptions;
 use crate::table::ContainerEntry;
@@ -149,6 +150,7 @@ impl Engine {
         if !record.mounts.is_empty() {
             self.records().write(&Record { stage: Stage::Creating, ..record.clone() })?;
         }
+        let device_edits = self.device_edits(settings).await?;
         // Acquired by the container itself from the beginning, because its init process is created now.
         self.acquire_task_volumes(&record, volume_ids).await?;
         let volume_dirs =
@@ -159,7 +161,6 @@ impl Engine {
         });
         let in_memory_mounts = self.containers().create_in_memory_files(&record.id, files.collect()).await?;
         let (host, images) = (self.host_files().await, self.mounted_image_layers(&record)?);
-        let device_edits = self.device_edits(settings).await?;
         let build_spec = |mounts: &[Mount], network_namespace: NetworkNamespace| {
             let spec = spec::build(&SpecInput {
                 id: &record.id,
@@ -183,11 +184,13 @@ impl Engine {
         };
         if record.mounts.iter().any(|mount| {
             matches!(mount.source, MountSource::Volume { is_populated: true, .. })
+                || project_source(mount).is_some()
                 || is_slot_directory(&record, mount)
         }) {
             self.containers().define(&build_spec(&[], NetworkNamespace::Absent)?).await?;
             self.populate_volumes(&record).await?;
             self.prepare_slot_directories(&record).await?;
+            self.prepare_project_paths(&record).await?;
             self.containers().redefine(&build_spec(&record.mounts, network_namespace)?).await?;
         } else {
             self.containers().create(&build_spec(&record.mounts, network_namespace)?).await?;

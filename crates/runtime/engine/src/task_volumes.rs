@@ -6,6 +6,7 @@ use container::Phase;
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use volume::{CreateOptions, DRIVER, VolumeId};
 
+use crate::create::check_bind_source;
 use crate::engine::run_blocking;
 use crate::events::{Action, EventSubject};
 use crate::record::{Origin, Record};
@@ -22,7 +23,8 @@ impl Engine {
         }
     }
 
-    /// Acquires the volumes of a new task. The bound ones come first, so that nothing is created if one is missing.
+    /// Acquires the volumes of a new task. Whatever may be missing on this node comes first, because a new local volume
+    /// would bind the replica to a node on which it cannot run.
     pub(crate) async fn acquire_task_volumes(
         &self,
         record: &Record,
@@ -32,15 +34,26 @@ impl Engine {
         if requests.is_empty() {
             return Ok(());
         }
-        requests.sort_by_key(|(name, _)| !ids.contains_key(name));
+        requests.sort_by_key(|(name, request)| (!ids.contains_key(name), request.options.is_empty()));
+        let mounts = record.mounts.clone();
         let (engine, user) = (self.clone(), record.id.to_string());
         run_blocking(move || {
+            for mount in &mounts {
+                if let MountSource::Bind { path, is_created_if_missing: false, .. } = &mount.source {
+                    check_bind_source(path)?;
+                }
+            }
             for (name, request) in requests {
                 if !request.options.is_empty() {
                     engine.release_exited_tasks(&name)?;
                 }
                 let exists = engine.volumes().get(&name).is_ok();
-                engine.volumes().acquire_for_task(request, ids.get(&name).copied(), &user)?;
+                // With an id, a volume that is removed meanwhile is not replaced by an empty one.
+                let id = match ids.get(&name) {
+                    Some(id) => Some(*id),
+                    None => engine.ensure_project_volume(&mounts, &name, &request)?,
+                };
+                engine.volumes().acquire_for_task(request, id, &user)?;
                 if !exists {
                     engine.events().publish(EventSubject::volume(&name, DRIVER), Action::Create, []);
                 }

@@ -23,6 +23,7 @@ mod import;
 mod inventory;
 mod name;
 mod options;
+mod project;
 mod relocation;
 mod rename;
 mod retention;

@@ -34,6 +34,7 @@ mod node_tunnel;
 mod overlays;
 mod port_failures;
 mod port_takeover;
+mod project_volumes;
 mod proxied_services;
 mod proxy_subnets;
 mod pull;
@@ -111,6 +112,7 @@ impl agent::Runtime for Runtime {
         self.pull_mounted_images(assignment.spec.source_service(), Arc::make_mut(&mut assignment.spec))
             .await?;
         let assignment = &assignment;
+        self.fetch_initial_archives(&assignment.spec.task.container.mounts).await?;
         let attached = if container_spec::uses_host_network(assignment) {
             None
         } else {

@@ -8,5 +8,6 @@ mod identity;
 mod import;
 mod lifecycle;
 mod mounts;
+mod project;
 mod support;
 mod task_options;

@@ -1,0 +1,93 @@
+//! The project volumes of tasks, which are filled from a project archive when they are created.
+
+use std::path::{Path, PathBuf};
+
+use container_config::mounts::{Mount, MountSource};
+use model::{EMPTY_PROJECT_SOURCE, ProjectArchive};
+use volume::{CreateOptions, VolumeId};
+
+use crate::record::Record;
+use crate::{Engine, Error};
+
+const PASSWD_BYTES_MAX: u64 = 1 << 20;
+
+impl Engine {
+    /// Creates a missing project volume, whose archive must be on this host, and returns its id. Returns `None` for
+    /// other volumes. Blocks.
+    pub(crate) fn ensure_project_volume(
+        &self,
+        mounts: &[Mount],
+        name: &str,
+        request: &CreateOptions,
+    ) -> Result<Option<VolumeId>, Error> {
+        let mut of_volume = mounts.iter().filter(|mount| mount.volume_name() == Some(name));
+        let Some(source) = of_volume.find_map(project_source) else { return Ok(None) };
+        if let Ok(volume) = self.volumes().get(name) {
+            return Ok(volume.id);
+        }
+        let content = (source != EMPTY_PROJECT_SOURCE).then(|| self.archive_content(source)).transpose()?;
+        Ok(self.volumes().create_project_volume(name, request.labels.clone(), content.as_deref())?.id)
+    }
+
+    fn archive_content(&self, source: &str) -> Result<PathBuf, Error> {
+        let invalid = || Error::invalid(format!("{source} is not a project archive"));
+        let archive = ProjectArchive::parse(source).ok_or_else(invalid)?;
+        let image = self.images().project_archive(&archive).map_err(|error| Error::internal(&error))?;
+        Ok(image.layers.first().ok_or_else(invalid)?.join(ProjectArchive::CONTENT))
+    }
+
+    /// Creates the paths that a defined container mounts from project volumes, and makes them writable for its user.
+    pub(crate) async fn prepare_project_paths(&self, record: &Record) -> Result<(), Error> {
+        let mounts: Vec<Mount> =
+            record.mounts.iter().filter(|mount| project_source(mount).is_some()).cloned().collect();
+        if mounts.is_empty() {
+            return Ok(());
+        }
+        let read_passwd = |root: &std::fs::File| {
+            let root = archive::Root::from_directory(root).ok()?;
+            root.read_text(&root.canonicalize(Path::new("/etc/passwd")).ok()?, PASSWD_BYTES_MAX).ok()
+        };
+        // An unknown user is reported when the container starts.
+        let passwd = self.containers().with_rootfs(&record.id, read_passwd).await?.unwrap_or_default();
+        let (engine, uid) = (self.clone(), find_uid(&record.config.user, &passwd));
+        crate::engine::run_blocking(move || {
+            for mount in &mounts {
+                if let MountSource::Volume { name, subpath, .. } = &mount.source {
+                    let writer = uid.filter(|_| !mount.read_only);
+                    engine.volumes().prepare_project_path(name, Path::new(subpath), writer)?;
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+/// Returns the source of a project volume. Managers authorize only that of a named volume without mount options.
+pub(crate) fn project_source(mount: &Mount) -> Option<&str> {
+    let MountSource::Volume { is_anonymous: false, create_options, .. } = &mount.source else { return None };
+    let source = create_options.labels.get(label::PROJECT_SOURCE.name)?;
+    create_options.options.is_empty().then_some(source.as_str())
+}
+
+/// Returns the id of the user in `USER[:GROUP]`.
+fn find_uid(user: &str, passwd: &str) -> Option<u32> {
+    let name = user.split(':').next()?;
+    name.parse().ok().or_else(|| {
+        let fields = passwd.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        fields.split(':').nth(1)?.parse().ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn user_is_a_number_or_a_name_of_the_image() {
+        let passwd = "root:x:0:0::/:\npostgres:x:999:998::/:\n";
+        for (user, uid) in [("", None), ("472:0", Some(472)), ("postgres:root", Some(999)), ("post", None)] {
+            assert_eq!(find_uid(user, passwd), uid, "{user}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Project volumes: volumes that take the place of a writable directory of a compose project.
+//!
+//! Their directories are writable for all, because services with different users share them, and because an entry point
+//! may change its user. Their files are not: MySQL and others ignore a configuration that everyone can write.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{PermissionsExt, fchown, symlink};
+use std::path::{Path, PathBuf};
+
+use archive::{Entry, EntryKind, Owner, Root};
+
+use crate::disk::NewVolume;
+use crate::volumes::lock;
+use crate::{Error, Volume, Volumes, identity, name};
+
+const DIRECTORY_MODE: u32 = 0o777;
+const READABLE_BY_OTHERS: u32 = 0o004;
+
+impl Volumes {
+    /// Creates a project volume with a copy of the directory `content`, or returns the existing volume of this name
+    /// unchanged. The volume appears with all of its files or not at all, even after a crash.
+    pub fn create_project_volume(
+        &self,
+        name: &str,
+        labels: BTreeMap<String, String>,
+        content: Option<&Path>,
+    ) -> Result<Volume, Error> {
+        name::check(name)?;
+        let staging = self.disk.staging_dir()?;
+        let data = staging.data();
+        make_writable(&data).map_err(Error::file("create", &data))?;
+        if let Some(content) = content {
+            copy_tree(content, &data).map_err(Error::file("copy", content))?;
+        }
+        Root::open_volume(&data).and_then(|root| root.sync()).map_err(Error::content("fill", name))?;
+        let mut state = self.lock();
+        if state.find(name)?.is_none() {
+            let volume = NewVolume { name, id: Some(identity::random()), labels, options: BTreeMap::new() };
+            state.insert(self.disk.create(&staging, volume)?);
+        }
+        Ok(state.get(name)?.volume.clone())
+    }
+
+    /// Prepares a path of an acquired project volume for a mount. A missing path becomes a directory. The first `writer`
+    /// other than root becomes its owner, as PostgreSQL demands.
+    pub fn prepare_project_path(&self, name: &str, path: &Path, writer: Option<u32>) -> Result<(), Error> {
+        let volume = self.get(name)?;
+        let mount_lock = self.lock().get(name)?.mount_lock.clone();
+        let _guard = lock(&mount_lock);
+        let prepared = Root::open_volume(&volume.mount_point).and_then(|root| {
+            create_missing(&root, path)?;
+            writer.filter(|uid| *uid != 0).map_or(Ok(()), |uid| set_first_owner(&root, path, uid))
+        });
+        prepared.map_err(Error::content("prepare", name))
+    }
+}
+
+fn make_writable(directory: &Path) -> io::Result<()> {
+    fs::set_permissions(directory, Permissions::from_mode(DIRECTORY_MODE))
+}
+
+/// Copies between directories that no container can change. Follows no symbolic link, and keeps no times.
+fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
+    if !fs::symlink_metadata(source)?.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    let mut directories = vec![(source.to_owned(), target.to_owned())];
+    while let Some((source, target)) = directories.pop() {
+        for entry in fs::read_dir(source)? {
+            let entry = entry?;
+            let (kind, from, to) = (entry.file_type()?, entry.path(), target.join(entry.file_name()));
+            if kind.is_dir() {
+                fs::create_dir(&to)?;
+                make_writable(&to)?;
+                directories.push((from, to));
+            } else if kind.is_symlink() {
+                symlink(fs::read_link(from)?, to)?;
+            } else if kind.is_file() {
+                fs::copy(from, to)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Error> {
+    let mut current = PathBuf::new();
+    for name in path {
+        current.push(name);
+        if matches!(root.stat(&current), Err(archive::Error::NotFound { .. })) {
+            root.create_directories(&current, Owner::FromArchive)?;
+            let entry = Entry { mode: DIRECTORY_MODE, ..root.directory_entry(&current)? };
+            root.set_directory_metadata(&current, &entry, Owner::FromArchive)?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives a user the mounted directory, unless its owner or mode was changed, and the public files of root in it.
+/// Subdirectories remain for the services that mount them.
+fn set_first_owner(root: &Root, path: &Path, uid: u32) -> Result<(), archive::Error> {
+    let path = Path::new("/").join(path);
+    let directory = match root.directory_entry(&path) {
+        Ok(entry) if entry.uid != 0 || entry.mode != DIRECTORY_MODE => return Ok(()),
+        Err(archive::Error::NotADirectory { .. }) => None,
+        found => Some(found?),
+    };
+    root.visit(&path, &mut |entry, file| {
+        let is_public =
+            entry.kind == EntryKind::File && entry.uid == 0 && entry.mode & READABLE_BY_OTHERS != 0;
+        let Some(file) = file.filter(|_| is_public) else { return Ok(()) };
+        fchown(file, Some(uid), None).map_err(|source| archive::Error::File {
+            action: "change an owner in",
+            path: path.clone(),
+            source,
+        })
+    })?;
+    // Last, so that an interrupted change is repeated.
+    directory.map_or(Ok(()), |entry| {
+        root.set_directory_metadata(&path, &Entry { uid, ..entry }, Owner::FromArchive)
+    })
+}

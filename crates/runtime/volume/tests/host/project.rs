@@ -1,0 +1,62 @@
+//! Project volumes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use crate::support::Host;
+
+fn project(host: &Host) -> PathBuf {
+    let content = host.path("content");
+    fs::create_dir_all(content.join("conf")).unwrap();
+    fs::write(content.join("conf/a"), "initial").unwrap();
+    fs::set_permissions(content.join("conf/a"), fs::Permissions::from_mode(0o644)).unwrap();
+    content
+}
+
+#[test]
+fn project_volume_is_filled_once() {
+    let host = Host::new();
+    let (volumes, content) = (host.open(), project(&host));
+    let create = || volumes.create_project_volume("data", BTreeMap::new(), Some(&content)).unwrap();
+
+    let [first, second] =
+        std::thread::scope(|scope| [scope.spawn(create), scope.spawn(create)].map(|it| it.join().unwrap()));
+
+    assert_eq!(first.id, second.id);
+    assert_eq!(fs::read_to_string(first.mount_point.join("conf/a")).unwrap(), "initial");
+    fs::remove_dir_all(first.mount_point.join("conf")).unwrap();
+    assert!(!create().mount_point.join("conf").exists());
+}
+
+#[test]
+fn failed_copy_leaves_no_project_volume() {
+    let host = Host::new();
+    let (volumes, content) = (host.open(), project(&host));
+    symlink(&content, host.path("link")).unwrap();
+    fs::write(content.join("large"), vec![1; 5 << 20]).unwrap();
+
+    for source in [host.path("missing"), host.path("link"), content] {
+        assert!(volumes.create_project_volume("data", BTreeMap::new(), Some(&source)).is_err());
+        assert!(volumes.get("data").is_err());
+    }
+}
+
+#[test]
+fn first_writer_owns_its_path_and_others_can_write() {
+    let host = Host::new();
+    let volumes = host.open();
+    let volume = volumes.create_project_volume("data", BTreeMap::new(), Some(&project(&host))).unwrap();
+
+    for (path, uid) in [("", 0), ("", 472), ("", 33), ("db/16", 999), ("conf/a", 33)] {
+        volumes.prepare_project_path("data", Path::new(path), Some(uid)).unwrap();
+    }
+
+    for (path, uid, mode) in
+        [("", 472, 0o777), ("conf/a", 472, 0o644), ("db", 0, 0o777), ("db/16", 999, 0o777)]
+    {
+        let metadata = fs::metadata(volume.mount_point.join(path)).unwrap();
+        assert_eq!((metadata.uid(), metadata.mode() & 0o7777), (uid, mode), "{path}");
+    }
+}
