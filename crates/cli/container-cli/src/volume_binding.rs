@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
-use client::{Context, Route, percent_encode_path};
+use client::{Context, Route, percent_encode};
 use serde_json::Value;
 
 /// Arguments of `volume move`.
@@ -20,7 +20,7 @@ pub struct Move {
 /// Arguments of `volume bind`.
 #[derive(Debug, Args)]
 pub struct Bind {
-    /// The volume
+    /// The volume, or the path of a host directory
     volume: String,
     /// The node whose copy replicas use from now on, by name or id; nothing is copied or removed
     node: String,
@@ -55,6 +55,6 @@ pub fn print_warnings(context: &mut Context, response: &[u8]) {
 }
 
 fn route(volume: &str, operation: &str, node: &str, from: Option<String>) -> Route {
-    let path = format!("/drover/volumes/{}/{operation}", percent_encode_path(volume));
+    let path = format!("/drover/volumes/{}/{operation}", percent_encode(volume));
     Route::new(path).with("node", node).with("from", from.unwrap_or_default())
 }

@@ -117,6 +117,11 @@ impl Mount {
         self.named_volume().is_some_and(|volume| volume.driver.as_ref().is_none_or(is_plain))
     }
 
+    /// Returns `true` for the kinds of mounts that can bind a replica to a node.
+    pub fn can_bind_replica(&self) -> bool {
+        self.is_local_volume() || matches!(self.kind, MountKind::Bind(_))
+    }
+
     /// Returns the source of a project volume: the name of a project archive, or [`EMPTY_PROJECT_SOURCE`].
     pub fn project_source(&self) -> Option<&str> {
         label::PROJECT_SOURCE.text_in(&self.named_volume()?.labels).filter(|_| self.is_local_volume())

@@ -111,10 +111,10 @@ impl ServiceSpec {
         self.validate_networks()
     }
 
-    /// Returns `true` if the replicas are bound to the nodes that have their volumes.
+    /// Returns `true` if the replicas are bound to the nodes that have their volumes or host directories.
     pub fn binds_volumes(&self) -> bool {
         self.mode.has_slots()
-            && self.mounts().any(Mount::is_local_volume)
+            && (self.mounts().any(Mount::is_local_volume) || !self.bound_directories().is_empty())
             && !self.labels.extensions().has_volumes_per_node
     }
 

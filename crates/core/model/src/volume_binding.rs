@@ -15,7 +15,7 @@ pub struct VolumeBinding {
     /// [`VolumeBindingId::of_name`], so that a name has one binding.
     pub id: VolumeBindingId,
     pub meta: Meta,
-    /// The name of the volume, with its placeholders expanded.
+    /// The name of the volume, with its placeholders expanded, or the path of a host directory, whose copies have no ids.
     pub name: String,
     /// There are several if the replicas of a service have started on several nodes. Written by: `scheduler`, and by
     /// `control` on the request of a user.

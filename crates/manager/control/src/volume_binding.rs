@@ -33,7 +33,7 @@ impl Control {
     ) -> Result<Vec<String>, Error> {
         let view = self.linearizable_view().await?;
         let target = find::node(&view, &request.node)?;
-        if target.status.state == NodeState::Ready {
+        if target.status.state == NodeState::Ready && !model::is_host_directory(&request.name) {
             // The node may not have reported an import that has just finished.
             let status = nodes.status(target.id, &request.name).await?;
             self.wait_for_report(&request.name, target.id, status.map(|status| status.id)).await;
@@ -152,7 +152,10 @@ fn losses(view: &View, binding: &VolumeBinding, source: Option<NodeId>, target: 
         |copy: &BoundCopy| volume.is_some_and(|volume| volume.id.is_some() && volume.id == copy.state.id());
     if let Some((source, copy)) = left.filter(|(_, copy)| !is_same(copy)) {
         let (source, replicas) = (node_name(view, *source), replicas(copy));
-        losses.push(format!("the data of {replicas} in volume {name} on node {source} is left behind"));
+        losses.push(format!(
+            "the data of {replicas} in {} on node {source} is left behind",
+            model::describe_binding(name)
+        ));
     }
     if let Some(copy) = binding.copies.get(&target.id).filter(|copy| copy.is_lost(name, target)) {
         losses.push(format!(
@@ -168,6 +171,11 @@ fn losses(view: &View, binding: &VolumeBinding, source: Option<NodeId>, target: 
         )
     }));
     match volume.map(|volume| volume.content) {
+        None if model::is_host_directory(name) => {
+            losses.push(format!(
+                "nothing is copied, and the files that node {target_name} has there are used instead"
+            ));
+        }
         None => losses.push(format!("node {target_name} has no volume {name}, so an empty one is created")),
         Some(_) if losses.is_empty() => {}
         Some(VolumeContent::Empty) => losses.push(format!("the copy on node {target_name} is empty")),
@@ -221,7 +229,9 @@ pub(crate) fn tasks_using<'a>(
             (view.volume_binding(name)?, view.service(task.service)?, view.node(node)?);
         let slot = if service.spec.mode.is_job() { 0 } else { task.slot };
         let is_bound = binding.node_of(&service.spec.name, slot) == Some(node.id);
-        Some(is_bound && VolumeName::all(view, &service.spec).any(|volume| volume.matches(node, name)))
+        let is_mounted = service.spec.bound_directories().iter().any(|path| path == name)
+            || VolumeName::all(view, &service.spec).any(|volume| volume.matches(node, name));
+        Some(is_bound && is_mounted)
     };
     let tasks = view.tasks_on_node(node).filter(|task| !task.status.state.is_terminal());
     tasks.filter(move |task| {

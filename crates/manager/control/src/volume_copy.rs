@@ -129,6 +129,8 @@ fn missing_copies<'a>(view: &'a View, binding: &'a VolumeBinding) -> impl Iterat
         let node = view.node(*node)?;
         let status = if copy.is_lost(&binding.name, node) {
             VolumeCopyStatus::Lost
+        } else if model::is_host_directory(&binding.name) && copy.state != model::CopyState::Pending {
+            VolumeCopyStatus::Bound
         } else {
             node.volume(&binding.name).is_none().then_some(VolumeCopyStatus::Pending)?
         };

@@ -17,6 +17,11 @@ const ATTEMPT_ID_RANGE: u128 = 1 << 48;
 
 /// Returns the node whose copy is moved. It is the target if the move has been committed already.
 pub(crate) fn find_source(view: &View, name: &str, from: &str, target: NodeId) -> Result<NodeId, Error> {
+    if model::is_host_directory(name) {
+        return Err(refusal(format!(
+            "{name} is a host directory: stop its services, copy it, and run `drover volume bind {name} NODE --force`"
+        )));
+    }
     let binding = view.volume_binding(name);
     if !from.is_empty() {
         let source = find_owner(view, name, from)?;

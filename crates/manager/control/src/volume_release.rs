@@ -18,6 +18,14 @@ pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, m
     let mut copies = unbound_copies(view, node);
     let bound = view.volume_bindings().filter_map(|binding| Some((binding, binding.copies.get(&node.id)?)));
     copies.extend(bound.map(|(binding, copy)| (binding.name.clone(), copy.clone())));
+    // No command removes a host directory, so its binding counts only while a service uses it.
+    copies.retain(|name, copy| {
+        let mut services = copy.replicas.keys().filter_map(|service| view.service_by_name(service));
+        !model::is_host_directory(name)
+            || services.any(|service| {
+                service.spec.binds_volumes() && service.spec.bound_directories().contains(name)
+            })
+    });
     let describe = |name: &str, copy: &BoundCopy| {
         let (replicas, fallback) = (replicas(copy), fallback(view, name, node));
         match node.volume(name).is_some_and(|volume| !volume.is_local()) {
@@ -25,7 +33,9 @@ pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, m
                 "volume {name} mounts the data of {replicas}, which {fallback}, unless you first create it on another \
                  node with the same options"
             ),
-            false => format!("volume {name} has the data of {replicas}, which {fallback}"),
+            false => {
+                format!("{} has the data of {replicas}, which {fallback}", model::describe_binding(name))
+            }
         }
     };
     copies.iter().map(|(name, copy)| (describe(name, copy), copy.replicas.clone())).collect()
@@ -33,6 +43,9 @@ pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, m
 
 /// Describes what replicas do that have lost their binding.
 fn fallback(view: &View, name: &str, node: &Node) -> String {
+    if model::is_host_directory(name) {
+        return "would then start on the files that another node has at this path".to_owned();
+    }
     if let Some(binding) = view.volume_binding(name) {
         let mut remaining = (**binding).clone();
         remaining.release(node.id);

@@ -54,13 +54,13 @@ pub fn volume_wait_reason(view: &View, task: &Task) -> Option<String> {
     let service =
         &view.service(task.service).filter(|service| is_waiting && service.spec.binds_volumes())?.spec;
     let slot = if service.mode.is_job() { 0 } else { task.slot };
-    scheduler::bound_volume_names(view.template(task.template_id())?, task.slot).iter().find_map(|name| {
+    scheduler::binding_names(service, view.template(task.template_id())?, task.slot).iter().find_map(|name| {
         let binding = view.volume_binding(name)?;
         let only_copy = || binding.copies.keys().next().copied().filter(|_| binding.copies.len() == 1);
         let node = view.node(binding.node_of(&service.name, slot).or_else(only_copy)?)?;
         let is_lost = binding.copies.get(&node.id)?.is_lost(name, node);
         let state = unavailability(node).filter(|_| !is_lost)?;
-        Some(format!("volume {name} stays on node {}, which is {state}", node.name()))
+        Some(format!("{} stays on node {}, which is {state}", model::describe_binding(name), node.name()))
     })
 }
 
@@ -191,6 +191,14 @@ mod tests {
         check(
             "node a down volume=data:x | node b | bound data a:x=removed.1 | db volume=data",
             &["db.1 pending nowhere volume data stays on node a, which is down"],
+        );
+    }
+
+    #[test]
+    fn replica_waits_for_the_node_of_its_host_directory() {
+        check(
+            "node a drain | node b | db bind=/data drover.host_directories=/data : 1→a running",
+            &["db.1 pending nowhere directory /data stays on node a, which is drained"],
         );
     }
 

@@ -79,6 +79,11 @@ fn can_stay(view: &View, service: &Service, task: &Task) -> bool {
         view.volume_binding(&volume.name).and_then(|binding| binding.node_of(&service.spec.name, slot))
             == task.node
     };
+    // A task that started before it was bound does not list its host directories.
+    let directories = service.spec.bound_directories();
+    let mut nodes =
+        directories.iter().filter_map(|path| view.volume_binding(path)?.node_of(&service.spec.name, slot));
     (node_loss::loss_of(view, task).is_none() || graceful_drain::is_draining(view, task))
         && task.volumes.iter().all(is_bound_here)
+        && nodes.all(|node| Some(node) == task.node)
 }

@@ -180,7 +180,7 @@ pub(crate) fn group_by_volumes<'a>(
     spec: &TaskTemplate,
     tasks: &[&'a Arc<Task>],
 ) -> BTreeMap<Vec<VolumeRequirement>, Vec<&'a Arc<Task>>> {
-    if !spec.mounts().any(Mount::is_local_volume) {
+    if !spec.mounts().any(Mount::can_bind_replica) {
         return [(Vec::new(), tasks.to_vec())].into();
     }
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -42,7 +42,7 @@ pub use crate::keepers::{adjust_keepers, reconcile_images};
 pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, refusals};
 pub use crate::surplus::{is_available, surplus_tasks};
-pub use crate::volume::{bound_volume_names, reconcile_bindings};
+pub use crate::volume::{binding_names, bound_volume_names, reconcile_bindings};
 
 /// Assigns a node to every pending task for which there is one, and writes the reason to all others.
 ///

@@ -247,7 +247,7 @@ impl<'a> Pass<'a> {
     ) -> Vec<&'a Arc<Task>> {
         let nodes = group.assign_nodes(&mut self.node_set, tasks.len());
         let unassigned = tasks[nodes.len()..].to_vec();
-        let has_volumes = spec.mounts().any(Mount::is_local_volume);
+        let has_volumes = spec.mounts().any(Mount::can_bind_replica);
         for (task, node) in tasks.into_iter().zip(nodes) {
             let volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
             let generic = self.named_resources.assign(self.view, node, spec);
@@ -289,6 +289,9 @@ impl<'a> Pass<'a> {
             for name in bound_volume_names(spec, task.slot) {
                 self.bindings.unbind_unless_on(&name, replica, node);
             }
+        }
+        if spec.one_off.is_none() {
+            self.bindings.unbind_directories_unless_on(&spec.task.container.mounts, replica, node);
         }
         let bound = group.volumes().iter().filter(|volume| !matches!(volume.location, Location::Mounted(_)));
         let place = if spec.one_off.is_some() { Bindings::place_one_off } else { Bindings::place };

@@ -8,6 +8,6 @@ mod reconciliation;
 
 pub(crate) use bindings::Bindings;
 pub(crate) use location::{Location, VolumeRequirement, requirements};
-pub use names::bound_volume_names;
 pub(crate) use names::{Replica, is_single_replica};
+pub use names::{binding_names, bound_volume_names};
 pub use reconciliation::reconcile_bindings;

@@ -4,14 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::ServiceSpec;
+use engine_json::{ServiceLabels, ServiceSpec};
 
 /// Returns the indexes of the services that share a volume with another one, in the order in which to write them.
 ///
 /// Those with more constraints come first, since they have fewer nodes to choose from. Among equals, each service
 /// follows one with which it shares a volume, if there is any.
 pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
-    let volumes: Vec<BTreeSet<&str>> = specs.iter().map(|spec| volume_names(spec)).collect();
+    let volumes: Vec<BTreeSet<String>> = specs.iter().map(|spec| binding_names(spec)).collect();
     let mut users: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (index, names) in volumes.iter().enumerate() {
         names.iter().for_each(|name| users.entry(name).or_default().push(index));
@@ -26,13 +26,20 @@ pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
     let mut order = Vec::new();
     while let Some((_, _, next)) = queue.pop_first() {
         order.push(next);
-        for other in volumes[next].iter().filter_map(|name| users.remove(name)).flatten() {
+        for other in volumes[next].iter().filter_map(|name| users.remove(name.as_str())).flatten() {
             if queue.remove(&priority(other, false)) {
                 queue.insert(priority(other, true));
             }
         }
     }
     order
+}
+
+/// Returns the host directories and the named volumes of a service.
+fn binding_names(spec: &ServiceSpec) -> BTreeSet<String> {
+    let mut names = ServiceLabels::from(spec.labels.clone()).extensions().host_directories.paths().clone();
+    names.extend(volume_names(spec).into_iter().map(str::to_owned));
+    names
 }
 
 pub(super) fn volume_names(spec: &ServiceSpec) -> BTreeSet<&str> {

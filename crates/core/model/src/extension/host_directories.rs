@@ -25,6 +25,11 @@ impl HostDirectories {
         text.split(',').map(parse_path).collect::<Option<_>>().map(Self)
     }
 
+    /// Returns all paths.
+    pub fn paths(&self) -> &BTreeSet<String> {
+        &self.0
+    }
+
     /// Returns the directories that contain the source of one of the bind mounts, in alphabetical order.
     pub fn mounted_by(&self, mounts: &[Mount]) -> Vec<String> {
         let is_mounted = |directory: &&String| {
@@ -38,6 +43,11 @@ impl HostDirectories {
 /// Returns `true` if the name of a binding is the path of a host directory. The name of a volume has no slash.
 pub fn is_host_directory(name: &str) -> bool {
     name.starts_with('/')
+}
+
+/// Returns `volume NAME` or `directory PATH` for the name of a binding.
+pub fn describe_binding(name: &str) -> String {
+    format!("{} {name}", if is_host_directory(name) { "directory" } else { "volume" })
 }
 
 impl ServiceSpec {

@@ -26,8 +26,8 @@ pub(super) fn binding(words: &str) -> VolumeBinding {
     let mut binding = VolumeBinding { meta: old_meta(), ..VolumeBinding::new(name) };
     for word in words {
         let (copy, replicas) = word.split_once('=').expect("NODE[:ID]=REPLICAS");
-        let (node, id) = split_id(copy);
-        let state = id.map_or(CopyState::Pending, |id| CopyState::Created(Some(id)));
+        let (node, id) = split_id(copy.trim_end_matches(":?"));
+        let state = if copy.contains(':') { CopyState::Created(id) } else { CopyState::Pending };
         let mut copy = BoundCopy { state, ..BoundCopy::default() };
         for (service, slot) in replicas.split('+').filter_map(|replica| replica.split_once('.')) {
             copy.replicas.entry(service.into()).or_default().insert(number(slot));

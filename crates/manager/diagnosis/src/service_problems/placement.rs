@@ -129,11 +129,17 @@ fn explain(
     let mut refusals: Vec<(&Node, NodeRefusal)> =
         refusals.into_iter().filter_map(|it| Some((&**view.node(it.node)?, it))).collect();
     // The first node is the closest to accepting the task. A node that lacks a volume would advise giving up its data.
-    let volumes =
-        view.template(template).map(|spec| scheduler::bound_volume_names(spec, slot)).unwrap_or_default();
+    let volumes = view
+        .template(template)
+        .map(|spec| scheduler::binding_names(&replicas.service.spec, spec, slot))
+        .unwrap_or_default();
+    let has_data = |node: &Node, name: &str| match model::is_host_directory(name) {
+        true => view.volume_binding(name).is_none_or(|binding| binding.copies.contains_key(&node.id)),
+        false => node.has_volume(name),
+    };
     refusals.sort_by_cached_key(|(node, _)| {
         (
-            !volumes.iter().all(|name| node.has_volume(name)),
+            !volumes.iter().all(|name| has_data(node, name)),
             !replicas.may_run_on(node),
             !scheduler::is_available(node),
             node.name(),

@@ -34,7 +34,7 @@ pub(crate) fn extract_unavailable(replicas: &Replicas<'_>, waiting: &mut Vec<&Ta
 fn unavailable_copy<'a>(replicas: &Replicas<'a>, task: &Task) -> Option<UnavailableCopy<'a>> {
     let (view, spec) = (replicas.view, &replicas.service.spec);
     let template = view.template(task.template_id()).filter(|_| spec.binds_volumes())?;
-    scheduler::bound_volume_names(template, task.slot).into_iter().find_map(|volume| {
+    scheduler::binding_names(spec, template, task.slot).into_iter().find_map(|volume| {
         let binding = view.volume_binding(&volume)?;
         let node = view.node(binding.node_of(&spec.name, if spec.mode.is_job() { 0 } else { task.slot })?)?;
         let is_lost = binding.copies.get(&node.id)?.is_lost(&volume, node);
@@ -45,9 +45,14 @@ fn unavailable_copy<'a>(replicas: &Replicas<'a>, task: &Task) -> Option<Unavaila
 fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task]) -> Detected {
     let (UnavailableCopy { volume, node, is_lost }, name) = (copy, copy.node.name());
     let (cause, mut remedy) = match restore_node(node).filter(|_| !is_lost) {
-        Some(remedy) => {
-            (format!("the data of volume {volume} is on {name}, which is {}", unavailability(node)), remedy)
-        }
+        Some(remedy) => (
+            format!(
+                "the data of {} is on {name}, which is {}",
+                model::describe_binding(volume),
+                unavailability(node)
+            ),
+            remedy,
+        ),
         None => (
             format!("its copy of volume {volume} is gone from {name}"),
             Remedy::new(

@@ -47,7 +47,7 @@ pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Opt
             Some(format!("its copy of volume {name} is gone from {}", names(view, &[*node].into())))
         }
         Location::Ambiguous(nodes) => {
-            Some(format!("volume {name} has several copies, on {}", names(view, nodes)))
+            Some(format!("{} has several copies, on {}", model::describe_binding(name), names(view, nodes)))
         }
         Location::New | Location::Apart(_) | Location::Copies(_) | Location::Mounted(_) => None,
     })
@@ -59,6 +59,15 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     let bind = format!("`drover volume bind {name} {here}{from} --force`");
     let substitute = substitute(view, name, node);
     match &volume.location {
+        Location::Copies(nodes) if model::is_host_directory(name) => {
+            let owners = names(view, nodes);
+            Reason::new(
+                format!("lacks the data of directory {name}, which is on {owners}"),
+                format!(
+                    "keep the replica on {owners}, or stop it, copy the directory to {here}, and run {bind}"
+                ),
+            )
+        }
         Location::Lost(lost) if *lost == node.id => Reason::new(
             format!("no longer has the copy of volume {name} that the replica used"),
             format!(

@@ -43,6 +43,18 @@ pub(super) fn last_started<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> Op
 fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<()> {
     let view = bindings.view();
     let (node, replica) = (view.node(task.node?)?, Replica::of(service, task.slot));
+    // A job that has ended follows the services that share its directory, and a removed slot needs none.
+    let has_left = task.desired_state == TaskState::Remove || task.is_job && task.status.state.is_terminal();
+    if let Some(template) = view.template(task.template_id()).filter(|_| !has_left) {
+        for path in service.spec.bound_directories_of(&template.task.container.mounts) {
+            if bindings
+                .get(&path)
+                .is_none_or(|binding| binding.node_of(replica.name(), replica.slot).is_none())
+            {
+                bindings.adopt_directory(&path, replica, node.id);
+            }
+        }
+    }
     let names = match &*task.volumes {
         [] => bound_volume_names(view.template(task.template_id())?, task.slot),
         // Its bindings were released on purpose.

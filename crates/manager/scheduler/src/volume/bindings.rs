@@ -1,8 +1,9 @@
 //! The volume bindings during a planning pass.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use model::{BoundCopy, CopyState, NodeId, TaskId, TaskVolume, VolumeBinding};
+use model::{BoundCopy, CopyState, Mount, NodeId, TaskId, TaskVolume, VolumeBinding, is_host_directory};
 use store::{Draft, View};
 
 use super::Replica;
@@ -91,6 +92,26 @@ impl<'a> Bindings<'a> {
         replicas.retain(|_, slots| !slots.is_empty());
         if replicas.is_empty() {
             copies.remove(&bound);
+        }
+    }
+
+    /// Binds a replica to the host directory that one of its tasks has used.
+    pub(crate) fn adopt_directory(&mut self, path: &str, replica: Replica<'_>, node: NodeId) {
+        self.bind(path, replica, node);
+        self.edit(path).copies.entry(node).or_default().state = CopyState::Created(None);
+    }
+
+    /// Ends the bindings to host directories of other nodes, which a replica leaves only if its service no longer asks for
+    /// them. They would later send it back to outdated files.
+    pub(crate) fn unbind_directories_unless_on(
+        &mut self,
+        mounts: &[Mount],
+        replica: Replica<'_>,
+        node: NodeId,
+    ) {
+        let binds = mounts.iter().filter(|mount| is_host_directory(&mount.source));
+        for path in binds.flat_map(|mount| Path::new(&mount.source).ancestors()).filter_map(Path::to_str) {
+            self.unbind_unless_on(path.trim_end_matches('/'), replica, node);
         }
     }
 

@@ -6,7 +6,7 @@ use model::{BoundCopy, Node, NodeId, NodeState, Service, TaskTemplate, VolumeBin
 use store::View;
 
 use super::adoption::last_started;
-use super::{Bindings, Replica, bound_volume_names, is_single_replica};
+use super::{Bindings, Replica, binding_names, bound_volume_names, is_single_replica};
 use crate::request::parse_constraints;
 
 /// A volume that restricts the nodes of a task.
@@ -66,7 +66,7 @@ pub(crate) fn requirements(
         };
         VolumeRequirement { name, location }
     };
-    bound_volume_names(spec, slot).into_iter().map(requirement).collect()
+    binding_names(&service.spec, spec, slot).into_iter().map(requirement).collect()
 }
 
 /// The search for the data of one replica in one volume.

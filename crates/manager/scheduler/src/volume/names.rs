@@ -2,7 +2,9 @@
 
 use std::cell::LazyCell;
 
-use model::{BoundCopy, Mode, Mount, NodeId, Platform, Service, TaskId, TaskState, TaskTemplate};
+use model::{
+    BoundCopy, Mode, Mount, NodeId, Platform, Service, ServiceSpec, TaskId, TaskState, TaskTemplate,
+};
 use placeholder::{Placeholders, TaskContext};
 use store::View;
 
@@ -40,6 +42,13 @@ pub(crate) fn is_single_replica(service: &Service) -> bool {
         Mode::ReplicatedJob { .. } => true,
         Mode::Global | Mode::GlobalJob => false,
     }
+}
+
+/// Returns the names of all bindings of a slot: its host directories, and its volumes.
+pub fn binding_names(service: &ServiceSpec, spec: &TaskTemplate, slot: u32) -> Vec<String> {
+    let mut names = service.bound_directories_of(&spec.task.container.mounts);
+    names.extend(bound_volume_names(spec, slot));
+    names
 }
 
 /// Returns the sorted names of the volumes whose data a slot keeps from one task to the next. A name that depends on

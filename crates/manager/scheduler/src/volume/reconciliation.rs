@@ -60,6 +60,12 @@ fn next_state(
     if let Some((successor, volume)) = successor(view, node, name, state) {
         return Some((successor, CopyState::Created(volume.id.or(state.id()))));
     }
+    if model::is_host_directory(name)
+        && node.status.state == NodeState::Down
+        && let Some(successor) = view.nodes().find(|other| node.has_rejoined_as(other))
+    {
+        return Some((successor.id, CopyState::Created(None)));
+    }
     let next = match (state, node.volume(name)) {
         // A volume that was restored with its id is there, whatever was removed before.
         (CopyState::Created(Some(id)), volume)

@@ -368,3 +368,43 @@ fn slot_volume_is_created_on_the_node_of_the_last_task() {
         assert_eq!(view.tasks().all(|task| task.node.is_some()), expected.is_some());
     }
 }
+
+const DIRECTORY: &str = "bind=/data/db drover.host_directories=/data";
+
+#[test]
+fn host_directory_binds_single_replicas_together() {
+    plans(
+        &format!(
+            "node a | node b | app bind=/data drover.host_directories=/data : 1 pending | db {DIRECTORY} : 1 pending"
+        ),
+        "app.1→a | db.1→a | +bound /data a=app.1+db.1",
+    );
+    plans(&format!("node a | node b | db x2 {DIRECTORY} : 1 pending, 2 pending"), "db.1→a | db.2→b");
+    plans("node a | db bind=/database drover.host_directories=/data : 1 pending", "db.1→a");
+}
+
+#[test]
+fn running_task_is_bound_to_its_host_directory_when_the_label_is_added() {
+    let mut cluster = TestCluster::parse("node a | node b | db bind=/data/db : 1→b running");
+    cluster.edit(|draft| draft.put(notation::service(&format!("db {DIRECTORY}"))));
+
+    assert_eq!(cluster.run_stage(plan), ["+bound /data b:?=db.1"]);
+    assert!(cluster.run_stage(plan).is_empty());
+}
+
+#[test]
+fn replica_leaves_its_host_directory_only_without_the_label() {
+    let cluster = "node a | node b drain | bound /data b:?=db.1";
+
+    plans(&format!("{cluster} | db {DIRECTORY} : 1 pending"), &format!("db.1 {WAITS_FOR_NODE}"));
+    plans(&format!("{cluster} | db bind=/data/db : 1 pending"), "db.1→a | -bound /data b:?=db.1");
+}
+
+#[test]
+fn rejected_task_binds_no_host_directory() {
+    scenario(
+        plan,
+        &format!("node a | db {DIRECTORY} : 1 pending"),
+        &[("", "db.1→a | +bound /data a=db.1"), ("db.1 rejected", "-bound /data a=db.1")],
+    );
+}
