@@ -114,7 +114,7 @@ fn starts(lab: &Lab) -> Vec<Failure<'_>> {
             .repair("--user", update(lab, "--user 1000 user")),
         service("missing bind source", "start-failed", "bind", &format!("{mount} {IDLE}"))
             .says(&["the source of a bind mount does not exist"])
-            .remedy_on("w1", "mkdir"),
+            .repair("with its data on w1", move || std::fs::create_dir_all(&path).unwrap()),
     ]
 }
 

@@ -33,7 +33,10 @@ pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {
             format!("name a user and group of the image, or numeric ids, with {}", update("--user USER"))
         }
         EndCause::MissingBindSource => {
-            format!("create the path on {node}, or correct it with {}", update("--mount-add MOUNT"))
+            format!(
+                "provide the file, socket or directory with its data on {node}, or correct the path with {}",
+                update("--mount-add MOUNT")
+            )
         }
         EndCause::HostPortInUse => {
             format!(

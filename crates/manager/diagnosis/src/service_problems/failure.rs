@@ -1,7 +1,7 @@
 //! The cause, evidence and remedy for a task that has failed.
 
 use crate::explanation::advice;
-use model::{EndCause, MountKind, Task, TaskSpec, TaskState};
+use model::{EndCause, Task, TaskSpec, TaskState};
 use problem::node_report::Reports;
 use problem::node_report::task::{FailedCheck, LastOutput};
 use problem::{Detected, Remedy, command_line};
@@ -92,21 +92,17 @@ impl<'a> Failure<'a> {
                 REPLACES_TASKS,
             );
         }
-        match self.missing_source() {
-            Some(path) => Remedy::new(
-                advice,
-                "the task gets an empty directory: if a file or a disk belongs there, provide that instead",
-            )
-            .command(["mkdir", "-p", "--", path])
-            .on_node(node),
-            None if self.cause == EndCause::HostPortInUse => {
-                Remedy::new(advice, "clients of the other program lose it")
-            }
-            None if self.cause == EndCause::CredentialsRefused => {
-                Remedy::new(advice, "the granted services can pull all that the credentials can read")
-            }
-            None => Remedy::new(advice, REPLACES_TASKS),
+        if self.cause == EndCause::MissingBindSource {
+            return self.missing_source_remedy(advice);
         }
+        let risk = if self.cause == EndCause::HostPortInUse {
+            "clients of the other program lose it"
+        } else if self.cause == EndCause::CredentialsRefused {
+            "the granted services can pull all that the credentials can read"
+        } else {
+            REPLACES_TASKS
+        };
+        Remedy::new(advice, risk)
     }
 
     /// Adds the error, and what the task and its health check have written.
@@ -166,12 +162,28 @@ impl<'a> Failure<'a> {
         )
     }
 
-    /// Returns the missing path from the spec, so that a node cannot choose the arguments of a command.
-    fn missing_source(&self) -> Option<&'a str> {
-        let (_, named) = self.task.status.err.split_once("bind source path does not exist: ")?;
-        let binds =
-            self.spec.container.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Bind(_)));
-        binds.map(|mount| mount.source.as_str()).find(|source| named.split(';').next() == Some(source))
+    /// Offers no command: a spec does not tell a new directory from a file, a socket, or the data of another node.
+    fn missing_source_remedy(&self, advice: String) -> Remedy {
+        let (view, task) = (self.replicas.view, self.task);
+        let has_same_mounts = |other: &Task| {
+            view.template(other.template_id())
+                .is_some_and(|template| template.task.container.mounts == self.spec.container.mounts)
+        };
+        let earlier = view.tasks_of_slot(task.service, task.slot).filter(|other| {
+            task.slot > 0
+                && other.node != task.node
+                && other.status.container.is_some()
+                && has_same_mounts(other)
+        });
+        let text = match earlier.max_by_key(|other| other.meta.created_at) {
+            Some(other) => format!(
+                "the replica has run with the files of {}: return it to that node with a constraint, or copy them to {}",
+                self.replicas.node_name(other),
+                self.replicas.node_name(task)
+            ),
+            None => advice,
+        };
+        Remedy::new(text, "with an empty directory at that path, the task starts without its data")
     }
 }
 
