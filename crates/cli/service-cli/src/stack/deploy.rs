@@ -23,6 +23,9 @@ use crate::service::image::image_of;
 
 /// The number of services written concurrently, so that the cluster's log batches them.
 const CONCURRENT_WRITES: usize = 64;
+/// The size up to which a batch with new services is written in order. Nodes are chosen in the order of creation, which
+/// is then that of the plan.
+const ORDERED_WRITES_MAX: usize = 32;
 
 /// Arguments of `stack deploy`.
 #[derive(Debug, Args)]
@@ -168,7 +171,10 @@ async fn write_services(
 ) -> Result<Vec<String>> {
     let engine = context.engine.clone();
     let writes = changes.iter().map(|change| write_service(&engine, change, writer));
-    let mut results = futures_util::stream::iter(writes).buffered(CONCURRENT_WRITES);
+    let is_ordered =
+        changes.len() <= ORDERED_WRITES_MAX && changes.iter().any(|change| change.current.is_none());
+    let mut results =
+        futures_util::stream::iter(writes).buffered(if is_ordered { 1 } else { CONCURRENT_WRITES });
     let mut changed = Vec::new();
     while let Some(WriteResult { name, line, warnings }) = results.try_next().await? {
         context.console.write_line(&line)?;
