@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Placement;
 
-/// The body of `POST /swarm/host-paths`.
+/// The body of `POST /drover/host-paths`.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct HostPathsRequest {
@@ -19,6 +19,13 @@ pub struct HostPathsRequest {
 pub struct HostPathQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
+    pub paths: Vec<String>,
+}
+
+/// The body of `POST /drover/host-paths/node`.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct NodePathsRequest {
     pub paths: Vec<String>,
 }
 

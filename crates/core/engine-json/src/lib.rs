@@ -82,7 +82,8 @@ pub use explanation::{Explanation, Finding, MissingCopy, NodeFinding};
 pub use filters::{Filters, InvalidFilter};
 pub use host_ip::{move_host_ips_to_labels, parse_host_ip};
 pub use host_paths::{
-    HostPathQuery, HostPaths, HostPathsRequest, NodePaths, PathKind, PathStatus, PathStorage,
+    HostPathQuery, HostPaths, HostPathsRequest, NodePaths, NodePathsRequest, PathKind, PathStatus,
+    PathStorage,
 };
 pub use image::{
     ClusterTag, DeletedImage, Descriptor, Distribution, GraphDriver, ImageConfig, ImageHistory, ImageInspect,

@@ -156,8 +156,74 @@ paths:
                 properties:
                   Warnings: {type: array, items: {type: string}, description: The data that is left behind.}
 
+  /drover/host-paths:
+    post:
+      operationId: inspectHostPaths
+      summary: Find the nodes that have the sources of bind mounts
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/HostPathsRequest'}}}}
+      responses:
+        '200':
+          description: For each query, the nodes that match its constraints and platforms.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [Results]
+                properties:
+                  Results: {type: array, items: {type: array, items: {$ref: '#/components/schemas/NodePaths'}}}
+
+  /drover/host-paths/node:
+    post:
+      operationId: inspectNodePaths
+      summary: Inspect the sources of bind mounts on this node
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/NodePathsRequest'}}}}
+      responses:
+        '200':
+          description: The status of each path.
+          content: {application/json: {schema: {$ref: '#/components/schemas/PathStatuses'}}}
+
 components:
   schemas:
+    HostPathsRequest:
+      type: object
+      description: The absolute paths that services with these placements would mount.
+      properties:
+        Queries:
+          type: array
+          items:
+            type: object
+            properties:
+              Placement: {$ref: '#/components/schemas/Placement'}
+              Paths: {type: array, items: {type: string}}
+
+    NodePathsRequest:
+      type: object
+      description: Absolute paths of one node.
+      properties:
+        Paths: {type: array, items: {type: string}}
+
+    NodePaths:
+      type: object
+      description: The paths of a query on one node.
+      required: [Node, NodeID, Available, Paths]
+      properties:
+        Node: {type: string, description: The name of the node.}
+        NodeID: {type: string}
+        Available: {type: boolean, description: Set if the node is ready and active.}
+        Paths: {$ref: '#/components/schemas/PathStatuses'}
+
+    PathStatuses:
+      type: object
+      description: What a node has at each path; `unknown` if it has not answered.
+      additionalProperties:
+        type: object
+        required: [Kind, Storage]
+        properties:
+          Kind: {type: string, enum: [unknown, missing, file, directory, other]}
+          Storage: {type: string, enum: [unknown, local, network]}
+
     VolumeCopyList:
       type: object
       description: The response to listing the volumes of all nodes.

@@ -21,6 +21,7 @@ mod dry_run;
 mod events;
 mod exec;
 mod explanation;
+mod host_paths;
 mod image;
 mod image_list;
 mod metrics;
@@ -145,6 +146,7 @@ fn all() -> Routes {
         .merge(cluster_volumes::routes())
         .merge(volume_binding::routes())
         .merge(volume_move::routes())
+        .merge(host_paths::routes())
         .merge(user::routes())
         .merge(registry_login::routes())
         .merge(metrics::routes())

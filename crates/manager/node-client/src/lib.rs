@@ -10,6 +10,7 @@ mod client;
 mod connector;
 mod container;
 mod error;
+mod host_paths;
 mod image;
 mod load;
 mod network;

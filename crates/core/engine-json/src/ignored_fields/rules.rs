@@ -275,6 +275,8 @@ impl RequestBody for RegistryAuth {
 }
 
 impl RequestBody for DryRunRequest {}
+impl RequestBody for crate::HostPathsRequest {}
+impl RequestBody for crate::NodePathsRequest {}
 impl RequestBody for ExecStart {}
 impl RequestBody for JoinRequest {}
 impl RequestBody for LoadQuery {}

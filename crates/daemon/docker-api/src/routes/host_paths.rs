@@ -1,0 +1,134 @@
+//! Which nodes have the sources of bind mounts. Only administrators may ask, as only they may mount them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine_json::{HostPathQuery, HostPaths, HostPathsRequest, NodePaths, NodePathsRequest, PathStatus};
+use futures_util::future::join_all;
+use model::{Availability, Constraint, Node, NodeId, NodeState, Placement};
+use store::View;
+
+use super::route_table::Routes;
+use crate::forward::node_client;
+use crate::permission::Permission;
+use crate::request::{App, Json, RouteResult};
+use crate::{ApiError, respond};
+
+/// The maximum number of paths in a request, and of its queries.
+const PATHS_MAX: usize = 5000;
+
+type Answers = BTreeMap<NodeId, BTreeMap<String, PathStatus>>;
+
+pub(super) fn routes() -> Routes {
+    Routes::default().post(Permission::Inspect, "/drover/host-paths", of_cluster).post(
+        Permission::Inspect,
+        "/drover/host-paths/node",
+        of_node,
+    )
+}
+
+async fn of_node(Json(NodePathsRequest { paths }): Json<NodePathsRequest>) -> RouteResult {
+    check_paths(&paths)?;
+    Ok(respond::ok(&engine::inspect_host_paths(paths).await))
+}
+
+async fn of_cluster(app: App, Json(HostPathsRequest { queries }): Json<HostPathsRequest>) -> RouteResult {
+    check_count(queries.len())?;
+    check_paths(queries.iter().flat_map(|query| &query.paths))?;
+    let view = app.control()?.linearizable_view().await?;
+    let client = &node_client(app.backend.clone());
+    let mut calls = Vec::new();
+    for (node, paths) in paths_by_node(&view, &queries) {
+        // The paths of a node that does not answer are unknown.
+        calls.push(async move {
+            (node, client.host_paths(node, Vec::from_iter(paths)).await.unwrap_or_default())
+        });
+    }
+    let answers = Answers::from_iter(join_all(calls).await);
+    let results = queries.iter().map(|query| result(&view, query, &answers)).collect();
+    Ok(respond::ok(&HostPaths { results }))
+}
+
+fn check_count(count: usize) -> Result<(), ApiError> {
+    if count > PATHS_MAX {
+        return Err(ApiError::bad_request(format!("a request can name at most {PATHS_MAX} host paths")));
+    }
+    Ok(())
+}
+
+fn check_paths<'a>(paths: impl IntoIterator<Item = &'a String>) -> Result<(), ApiError> {
+    for (index, path) in paths.into_iter().enumerate() {
+        check_count(index + 1)?;
+        if !path.starts_with('/') {
+            return Err(ApiError::bad_request(format!("the host path {path:?} is not absolute")));
+        }
+    }
+    Ok(())
+}
+
+fn paths_by_node(view: &View, queries: &[HostPathQuery]) -> BTreeMap<NodeId, BTreeSet<String>> {
+    let mut paths: BTreeMap<NodeId, BTreeSet<String>> = BTreeMap::new();
+    for query in queries {
+        for node in
+            eligible_nodes(view, query).into_iter().filter(|node| node.status.state != NodeState::Down)
+        {
+            paths.entry(node.id).or_default().extend(query.paths.iter().cloned());
+        }
+    }
+    paths
+}
+
+/// Returns the nodes that match the constraints and platforms. An invalid constraint matches none.
+fn eligible_nodes<'a>(view: &'a View, query: &HostPathQuery) -> Vec<&'a Node> {
+    let placement = Placement::from(query.placement.clone().unwrap_or_default());
+    let constraints: Result<Vec<Constraint>, _> =
+        placement.constraints.iter().map(|text| text.parse()).collect();
+    let Ok(constraints) = constraints else { return Vec::new() };
+    let has_platform = |node: &Node| {
+        let description = node.description.as_ref().filter(|_| !placement.platforms.is_empty());
+        description.is_none_or(|it| placement.platforms.iter().any(|platform| platform.runs_on(&it.platform)))
+    };
+    let nodes = view.nodes().map(|node| &**node);
+    nodes.filter(|node| has_platform(node) && constraints.iter().all(|it| it.matches(node))).collect()
+}
+
+fn result(view: &View, query: &HostPathQuery, answers: &Answers) -> Vec<NodePaths> {
+    let describe = |node: &Node| {
+        let status = |path: &str| answers.get(&node.id)?.get(path).copied();
+        NodePaths {
+            node: node.name(),
+            node_id: node.id.to_string(),
+            available: node.status.state == NodeState::Ready
+                && node.spec.availability == Availability::Active,
+            paths: query.paths.iter().map(|path| (path.clone(), status(path).unwrap_or_default())).collect(),
+        }
+    };
+    eligible_nodes(view, query).into_iter().map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn eligible_node_that_is_down_has_unknown_paths() {
+        let view = testkit::notation::parse("node a | node b down");
+        let placement =
+            engine_json::Placement { constraints: vec!["node.hostname!=a".into()], ..Default::default() };
+        let query = HostPathQuery { placement: Some(placement), paths: vec!["/data".into()] };
+
+        let nodes = result(&view, &query, &Answers::new());
+
+        assert_eq!(
+            (nodes.len(), nodes[0].available, nodes[0].paths["/data"]),
+            (1, false, PathStatus::default())
+        );
+        assert!(paths_by_node(&view, &[query]).is_empty());
+    }
+
+    #[test]
+    fn paths_above_the_limit_are_refused() {
+        let paths = vec!["/data".to_owned(); PATHS_MAX + 1];
+
+        assert!(check_paths(&paths[1..]).is_ok() && check_paths(&paths).is_err());
+    }
+}
