@@ -157,6 +157,34 @@ fn replica_leaves_its_data_only_by_force() {
     assert_eq!(lab.docker("m1", "exec db.1 ls /data").success(), "");
 }
 
+#[test]
+fn replica_is_bound_to_the_host_directory_that_it_has_used() {
+    let lab = Lab::start("host-directory", 1, 1);
+    Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
+    // Each host has its own `/run`.
+    lab.sh("w1", "mkdir /run/db").success();
+    let flags = "--constraint node.role==manager --stop-signal KILL --restart-delay 200ms --user 999 \
+                 --label drover.host_directories=/run/db --mount type=bind,source=/run/db,target=/db \
+                 --mount source=logs,target=/logs,volume-subpath=db,volume-label=drover.project.source=empty";
+    let service = Service::create(&lab, "m1", "db", &format!("{flags} busybox sleep 1000"));
+    service.wait_for_error("bind source path does not exist");
+
+    let update =
+        "service update --detach --constraint-rm node.role==manager --constraint-add node.role==worker db";
+    lab.drover("m1", update).success();
+    assert_eq!(node_of(&service), "w1");
+    lab.docker("m1", "exec db.1 chmod 700 /logs").success();
+
+    lab.drover("m1", "volume bind /run/db m1 --force").fails_with(&["is in use on node w1"]);
+    lab.drover("m1", "service scale db=0").success();
+    eventually(30, "the task has to stop", || {
+        lab.drover("m1", "volume bind /run/db m1 --force").into_result()
+    });
+    lab.drover("m1", "service scale --detach db=1").success();
+    service.wait_for_error("missing volume on 1 node");
+    lab.drover("m1", "service why db").prints(&["lacks the data of directory /run/db, which is on m1"]);
+}
+
 const STACK: &str = r#"
 services:
   db:
