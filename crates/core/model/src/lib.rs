@@ -112,7 +112,9 @@ pub use kept_image::{KeeperState, KeptImage, ResolvedImage};
 pub use manifest_reference::{ManifestHints, ManifestReference, ManifestReferenceKind};
 pub use meta::{Labels, Meta, Timestamp, Version};
 pub use middleware_binding::{MiddlewareBindings, MiddlewareOrigin, MiddlewareUse};
-pub use mount::{BindOptions, EMPTY_PROJECT_SOURCE, Mount, MountKind, TmpfsOptions, VolumeOptions};
+pub use mount::{
+    BindOptions, EMPTY_PROJECT_SOURCE, Mount, MountKind, TmpfsOptions, VolumeOptions, project_source_in,
+};
 pub use name::check_name;
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
 pub use node::{

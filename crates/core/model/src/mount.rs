@@ -5,6 +5,11 @@ use crate::{Invalid, Labels};
 /// The source of a project volume that starts without files.
 pub const EMPTY_PROJECT_SOURCE: &str = "empty";
 
+/// Returns the source of a project volume with these labels.
+pub fn project_source_in(labels: &Labels) -> Option<&str> {
+    label::PROJECT_SOURCE.text_in(labels)
+}
+
 /// A mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mount {
@@ -124,7 +129,7 @@ impl Mount {
 
     /// Returns the source of a project volume: the name of a project archive, or [`EMPTY_PROJECT_SOURCE`].
     pub fn project_source(&self) -> Option<&str> {
-        label::PROJECT_SOURCE.text_in(&self.named_volume()?.labels).filter(|_| self.is_local_volume())
+        project_source_in(&self.named_volume()?.labels).filter(|_| self.is_local_volume())
     }
 
     /// Returns the name of the project archive from which a new volume is filled.

@@ -66,8 +66,7 @@ impl Engine {
 /// Returns the source of a project volume. Managers authorize only that of a named volume without mount options.
 pub(crate) fn project_source(mount: &Mount) -> Option<&str> {
     let MountSource::Volume { is_anonymous: false, create_options, .. } = &mount.source else { return None };
-    let source = create_options.labels.get(label::PROJECT_SOURCE.name)?;
-    create_options.options.is_empty().then_some(source.as_str())
+    model::project_source_in(&create_options.labels).filter(|_| create_options.options.is_empty())
 }
 
 /// Returns the id of the user in `USER[:GROUP]`.

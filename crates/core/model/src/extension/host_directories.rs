@@ -58,9 +58,12 @@ impl ServiceSpec {
 
     /// Returns these directories for a task with other mounts, as of an earlier version of the spec.
     pub fn bound_directories_of(&self, mounts: &[Mount]) -> Vec<String> {
+        let extensions = self.labels.extensions();
+        let may_scale_up = extensions.autoscale.bounds.is_some_and(|bounds| bounds.max > 1);
         match self.mode {
+            Mode::Replicated { .. } if may_scale_up => Vec::new(),
             Mode::Replicated { replicas: 0 | 1 } | Mode::ReplicatedJob { .. } => {
-                self.labels.extensions().host_directories.mounted_by(mounts)
+                extensions.host_directories.mounted_by(mounts)
             }
             Mode::Replicated { .. } | Mode::Global | Mode::GlobalJob => Vec::new(),
         }
