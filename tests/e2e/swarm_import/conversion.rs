@@ -152,7 +152,12 @@ fn assert_differs_as_planned(original: &Value, imported: &Value, plan: &Value) {
 
 /// Removes ids, the labels of the import, and the zero values that only one of the daemons writes.
 fn without_ids(value: &Value) -> Value {
-    let is_id = |name: &str| name == "SecretID" || name == "ConfigID" || name.starts_with("drover.import.");
+    let is_id = |name: &str| {
+        name == "SecretID"
+            || name == "ConfigID"
+            || name.starts_with("drover.import.")
+            || name == "drover.accept_risks"
+    };
     match value {
         Value::Object(fields) => fields
             .iter()

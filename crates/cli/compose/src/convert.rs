@@ -92,6 +92,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         builds,
         definitions,
         warnings: diagnostics.warnings,
+        interpreted_variables: project.interpreted_variables.clone(),
     })
 }
 

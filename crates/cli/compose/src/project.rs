@@ -38,6 +38,7 @@ pub struct Project {
     pub(crate) request: LoadRequest,
     pub(crate) boundary: Boundary,
     warnings: Vec<Problem>,
+    pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
 }
 
 impl Project {
@@ -69,7 +70,14 @@ impl Project {
         remove_duplicates(&mut node, &FILE, &mut diagnostics);
         diagnostics.finish()?;
         diagnostics.warnings.sort();
-        Ok(Self { node, scope, request: request.clone(), boundary, warnings: diagnostics.warnings })
+        Ok(Self {
+            node,
+            scope,
+            request: request.clone(),
+            boundary,
+            warnings: diagnostics.warnings,
+            interpreted_variables: diagnostics.interpreted_variables,
+        })
     }
 
     /// Returns the name given in the compose file.

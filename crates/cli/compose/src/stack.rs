@@ -31,6 +31,8 @@ pub struct Stack {
     pub definitions: BTreeMap<(ObjectKind, String), Location>,
     /// The warnings of the conversion, in addition to those of the project.
     pub warnings: Vec<Problem>,
+    /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
+    pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
 }
 
 impl Stack {

@@ -22,7 +22,7 @@ use risk::Risk;
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// Revert despite these risks, separated by commas
-    #[arg(long, value_name = "RISK", value_delimiter = ',')]
+    #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = crate::switch::risk_parser(), hide_possible_values = true)]
     accept_risk: Vec<Risk>,
     #[command(flatten)]
     transfer: TransferArguments,
@@ -58,7 +58,7 @@ async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -
         if arguments.accept_risk.contains(&risk) {
             findings.warnings.push(problem);
         } else {
-            findings.refusals.push(format!("{problem}: {}", risk.remedy()));
+            findings.refusals.push(format!("{problem}: {}", risk::remedy(risk)));
         }
     }
     ensure!(

@@ -6,8 +6,9 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use client::Context;
-use swarm_import::{Finding, Group, Options, Risk};
+use client::{Context, Route};
+use engine_json::{DryRunRequest, RiskAssessment};
+use swarm_import::{Finding, Group, Options, Plan, Risk};
 
 use crate::lock::Lock;
 use crate::source::{Source, items, text};
@@ -30,15 +31,14 @@ pub struct Arguments {
     #[arg(long)]
     completed_jobs: bool,
     /// Switch despite these risks that `plan` shows, separated by commas
-    #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = risk_parser())]
+    #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = risk_parser(), hide_possible_values = true)]
     accept_risk: Vec<Risk>,
     #[command(flatten)]
     transfer: TransferArguments,
 }
 
-fn risk_parser() -> impl TypedValueParser<Value = Risk> {
-    PossibleValuesParser::new(Risk::ALL.map(Risk::as_str))
-        .try_map(|name| Risk::ALL.into_iter().find(|risk| risk.as_str() == name).ok_or("unknown risk"))
+pub(crate) fn risk_parser() -> impl TypedValueParser<Value = Risk> {
+    PossibleValuesParser::new(Risk::ALL.map(Risk::as_str)).try_map(|name| name.parse::<Risk>())
 }
 
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -57,7 +57,8 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
     // Copying images may take minutes, in which Swarm can move tasks or be deployed to.
     retry_while_changing(&arguments.transfer.group, async || {
         let state = source.read().await?;
-        let plan = plan::load(context, &state, options).await?;
+        let mut plan = plan::load(context, &state, options).await?;
+        store_acceptances(context, &mut plan, &arguments.accept_risk).await;
         let transfer = Transfer::new(source.require_docker()?, &plan, goal, &arguments.transfer)?;
         let group = transfer.group;
         if arguments.overlap {
@@ -117,6 +118,23 @@ async fn retry_while_changing(
          pause deployments to the group, or switch on the leader of the swarm",
         format::escape::line(group)
     )
+}
+
+/// Adds the accepted risks that outlast the switch to the services that have them, if the cluster can store them.
+async fn store_acceptances(context: &Context, plan: &mut Plan, accepted: &[Risk]) {
+    let lasting: Vec<Risk> =
+        [Risk::AnonymousVolume, Risk::HostPath].into_iter().filter(|risk| accepted.contains(risk)).collect();
+    if lasting.is_empty() {
+        return;
+    }
+    let assessment: Result<RiskAssessment, _> =
+        context.engine.post(Route::new("/drover/risks"), &DryRunRequest::default()).await;
+    if assessment.is_ok_and(|assessment| assessment.stores_acceptance) {
+        plan.groups
+            .iter_mut()
+            .flat_map(|group| &mut group.services)
+            .for_each(|service| service.accept(&lasting));
+    }
 }
 
 /// Fails if the group has a risk that the user has not accepted.

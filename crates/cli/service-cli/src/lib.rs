@@ -6,6 +6,7 @@
 mod difference;
 pub mod problems;
 mod revision;
+mod risk;
 pub mod service;
 pub mod stack;
 pub mod task;

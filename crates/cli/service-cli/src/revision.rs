@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route, percent_encode};
-use engine_json::{Revision, RollbackPlan, ServiceSpec};
+use engine_json::{Revision, Risk, RollbackPlan, ServiceSpec};
 use format::{Listing, escape};
 use serde_json::{Value, json};
 
@@ -80,10 +80,22 @@ impl<'a> Subject<'a> {
         context.engine.get(self.route("revisions")).await
     }
 
-    /// Prints and returns the plan of a rollback.
-    pub(crate) async fn plan(self, context: &mut Context, to: Option<u32>) -> Result<RollbackPlan> {
+    fn rollback_route(self, to: Option<u32>, accepted: &[Risk]) -> Route {
         let route = self.route("rollback").with("to", to.map(|to| to.to_string()).unwrap_or_default());
-        let plan: RollbackPlan = context.engine.get(route).await?;
+        if accepted.is_empty() { route } else { route.with("acceptRisks", Risk::join(accepted)) }
+    }
+
+    /// Returns the plan of a rollback.
+    pub(crate) async fn plan(
+        self,
+        context: &Context,
+        to: Option<u32>,
+        accepted: &[Risk],
+    ) -> Result<RollbackPlan> {
+        Ok(context.engine.get(self.rollback_route(to, accepted)).await?)
+    }
+
+    pub(crate) fn print_plan(self, context: &mut Context, plan: &RollbackPlan) -> Result<()> {
         let (kind, name) = self.kind_and_name();
         context.console.write_line(&format!("Rolling back {kind} {name} to revision {}", plan.to))?;
         for step in &plan.steps {
@@ -101,13 +113,17 @@ impl<'a> Subject<'a> {
         if plan.steps.iter().all(|step| matches!(step.action.as_str(), "keep" | "skip")) {
             context.console.write_line(&format!("Nothing to restore: to go further back, choose a revision of `drover {kind} history {name}` with --to"))?;
         }
-        Ok(plan)
+        Ok(())
     }
 
     /// Executes a plan, unless there is a newer revision.
-    pub(crate) async fn roll_back(self, context: &Context, plan: &RollbackPlan) -> Result<()> {
-        let route =
-            self.route("rollback").with("to", plan.to.to_string()).with("latest", plan.latest.to_string());
+    pub(crate) async fn roll_back(
+        self,
+        context: &Context,
+        plan: &RollbackPlan,
+        accepted: &[Risk],
+    ) -> Result<()> {
+        let route = self.rollback_route(Some(plan.to), accepted).with("latest", plan.latest.to_string());
         Ok(context.engine.post_empty(route).await.map(drop)?)
     }
 }

@@ -18,6 +18,7 @@ mod prune;
 mod ps;
 mod restart_hint;
 mod retry;
+mod risks;
 mod rm;
 mod rollback;
 mod services;

@@ -35,9 +35,9 @@ use serde_json::Value;
 
 pub use finding::{Finding, Level};
 pub use group::Group;
+pub use model::Risk;
 pub use node::Node;
 pub use object::{Action, Kind, Object};
-pub use risk::Risk;
 pub use service::{Service, has_ended, is_job, is_running};
 pub use volume::backing::{Backing, Daemon, MountedStorage, Mounts, is_system_path};
 pub use volume::selection::find_stray_copy;

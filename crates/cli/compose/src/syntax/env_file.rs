@@ -49,6 +49,7 @@ pub fn parse(
             assignments.insert(name, value.map(str::to_owned));
         } else {
             let (name, mut value) = assignment(without_export(trimmed), separators(trimmed), &at)?;
+            let literal = value;
             if let Some(quoted) = value.map(str::trim_start).filter(|value| value.starts_with(QUOTES)) {
                 let from = &rest[line_text.len() - quoted.len()..];
                 let Some(end) = closing_quote(from) else {
@@ -68,6 +69,11 @@ pub fn parse(
                 |name: &str| lookup(name).or_else(|| assignments.get(name).cloned().flatten());
             let variables = Interpolation::new(&lookup_with_file, budget);
             let value = value.map(|value| evaluate(value, &variables, &at, diagnostics)).transpose()?;
+            if let Some((literal, value)) = literal.zip(value.as_deref()).filter(|(a, b)| a != b) {
+                diagnostics
+                    .interpreted_variables
+                    .insert((format!("{name}={literal}"), format!("{name}={value}")));
+            }
             assignments.insert(name, value);
         }
         rest = next_lines;

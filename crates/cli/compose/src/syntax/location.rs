@@ -66,6 +66,8 @@ impl From<Problem> for Problems {
 pub struct Diagnostics {
     pub errors: Vec<Problem>,
     pub warnings: Vec<Problem>,
+    /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
+    pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
 }
 
 impl Diagnostics {

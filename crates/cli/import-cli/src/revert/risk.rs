@@ -1,38 +1,29 @@
 //! What stops a revert unless the user accepts it; pure.
 
-use clap::ValueEnum;
 use engine_json::import::Dockerd;
 use serde_json::Value;
 use swarm_import::Node;
+pub use swarm_import::Risk;
 
 use super::placement::obstacle;
 use crate::record::Record;
 use crate::source::text;
 use crate::transfer::observation::Observation;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Risk {
-    AnonymousVolume,
-    HostPath,
-    ChangedStorage,
-    MissingImage,
-    Rerun,
-}
+const REMEDIES: [(Risk, &str); 5] = [
+    (Risk::AnonymousVolume, "save the files that you need, and add --accept-risk anonymous-volume"),
+    (
+        Risk::HostPath,
+        "constrain it to that node in Swarm, or add --accept-risk host-path if the data is shared",
+    ),
+    (Risk::ChangedStorage, "copy the data that you need, and add --accept-risk changed-storage"),
+    (Risk::Rerun, "remove it from both clusters, or add --accept-risk rerun"),
+    (Risk::MissingImage, "pull or load it there, or add --accept-risk missing-image if Swarm can pull it"),
+];
 
-impl Risk {
-    pub fn remedy(self) -> &'static str {
-        match self {
-            Self::AnonymousVolume => "save the files that you need, and add --accept-risk anonymous-volume",
-            Self::HostPath => {
-                "constrain it to that node in Swarm, or add --accept-risk host-path if the data is shared"
-            }
-            Self::ChangedStorage => "copy the data that you need, and add --accept-risk changed-storage",
-            Self::Rerun => "remove it from both clusters, or add --accept-risk rerun",
-            Self::MissingImage => {
-                "pull or load it there, or add --accept-risk missing-image if Swarm can pull it"
-            }
-        }
-    }
+pub fn remedy(risk: Risk) -> String {
+    let known = REMEDIES.iter().find(|(it, _)| *it == risk);
+    known.map_or_else(|| format!("add {}", Risk::flag(&[risk])), |(_, text)| (*text).to_owned())
 }
 
 /// Finds the files that are deleted with the tasks of a service in Drover.

@@ -9,6 +9,7 @@ use flags::service::CreateFlags;
 use super::{
     ConvergeOptions, RegistryOptions, converge, environment_variable, image, mounted_image, schedule, secret,
 };
+use crate::risk::{RiskOptions, RiskReport};
 
 /// Arguments of `service create`.
 #[derive(Debug, Args)]
@@ -19,6 +20,8 @@ pub struct Arguments {
     registry: RegistryOptions,
     #[command(flatten)]
     waiting: ConvergeOptions,
+    #[command(flatten)]
+    risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -33,6 +36,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         unresolved_image = image::pin_digest(context, &mut spec).await?;
         mounted_image::pin(context, &mut spec, None).await?;
     }
+    arguments.risks.accept(&mut spec);
+    arguments.risks.check(context, std::slice::from_ref(&spec), RiskReport::default()).await?;
     let mut route = Route::new("/services/create");
     if arguments.registry.with_registry_auth {
         route = route.with_registry_auth(credentials::auth_header(image::image_of(&spec)));

@@ -1,7 +1,7 @@
 //! Pins images to the digest that their registry reports.
 
 use client::{Context, Error, Route, credentials, percent_encode_path};
-use engine_json::{Distribution, Platform, ServiceSpec};
+use engine_json::{Distribution, Platform, Risk, RiskFinding, ServiceSpec};
 use image_reference::Reference;
 
 /// An image pinned to its digest.
@@ -20,6 +20,16 @@ pub(crate) struct UnresolvedImage {
 }
 
 impl UnresolvedImage {
+    /// Returns the risk for a service that already has this name. A name with a digest has none.
+    pub(crate) fn risk(&self) -> Option<RiskFinding> {
+        let text = format!(
+            "{} cannot be resolved, so the service continues on an image that may be outdated",
+            self.image
+        );
+        let remedy = "restore the access to its registry, or name a digest";
+        (!self.image.contains('@')).then(|| RiskFinding::new(Risk::OutdatedImage, text, remedy))
+    }
+
     /// Returns `true` if a spec has this tag with a digest.
     pub(crate) fn is_pinned_in(&self, spec: &ServiceSpec) -> bool {
         image_of(spec).starts_with(&format!("{}@", self.image))

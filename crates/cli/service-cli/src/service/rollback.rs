@@ -28,11 +28,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         return roll_back(context, &service, &waiting).await;
     }
     let subject = Subject::Service(&service);
-    let plan = subject.plan(context, to).await?;
+    let plan = subject.plan(context, to, &[]).await?;
+    subject.print_plan(context, &plan)?;
     if dry_run {
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
-    subject.roll_back(context, &plan).await?;
+    subject.roll_back(context, &plan, &[]).await?;
     if waiting.is_detached() {
         return Ok(());
     }

@@ -3,9 +3,10 @@
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use client::{Context, combine_failures, retry_on_conflict};
-use engine_json::Service;
+use engine_json::{Service, ServiceSpec};
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
+use crate::risk::{RiskOptions, RiskReport};
 
 /// Arguments of `service scale`.
 #[derive(Debug, Args)]
@@ -15,15 +16,27 @@ pub struct Arguments {
     scales: Vec<String>,
     #[command(flatten)]
     waiting: ConvergeOptions,
+    #[command(flatten)]
+    risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let scales = arguments.scales.iter().map(|text| parse_scale(text)).collect::<Result<Vec<_>>>()?;
+    if arguments.risks.refuse_risks {
+        let mut specs = Vec::new();
+        for (name, replicas) in &scales {
+            let service = fetch_existing(context, name).await?;
+            specs.push(scaled_spec(&service, parse_replicas(replicas)?, &arguments.risks)?);
+        }
+        arguments.risks.check(context, &specs, RiskReport::default()).await?;
+    }
     let mut failures: Vec<String> = Vec::new();
     let mut scaled: Vec<(&str, Service)> = Vec::new();
     for (name, replicas) in scales {
         let outcome = match parse_replicas(replicas) {
-            Ok(replicas) => retry_on_conflict(async || scale(context, name, replicas).await).await,
+            Ok(replicas) => {
+                retry_on_conflict(async || scale(context, name, replicas, &arguments.risks).await).await
+            }
             Err(error) => Err(error),
         };
         match outcome {
@@ -59,15 +72,21 @@ fn parse_replicas(replicas: &str) -> Result<u64> {
     replicas.parse().map_err(|_| anyhow!("invalid replicas value {replicas}: it must be a whole number"))
 }
 
-/// Returns the service as it was before.
-async fn scale(context: &mut Context, name: &str, replicas: u64) -> Result<Service> {
-    let service = fetch_existing(context, name).await?;
+fn scaled_spec(service: &Service, replicas: u64, risks: &RiskOptions) -> Result<ServiceSpec> {
     let mut spec = service.spec.clone();
     match (&mut spec.mode.replicated, &mut spec.mode.replicated_job) {
         (Some(mode), _) => mode.replicas = Some(replicas),
         (None, Some(job)) => job.total_completions = Some(replicas),
         (None, None) => bail!("scale can only be used with replicated or replicated-job mode"),
     }
+    risks.accept(&mut spec);
+    Ok(spec)
+}
+
+/// Returns the service as it was before.
+async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOptions) -> Result<Service> {
+    let service = fetch_existing(context, name).await?;
+    let spec = scaled_spec(&service, replicas, risks)?;
     // An update without a change would resume a paused one. A pending spec may have another count than the running one.
     if spec != service.spec || service.pending_update.is_some() || !converge::is_paused(&service) {
         submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Allowed).await?;

@@ -13,6 +13,7 @@ use super::{
     ConvergeOptions, RegistryOptions, TagResolution, UpdateKind, converge, environment_variable,
     fetch_existing, image, mounted_image, rollback, schedule, secret, submit_update,
 };
+use crate::risk::{RiskOptions, RiskReport};
 
 /// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
 const CANCEL_PERIOD: Duration = Duration::from_secs(10);
@@ -31,13 +32,16 @@ pub struct Arguments {
     registry: RegistryOptions,
     #[command(flatten)]
     waiting: ConvergeOptions,
+    #[command(flatten)]
+    risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let name = &arguments.service;
     let service = fetch_existing(context, name).await?;
     if arguments.rollback {
-        if changed_spec(context, &service, &arguments.change).await? != service.spec {
+        let has_risk_flag = arguments.risks.refuse_risks || !arguments.risks.accept_risk.is_empty();
+        if has_risk_flag || changed_spec(context, &service, &arguments.change).await? != service.spec {
             bail!("other flags may not be combined with --rollback");
         }
         return rollback::roll_back(context, name, &arguments.waiting).await;
@@ -83,6 +87,13 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     if arguments.change.adds_image_mount() && !arguments.registry.no_resolve_image {
         mounted_image::pin(context, &mut spec, Some(&service.spec)).await?;
     }
+    arguments.risks.accept(&mut spec);
+    let mut risks = RiskReport::default();
+    if let Some(finding) = unresolved_image.as_ref().and_then(image::UnresolvedImage::risk)
+        && image::has_name(image::image_of(&service.spec), image::image_of(&spec))
+    {
+        risks.add(&spec, &finding);
+    }
     // Otherwise the update would stop tasks whose replacements cannot pull the tag.
     if unresolved_image.as_ref().is_some_and(|unresolved| unresolved.is_pinned_in(&service.spec)) {
         spec.task_template.container_spec.get_or_insert_default().image =
@@ -93,9 +104,11 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let keeps_digest = is_literal || unresolved_image.is_some();
     let resolution =
         if is_forced && keeps_digest { TagResolution::Suppressed } else { TagResolution::Allowed };
+    let risks = arguments.risks.check(context, std::slice::from_ref(&spec), risks).await?;
     submit_update(context, service, &spec, kind, resolution).await?;
     schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
+    risks.warn(context);
     Ok(())
 }
 

@@ -18,6 +18,7 @@ use super::prune::{self, WaitPolicy};
 use super::versions::unused_versions;
 use super::{migrations, port_transfer, stack_filter, wait};
 use crate::revision;
+use crate::risk::RiskReport;
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
@@ -69,6 +70,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             arguments.options.stack
         );
     }
+    let result = deploy(context, &arguments, &plan).await;
+    plan.risks.warn(context);
+    result
+}
+
+async fn deploy(context: &mut Context, arguments: &Arguments, plan: &DeploymentPlan) -> Result<()> {
     let mut writer = Writer {
         deployment: format!("{:016x}", RandomState::new().hash_one(&arguments.options.stack)),
         ids: BTreeMap::new(),
@@ -77,23 +84,23 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let stack = &arguments.options.stack;
     let first = match arguments.detach {
         Some(true) => Vec::new(),
-        Some(false) | None => migrations::before_pruning(context, &plan).await?,
+        Some(false) | None => migrations::before_pruning(context, plan).await?,
     };
     let (removed_first, removed_later): (Vec<_>, Vec<_>) =
         plan.removed.iter().partition(|service| first.is_empty() || migrations::runs_once(&service.spec));
     remove_services(context, &removed_first, &writer).await?;
-    write_objects(context, &plan, &mut writer).await?;
+    write_objects(context, plan, &mut writer).await?;
     let is_first = |change: &ServiceChange| first.iter().any(|it| it.spec.name == change.spec.name);
     if !first.is_empty() {
-        let changed = write_batches(context, stack, &plan, &writer, is_first).await?;
+        let changed = write_batches(context, stack, plan, &writer, is_first).await?;
         context
             .console
             .write_line("Waiting for jobs before services are removed and the others are updated")?;
         wait::until_deployed(context, stack, &first, &changed, arguments.quiet).await?;
         remove_services(context, &removed_later, &writer).await?;
     }
-    let changed = write_batches(context, stack, &plan, &writer, |change| !is_first(change)).await?;
-    remove_unused_versions(context, stack, &plan).await;
+    let changed = write_batches(context, stack, plan, &writer, |change| !is_first(change)).await?;
+    remove_unused_versions(context, stack, plan).await;
     if arguments.detach.unwrap_or(!context.console.is_terminal()) {
         if arguments.detach.is_none() {
             wait::warn_of_pending_updates(context, stack, &plan.services).await;
@@ -150,7 +157,7 @@ async fn write_batches(
         if batch.iter().any(|change| !change.transferred_ports.is_empty()) {
             port_transfer::wait(context, stack, &batch).await?;
         }
-        changed.extend(write_services(context, &batch, writer).await?);
+        changed.extend(write_services(context, &batch, writer, &plan.risks).await?);
     }
     Ok(changed)
 }
@@ -168,6 +175,7 @@ async fn write_services(
     context: &mut Context,
     changes: &[&ServiceChange],
     writer: &Writer,
+    risks: &RiskReport,
 ) -> Result<Vec<String>> {
     let engine = context.engine.clone();
     let writes = changes.iter().map(|change| write_service(&engine, change, writer));
@@ -178,7 +186,10 @@ async fn write_services(
     let mut changed = Vec::new();
     while let Some(WriteResult { name, line, warnings }) = results.try_next().await? {
         context.console.write_line(&line)?;
-        warnings.iter().for_each(|warning| context.console.write_error_line(warning));
+        warnings
+            .iter()
+            .filter(|it| !risks.covers(it))
+            .for_each(|warning| context.console.write_error_line(warning));
         changed.extend(name);
     }
     Ok(changed)

@@ -93,7 +93,7 @@ async fn send(context: &Context, request: &DryRunRequest) -> Result<Vec<DryRunRe
     context.engine.post(Route::new("/drover/forecast"), request).await
 }
 
-fn request(plan: &DeploymentPlan) -> DryRunRequest {
+pub(super) fn request(plan: &DeploymentPlan) -> DryRunRequest {
     let is_written = |change: &&ServiceChange| change.is_written();
     let services = plan.write_batches().into_iter().flatten().filter(is_written).map(|change| {
         // Secrets and configs that do not exist yet, and ports that are not free yet, would be refused.

@@ -6,8 +6,9 @@ use build_cli::BuiltImage;
 use clap::ValueEnum;
 use client::{Context, Error};
 use compose::IMAGE_LABEL;
-use engine_json::ServiceSpec;
+use engine_json::{RiskFinding, ServiceSpec};
 
+use crate::risk::RiskReport;
 use crate::service::image::{PinnedImage, UnresolvedImage, familiar, has_name, image_of, query_registry};
 use crate::service::mounted_image;
 
@@ -26,11 +27,14 @@ pub(super) struct ImageResolver {
     mode: ResolveImage,
     built: BTreeMap<String, BuiltImage>,
     queried: BTreeMap<String, Result<PinnedImage, UnresolvedImage>>,
+    /// The risks of the service that is being pinned.
+    outdated: Vec<RiskFinding>,
+    pub risks: RiskReport,
 }
 
 impl ImageResolver {
     pub(super) fn new(mode: ResolveImage, built: BTreeMap<String, BuiltImage>) -> Self {
-        Self { mode, built, queried: BTreeMap::new() }
+        Self { mode, built, queried: BTreeMap::new(), outdated: Vec::new(), risks: RiskReport::default() }
     }
 
     /// Pins the images of a service's containers and mounts.
@@ -67,6 +71,9 @@ impl ImageResolver {
             // The next deployment could not tell otherwise whether the digest came from the file.
             spec.labels.insert(label, name);
         }
+        for finding in self.outdated.drain(..) {
+            self.risks.add(spec, &finding);
+        }
         Ok(())
     }
 
@@ -93,6 +100,9 @@ impl ImageResolver {
         }
         if !self.queried.contains_key(name) {
             self.queried.insert(name.to_owned(), query_registry(context, name).await?);
+        }
+        if let (Err(unresolved), Some(_)) = (&self.queried[name], &kept) {
+            self.outdated.extend(unresolved.risk());
         }
         match (&self.queried[name], kept.as_ref().filter(|kept| kept.image.contains('@'))) {
             (Ok(pinned), _) => return Ok(Some(pinned.clone())),

@@ -34,17 +34,23 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     filters.add("desired-state", "running");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;
     let names = NameCache::for_tasks(context, &tasks, false).await;
-    let dry_run_results = dry_run::forecast(context, &plan).await?;
+    let mut dry_run_results = dry_run::forecast(context, &plan).await?;
+    if !is_for_scripts {
+        dry_run_results.iter_mut().for_each(|result| result.warnings.retain(|it| !plan.risks.covers(it)));
+    }
     let steps = steps(&plan, &tasks, &names, &dry_run_results);
     if is_for_scripts {
-        let output = json!({"Stack": arguments.options.stack, "Index": plan.fingerprint, "Steps": steps});
+        let output = json!({"Stack": arguments.options.stack, "Index": plan.fingerprint, "Steps": steps,
+            "Risks": plan.risks.open});
+        plan.risks.warn(context);
         let text = match &arguments.format {
             Some(format) => format::object(&output, format)?,
             None => json::indent(&json::compact(&output)),
         };
         return Ok(context.console.write_line(&text)?);
     }
-    Ok(context.console.write(&text(&steps, &plan.fingerprint))?)
+    context.console.write(&text(&steps, &plan.fingerprint))?;
+    Ok(plan.risks.lines().iter().try_for_each(|line| context.console.write_line(line))?)
 }
 
 /// Returns the steps of a deployment in order.

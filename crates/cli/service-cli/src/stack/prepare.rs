@@ -5,7 +5,7 @@ use clap::Args;
 use client::{Context, Route, percent_encode_path};
 use compose::{BuildMode, FileReference, Network, ObjectKind, Stack};
 use engine_json::{
-    ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, SecretKind,
+    ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, Risk, SecretKind,
     SecretReference, Service, ServiceSpec,
 };
 
@@ -15,9 +15,10 @@ use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::upload::Upload;
 use super::versions::SecretVersions;
-use super::{dry_run, port_transfer, retry, write_order};
+use super::{dry_run, port_transfer, retry, risks, write_order};
 use crate::difference::{Difference, diff_json, without_ids};
 use crate::revision;
+use crate::risk::{RiskOptions, RiskReport};
 use crate::service::schedule;
 
 /// Flags that `stack deploy` and `stack plan` share.
@@ -39,6 +40,8 @@ pub(super) struct DeployOptions {
     /// Query the registry to resolve image digests and supported platforms
     #[arg(long, value_name = "WHEN", default_value = "always")]
     resolve_image: ResolveImage,
+    #[command(flatten)]
+    risks: RiskOptions,
 }
 
 /// The changes that a deployment makes.
@@ -54,6 +57,7 @@ pub(super) struct DeploymentPlan {
     pub orphans: Vec<Orphan>,
     /// A fingerprint of the stack's current state, for `--check-index`.
     pub fingerprint: String,
+    pub risks: RiskReport,
 }
 
 /// A service to create, update or keep.
@@ -129,7 +133,7 @@ impl DeployOptions {
         } else {
             Vec::new()
         };
-        let plan = DeploymentPlan {
+        let mut plan = DeploymentPlan {
             stack,
             current: current_state,
             networks,
@@ -138,7 +142,9 @@ impl DeployOptions {
             removed,
             orphans,
             fingerprint,
+            risks: images.risks,
         };
+        risks::assess(context, &self.risks, &mut plan).await?;
         dry_run::check(context, &plan).await?;
         if !is_quiet {
             for change in &plan.services {
@@ -244,6 +250,7 @@ fn complete_spec(
         if !desired.has_replicas() && current.spec.mode.replicated.is_some() {
             spec.mode.clone_from(&current.spec.mode);
         }
+        Risk::accepted_in(&current.spec.labels).iter().for_each(|risk| risk.accept_in(&mut spec.labels));
         keep_autoscaled_replicas(&mut spec, &current.spec);
     }
     Ok(spec)
@@ -270,7 +277,7 @@ fn keep_autoscaled_replicas(spec: &mut ServiceSpec, current: &ServiceSpec) {
 }
 
 /// Computes the difference between a service and its new spec.
-fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Result<ServiceChange> {
+pub(super) fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Result<ServiceChange> {
     let mut differences = Vec::new();
     if let Some(current) = current {
         let current_json = serde_json::to_value(without_ids(&current.spec))?;

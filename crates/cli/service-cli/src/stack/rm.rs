@@ -96,6 +96,12 @@ async fn remove_secrets_and_networks(
 ) -> Result<()> {
     for kind in [SecretKind::Secret, SecretKind::Config] {
         for secret in current_state.secrets_of_kind(kind) {
+            // An exported file calls it `external`, so this may be the only copy.
+            if secret.spec.labels.contains_key(label::IMPORT_ID.name) {
+                let name = &secret.spec.name;
+                context.console.write_line(&format!("Keeping {kind} {name}, which was imported from Swarm: `drover {kind} rm {name}` removes it"))?;
+                continue;
+            }
             remove(context, kind.as_str(), &secret.id, &secret.spec.name, failures).await?;
         }
     }

@@ -33,11 +33,15 @@ fn manager() -> Responses {
 
 /// Returns the requests that write, with their bodies.
 fn write_requests(outcome: &CommandOutput) -> Vec<(&str, &Value)> {
-    let writes = outcome.requests.iter().filter(|(route, _)| !route.starts_with("GET ") && route != DRY_RUN);
+    let writes = outcome
+        .requests
+        .iter()
+        .filter(|(route, _)| !route.starts_with("GET ") && route != DRY_RUN && route != RISKS);
     writes.map(|(route, body)| (route.as_str(), body)).collect()
 }
 
 const DRY_RUN: &str = "POST /drover/forecast";
+const RISKS: &str = "POST /drover/risks";
 const KEY: &str = "0000000000000000000000key";
 const SHOP: &str = "services: {web: {image: nginx, secrets: [key]}}\nsecrets: {key: {file: key.txt}}";
 const DEPLOY: &str = "stack deploy --resolve-image never -c FILE shop";
@@ -92,6 +96,61 @@ async fn second_deployment_changes_nothing() {
         write_requests(&outcome).iter().map(|(route, _)| *route).collect::<Vec<_>>(),
         [format!("POST /secrets/{KEY}/update?version=3")]
     );
+}
+
+#[tokio::test]
+async fn refused_risk_writes_nothing_and_an_accepted_one_is_stored() {
+    for (flags, cluster_refuses, writes, is_reported) in [
+        ("", false, 3, true),
+        ("--refuse-risks", false, 0, true),
+        ("", true, 0, true),
+        ("--refuse-risks --accept-risk two-writers,host-path", true, 3, false),
+    ] {
+        let risk = json!({"Service": "shop_web", "Name": "two-writers", "Warning": "two", "IsNew": true});
+        let assessment = json!({"Risks": [risk], "RefusesRisks": cluster_refuses, "StoresAcceptance": true});
+        let mut fake_responses = manager();
+        fake_responses.insert(RISKS.into(), (200, assessment));
+
+        let outcome = run(&format!("{DEPLOY} {flags}"), SHOP, fake_responses).await;
+
+        let written = write_requests(&outcome);
+        let is_stored =
+            written.iter().any(|(_, body)| body["Labels"][label::ACCEPT_RISKS.name] == "two-writers");
+        assert_eq!(
+            (written.len(), outcome.code == 0, is_stored),
+            (writes, writes > 0, !is_reported),
+            "{flags}"
+        );
+        assert_eq!(outcome.err.contains("--accept-risk two-writers"), is_reported, "{}", outcome.err);
+    }
+}
+
+#[tokio::test]
+async fn env_file_that_changes_a_running_value_is_a_risk() {
+    let variables = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&variables, "CUT=x #y\nEDITED='new'\n").unwrap();
+    let path = variables.path().display();
+    let file = SHOP.replace("image: nginx", &format!("image: nginx, env_file: '{path}'"));
+    let mut fake_responses = deployed().await;
+    let services = &mut fake_responses.get_mut("GET /services").unwrap().1;
+    services[0]["Spec"]["TaskTemplate"]["ContainerSpec"]["Env"] = json!(["CUT=x #y", "EDITED=old"]);
+
+    let outcome = run(&format!("{DEPLOY} --allow-path {path}"), &file, fake_responses).await;
+
+    assert!(outcome.err.contains("risk changed-environment: the running value of CUT"), "{}", outcome.err);
+    assert!(!outcome.err.contains("EDITED") && !outcome.err.contains("x #y"), "{}", outcome.err);
+}
+
+#[tokio::test]
+async fn removal_keeps_imported_secrets() {
+    let mut fake_responses = manager();
+    let spec = json!({"Name": "shop_key", "Labels": {(label::IMPORT_ID.name): "a"}});
+    fake_responses.insert("GET /secrets".into(), (200, json!([{"ID": KEY, "Spec": spec}])));
+
+    let outcome = run("stack rm shop", "", fake_responses).await;
+
+    assert!(outcome.out.starts_with("Keeping secret shop_key"), "{}", outcome.err);
+    assert!(write_requests(&outcome).is_empty());
 }
 
 #[tokio::test]

@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, job_schedule, port, traffic};
 use crate::{
-    AutoscaleSettings, Definitions, Dependency, HostDirectories, HostIps, PortOptions, RouteCache,
-    ScheduleSettings, TaskExtensions, TrafficPolicy,
+    AutoscaleSettings, Definitions, Dependency, HostDirectories, HostIps, LabelError, PortOptions, Risk,
+    RouteCache, ScheduleSettings, TaskExtensions, TrafficPolicy,
 };
 
 /// The labels of a service.
