@@ -144,7 +144,7 @@ async fn env_file_that_changes_a_running_value_is_a_risk() {
 #[tokio::test]
 async fn removal_keeps_imported_secrets() {
     let mut fake_responses = manager();
-    let spec = json!({"Name": "shop_key", "Labels": {(label::IMPORT_ID.name): "a"}});
+    let spec = json!({"Name": "shop_key", "Labels": {label::IMPORT_ID.name: "a"}});
     fake_responses.insert("GET /secrets".into(), (200, json!([{"ID": KEY, "Spec": spec}])));
 
     let outcome = run("stack rm shop", "", fake_responses).await;
