@@ -1,11 +1,13 @@
 //! The images of services, and the nodes that keep copies of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use image_reference::{Digest, Reference};
 
 use crate::id::bits_of_name;
-use crate::{EndCause, KeptImageId, Meta, NodeId, ServiceId, Version};
+use crate::{
+    EndCause, KeptImageId, Meta, Mount, MountKind, NodeId, ServiceId, TaskSpec, TaskTemplateId, Version,
+};
 
 /// The repository that every daemon installs itself.
 const EMBEDDED_REPOSITORY: &str = "docker.io/drover/whoami";
@@ -29,6 +31,10 @@ pub struct KeptImage {
     pub last_holders: Vec<String>,
     /// Set if a keeper knows the image from a registry outside of the cluster. Written by: `dispatcher`.
     pub is_in_registry: bool,
+    /// The keepers that cannot run their copy, since it is for another platform. Written by: `dispatcher`.
+    pub foreign_holders: BTreeSet<NodeId>,
+    /// The templates with a mount source whose placeholders expand to this name.
+    pub expanded_from: BTreeSet<TaskTemplateId>,
 }
 
 /// The image that a tag meant when a node resolved it.
@@ -67,6 +73,14 @@ impl KeeperState {
     }
 }
 
+impl TaskSpec {
+    /// Returns the mounts of images whose sources have placeholders.
+    pub fn image_patterns(&self) -> impl Iterator<Item = &Mount> {
+        let mounts = self.container.mounts.iter();
+        mounts.filter(|mount| matches!(mount.kind, MountKind::Image { .. }) && mount.source.contains("{{"))
+    }
+}
+
 impl KeptImageId {
     /// Returns the id for an image as a spec names it, or `None` if no copies are made of it.
     pub fn of_image(image: &str) -> Option<Self> {
@@ -90,12 +104,25 @@ impl KeptImage {
             keepers: BTreeMap::new(),
             last_holders: Vec::new(),
             is_in_registry: false,
+            foreign_holders: BTreeSet::new(),
+            expanded_from: BTreeSet::new(),
         })
     }
 
     /// Returns the keepers that have reported the image, including those that are down.
     pub fn holders(&self) -> impl Iterator<Item = NodeId> {
         self.keepers.iter().filter(|(_, state)| **state == KeeperState::Held).map(|(node, _)| *node)
+    }
+
+    /// Returns `true` if no keeper holds the image, or has yet to report.
+    pub fn has_failed(&self) -> bool {
+        self.keepers.values().all(KeeperState::is_failed)
+    }
+
+    /// Returns the image without its keepers, and with a bounded size: each node may be a holder of a short id.
+    pub fn without_keepers(&self) -> Self {
+        let last_holders = self.last_holders.iter().take(4 * Self::COPIES).cloned().collect();
+        Self { keepers: BTreeMap::new(), foreign_holders: BTreeSet::new(), last_holders, ..self.clone() }
     }
 
     /// Returns `true` if the name has a digest, so that its meaning cannot change.

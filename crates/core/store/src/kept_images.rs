@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{KeeperState, KeptImage, KeptImageId, Node, NodeId, Revision, ServiceId, TaskSpec, TaskTemplate};
+use model::{
+    KeeperState, KeptImage, KeptImageId, Node, NodeId, Revision, ServiceId, SpecVersion, TaskSpec,
+    TaskTemplate, TaskTemplateId,
+};
 
-use crate::View;
 use crate::table::{RowDifference, Set, Table};
+use crate::{NodeGroup, View};
 
 /// The reason why a service needs an image, weakest first. Pruning keeps the image for each of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +32,8 @@ pub enum ImageNeed {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Referrer {
     Template(u32),
+    /// A template in [`KeptImage::expanded_from`].
+    Expansion(u32),
     Revision(u32),
 }
 
@@ -38,6 +43,7 @@ pub(crate) struct KeptImages {
     by_keeper: Set<(NodeId, KeptImageId)>,
     by_service: Set<(ServiceId, KeptImageId)>,
     referrers: Set<(KeptImageId, ServiceId, Referrer)>,
+    expansions: Set<(ServiceId, SpecVersion, KeptImageId)>,
 }
 
 impl KeptImages {
@@ -45,6 +51,10 @@ impl KeptImages {
         self.remove(image.id);
         image.keepers.keys().for_each(|node| self.by_keeper.insert((*node, image.id)));
         self.by_service.insert((image.service, image.id));
+        for template in &image.expanded_from {
+            self.referrers.insert((image.id, template.service, Referrer::Expansion(template.version.0)));
+            self.expansions.insert((template.service, template.version, image.id));
+        }
         self.table.insert(image.id, image);
     }
 
@@ -52,6 +62,10 @@ impl KeptImages {
         let Some(image) = self.table.remove(&id) else { return };
         image.keepers.keys().for_each(|node| _ = self.by_keeper.remove(&(*node, id)));
         self.by_service.remove(&(image.service, id));
+        for template in &image.expanded_from {
+            self.referrers.remove(&(id, template.service, Referrer::Expansion(template.version.0)));
+            self.expansions.remove(&(template.service, template.version, id));
+        }
     }
 
     pub(crate) fn update_template(&mut self, before: Option<&TaskTemplate>, after: Option<&TaskTemplate>) {
@@ -109,14 +123,44 @@ impl View {
                 .extend(service.images().filter(|_| keeps_earlier).map(|image| (image, ImageNeed::Rollback)));
             let active = service.active_specs().flat_map(|spec| spec.task.images());
             needed.extend(active.map(|image| (image, ImageNeed::Spec)));
+            for (version, image) in self.expanded_images(id) {
+                let need = match service.stored_versions().position(|stored| stored == version) {
+                    Some(position) if position < service.active_specs().count() => ImageNeed::Spec,
+                    Some(_) => ImageNeed::Rollback,
+                    None => ImageNeed::Task,
+                };
+                needed
+                    .entry(image.name.as_str())
+                    .and_modify(|other| *other = need.max(*other))
+                    .or_insert(need);
+            }
         }
         needed
     }
 
+    /// Returns the images to which the mount sources of a service expand, with the versions of their templates.
+    pub fn expanded_images(&self, id: ServiceId) -> impl Iterator<Item = (SpecVersion, &Arc<KeptImage>)> {
+        let entries =
+            self.kept_images.expansions.starting_at((id, SpecVersion(0), KeptImageId::from_bits(0)));
+        entries
+            .take_while(move |entry| entry.0 == id)
+            .filter_map(|entry| Some((entry.1, self.kept_image_by_id(entry.2)?)))
+    }
+
+    /// Returns the kept images of the spec of a template, with their names in that spec or after its expansion.
+    pub fn kept_images_of<'a>(
+        &'a self,
+        id: TaskTemplateId,
+        spec: &'a TaskSpec,
+    ) -> impl Iterator<Item = (&'a str, &'a Arc<KeptImage>)> {
+        let named = spec.images().filter_map(move |name| Some((name, self.kept_image(name)?)));
+        let expanded = self.expanded_images(id.service).filter(move |(version, _)| *version == id.version);
+        named.chain(expanded.map(|(_, image)| (image.name.as_str(), image)))
+    }
+
     fn is_only_in_cluster(&self, image: &str) -> bool {
         self.kept_image(image).is_some_and(|kept| {
-            let may_exist =
-                !kept.last_holders.is_empty() || !kept.keepers.values().all(KeeperState::is_failed);
+            let may_exist = !kept.last_holders.is_empty() || !kept.has_failed();
             may_exist && !kept.is_in_registry
         })
     }
@@ -184,21 +228,32 @@ impl View {
     pub fn is_pinned_to(&self, task: &model::Task, image: &KeptImage) -> bool {
         image.is_pinned()
             && self.template(task.template_id()).is_some_and(|template| {
-                template.task.images().any(|name| KeptImageId::of_image(name) == Some(image.id))
+                image.expanded_from.contains(&template.id)
+                    || template.task.images().any(|name| KeptImageId::of_image(name) == Some(image.id))
             })
     }
 
-    /// Returns the best state among the keepers that are up, which decides whether updates wait.
-    pub(crate) fn best_keeper_state(&self, id: KeptImageId) -> Option<&KeeperState> {
-        let live = self.kept_image_by_id(id)?.keepers.iter().filter(|(node, _)| self.is_node_up(**node));
-        live.map(|(_, state)| state).max_by_key(|state| (**state == KeeperState::Held, !state.is_failed()))
+    /// Returns the best state among the keepers of each group, which decide whether updates wait.
+    pub(crate) fn best_keeper_states(&self, id: KeptImageId) -> BTreeMap<NodeGroup, KeeperState> {
+        let Some(image) = self.kept_image_by_id(id) else { return BTreeMap::new() };
+        let best = self.image_by_group(image).into_iter().filter_map(|(group, part)| {
+            let (_, state) = part.keepers.into_iter().max_by_key(|(node, state)| {
+                let is_usable = *state == KeeperState::Held && !image.foreign_holders.contains(node);
+                (is_usable, *state == KeeperState::Wanted, !state.is_failed())
+            })?;
+            Some((group, state))
+        });
+        best.collect()
     }
 
     /// Returns the template of a service that names an image and was written last.
     pub fn template_with_image(&self, service: ServiceId, id: KeptImageId) -> Option<&Arc<TaskTemplate>> {
         let templates = self.templates_of_service(service).filter(|template| {
-            let entry = (id, service, Referrer::Template(template.id.version.0));
-            self.kept_images.referrers.range(entry..=entry).next().is_some()
+            let version = template.id.version.0;
+            [Referrer::Template(version), Referrer::Expansion(version)].into_iter().any(|referrer| {
+                let entry = (id, service, referrer);
+                self.kept_images.referrers.range(entry..=entry).next().is_some()
+            })
         });
         templates.max_by_key(|template| template.meta.version)
     }

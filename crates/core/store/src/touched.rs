@@ -72,7 +72,7 @@ impl Touched {
         let mut touched = Self::empty();
         for difference in differences(before, after) {
             if let Key::KeptImage(id) = difference.key()
-                && before.best_keeper_state(id) != after.best_keeper_state(id)
+                && before.best_keeper_states(id) != after.best_keeper_states(id)
             {
                 // Their updates may wait for the image.
                 let users = after.services_with_image(id).filter_map(|id| after.service(id));

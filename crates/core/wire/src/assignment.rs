@@ -200,6 +200,8 @@ pub struct KeeperReport {
     pub state: KeeperState,
     /// Set if the node knows the image from a registry outside of the cluster.
     pub is_in_registry: bool,
+    /// Set if the image is for a platform that the node cannot run.
+    pub is_foreign: bool,
 }
 
 /// The properties of a cluster node that other nodes need.

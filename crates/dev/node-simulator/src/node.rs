@@ -141,6 +141,7 @@ impl Node {
                     requested_at: image.requested_at,
                     state: KeeperState::Held,
                     is_in_registry: true,
+                    is_foreign: false,
                 };
                 self.keeper_reports.extend((image.state != KeeperState::Held).then_some(report));
             } else if matches!(item, AssignmentItem::Endpoint(it) if it.serving && !it.is_waiting) {

@@ -321,7 +321,7 @@ impl WorkerEnvironment for FakeHost {
         }));
         self.0.state().tls = Some(tls.clone());
         self.0.state().tunnel = Some(TunnelHandle::new(node));
-        Box::pin(std::future::pending())
+        Box::pin(self.0.images().track())
     }
 
     fn disconnect(&self, _reason: Disconnect) {}

@@ -117,6 +117,11 @@ enum Workload {
     Capacity,
     /// Builds, updates and rollbacks, while leaders, nodes, images and the access to a registry are lost
     Images,
+    /// By seed, the loss of a build, of a node, or of a registry before an update
+    ImageLoss,
+    /// The same while format 4 is active, which fails each of them
+    #[value(name = "image-loss-format4")]
+    ImageLossFormat4,
 }
 
 impl Workload {
@@ -139,6 +144,8 @@ impl Workload {
             Self::Capacity => "capacity",
             Self::Endpoints => "endpoints",
             Self::Images => "images",
+            Self::ImageLoss => "image-loss",
+            Self::ImageLossFormat4 => "image-loss-format4",
         }
     }
 }

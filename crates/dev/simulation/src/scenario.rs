@@ -50,6 +50,10 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
     let procedure = Procedure::of_seed(seed);
     cluster.starts_with_hold =
         workload == Workload::Controllers && matches!(procedure, Procedure::Upgrade(_));
+    if workload == Workload::ImageLossFormat4 {
+        cluster.starts_with_hold = true;
+        images::format4::activate();
+    }
     if workload != Workload::Wan {
         form(&mut cluster, workload);
     }
@@ -64,6 +68,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
         Workload::Capacity => capacity::run(&mut cluster, seed),
         Workload::Endpoints => endpoints::run(&mut cluster),
         Workload::Images => images::run(&mut cluster),
+        Workload::ImageLoss | Workload::ImageLossFormat4 => images::loss::run(&mut cluster, seed),
         Workload::Wan => wan::run(&mut cluster, operation_count),
         Workload::Controllers => run_controllers(&mut cluster, operation_count, procedure),
     };
@@ -85,7 +90,12 @@ fn form(cluster: &mut Cluster, workload: Workload) {
     }
     let manager_count = if matches!(
         workload,
-        Workload::Schedules | Workload::Maintenance | Workload::Capacity | Workload::Images
+        Workload::Schedules
+            | Workload::Maintenance
+            | Workload::Capacity
+            | Workload::Images
+            | Workload::ImageLoss
+            | Workload::ImageLossFormat4
     ) {
         3
     } else {

@@ -39,6 +39,7 @@ pub use disk_space::disk_pressure_warning;
 pub(crate) use failure::advice;
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
+pub(crate) use image::incomplete_architecture;
 pub use image::{last_copy_warning, missing_copies};
 pub use volume::{DuplicateVolume, duplicate_volumes};
 pub use waiting::waiting_services;

@@ -31,6 +31,9 @@ fn cluster(text: &str, states: &str) -> View {
 fn missing_copy_is_a_problem_with_its_reason() {
     for (text, states, expected) in [
         (IDLE, "HH", ""),
+        ("node a | node b | node c arch=aarch64 | web x0", "HHH", ""),
+        ("node a | node b | node c arch=aarch64 | web x0", "HHF", "for arm64 cannot be pulled"),
+        ("node a | node b | node c arch=aarch64 | web x0", "HFH", "for amd64, since the second copy"),
         (IDLE, "HW", "has not finished"),
         ("node a | node b down | web x0", "H", "the other nodes are down"),
         ("node a down | node b drain | web x0", "H", "is lost; it was last on a"),

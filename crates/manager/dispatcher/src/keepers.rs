@@ -72,6 +72,8 @@ pub(crate) fn change(
         }
         has_new_holder |= report.state == KeeperState::Held;
         image.is_in_registry |= report.is_in_registry;
+        image.foreign_holders.retain(|other| other != node && stored.keepers.contains_key(other));
+        image.foreign_holders.extend(report.is_foreign.then_some(*node));
     }
     if has_new_holder {
         let names = image.holders().filter_map(|node| Some(view.node(node)?.name())).collect();
@@ -124,8 +126,13 @@ mod tests {
         view.apply_unchecked(&Change::Put(template.into()));
         view.apply_unchecked(&Change::Put(image.into()));
         let report = |node, request, state| {
-            let report =
-                KeeperReport { image: id, requested_at: Version(request), state, is_in_registry: false };
+            let report = KeeperReport {
+                image: id,
+                requested_at: Version(request),
+                state,
+                is_in_registry: false,
+                is_foreign: false,
+            };
             change(&view, id, &BTreeMap::from([(node, report)]))
         };
 

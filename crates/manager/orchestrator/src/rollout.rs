@@ -24,7 +24,7 @@ use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
 pub(crate) use failure_check::check_failures;
 pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
-pub(crate) use image::{lacks_image, must_wait};
+pub(crate) use image::{lacks_image_for, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;

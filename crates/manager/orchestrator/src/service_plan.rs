@@ -189,6 +189,15 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
                 self.serving_version(status.state).unwrap_or(*spec_version)
             }
             Some(status) => self.version_without_image(key, status.state).unwrap_or(*spec_version),
+            // The task may end before the update has a status.
+            None if self
+                .slots
+                .get(key)
+                .and_then(Slot::newest)
+                .is_some_and(|task| task.status.state.is_terminal()) =>
+            {
+                self.version_without_image(key, UpdateState::Updating).unwrap_or(*spec_version)
+            }
             None => *spec_version,
         }
     }
@@ -199,7 +208,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let slot = self.slots.get(key)?;
         let last = slot.newest().filter(|task| task.spec_version != self.service.spec_version)?;
         let is_kept = state != UpdateState::RollbackStarted
-            && rollout::lacks_image(self)
+            && rollout::lacks_image_for(self, last)
             && restart::can_restart(self.view(), slot, last)
             && self.serving_version(state) == Some(last.spec_version);
         is_kept.then_some(last.spec_version)

@@ -19,17 +19,18 @@ fn web(cluster: &TestCluster) -> Service {
     Service::clone(cluster.view.service_by_name("web").expect("the service exists"))
 }
 
-/// Plans with the states of the keepers a, b and c, given by their initials. Returns the state of the update, and the
-/// number of stopped tasks.
+/// Plans with the states of the keepers a, b and c, given by their initials; `X` holds an image of another platform.
+/// Returns the state of the update, and the number of stopped tasks.
 fn plan(cluster: &mut TestCluster, states: &str) -> (UpdateState, usize) {
     let service = web(cluster);
     let name = &service.spec.task.container.image;
     let stored = cluster.view.kept_image(name).map(|image| KeptImage::clone(image));
     let mut image = stored.or(KeptImage::new(name, service.id)).expect("the name is valid");
     for (node, state) in ["a", "b", "c"].into_iter().zip(states.chars()) {
+        image.foreign_holders.extend((state == 'X').then(|| testkit::notation::node(node).id));
         let state = match state {
             'W' => KeeperState::Wanted,
-            'H' => KeeperState::Held,
+            'H' | 'X' => KeeperState::Held,
             _ => KeeperState::Failed { message: "denied".into(), cause: EndCause::CredentialsRefused },
         };
         image.keepers.insert(testkit::notation::node(node).id, state);
@@ -49,7 +50,9 @@ fn update_stops_no_task_before_a_keeper_holds_its_image() {
         ("", "new", "FH", UpdateState::Updating, 1),
         ("", "new", "", UpdateState::Updating, 0),
         ("", "sha256:0123", "FF", UpdateState::Paused, 0),
-        ("", "0123456789ab", "HF", UpdateState::Updating, 1),
+        ("", "0123456789ab", "HF", UpdateState::Paused, 0),
+        ("", "0123456789ab", "HW", UpdateState::Updating, 0),
+        ("", "0123456789ab", "HH", UpdateState::Updating, 1),
         ("", "img:latest", "FF", UpdateState::Paused, 0),
         ("", "img:latest", "WW", UpdateState::Updating, 0),
         ("", "img:latest", "WH", UpdateState::Updating, 1),
@@ -168,5 +171,39 @@ fn task_restarts_with_its_version_while_the_image_is_missing() {
 
         let versions: Vec<_> = cluster.view.tasks().map(|task| task.spec_version).collect();
         assert_eq!(versions, vec![SpecVersion(1); before + 1], "{service}");
+    }
+}
+
+#[test]
+fn update_needs_its_image_for_each_architecture_that_runs_the_service() {
+    for (states, state, stopped) in [
+        ("HWW", UpdateState::Updating, 0),
+        ("HFF", UpdateState::Paused, 0),
+        ("HXX", UpdateState::Paused, 0),
+        ("WHH", UpdateState::Updating, 0),
+        ("FHW", UpdateState::Updating, 1),
+        ("XHW", UpdateState::Updating, 1),
+    ] {
+        let mut cluster =
+            TestCluster::parse("node a arch=aarch64 | node b | node c | web v2 previous=v1 : 1→b running v1");
+
+        assert_eq!(plan(&mut cluster, states), (state, stopped), "{states}");
+    }
+}
+
+#[test]
+fn last_task_restarts_with_its_version_while_the_update_waits() {
+    for status in ["", "status=updating/10s"] {
+        let mut cluster =
+            TestCluster::parse(&format!("node a | node b | web v2 previous=v1 {status} : 1→a failed v1"));
+        let mut service = web(&cluster);
+        service.spec.task.container.image = "new".into();
+        cluster.edit(|draft| draft.put(service));
+
+        assert_eq!(plan(&mut cluster, "WW").0, UpdateState::Updating);
+        assert_eq!(plan(&mut cluster, "FF").0, UpdateState::Paused);
+
+        let versions: Vec<_> = cluster.view.tasks().map(|task| task.spec_version).collect();
+        assert_eq!(versions, [SpecVersion(1); 2], "{status}");
     }
 }

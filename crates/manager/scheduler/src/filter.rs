@@ -4,6 +4,7 @@ mod constraint;
 mod disk_space;
 mod host_ip;
 mod host_port;
+mod image;
 mod max_replicas;
 mod platform;
 mod plugin;
@@ -62,6 +63,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &host_ip::HostIps,
     &constraint::Constraints,
     &platform::Platforms,
+    &image::Images,
     &host_port::HostPorts,
     &max_replicas::MaxReplicas,
     &volume::Volumes,

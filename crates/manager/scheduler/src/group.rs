@@ -39,7 +39,7 @@ impl TaskGroup {
         volumes: Vec<VolumeRequirement>,
         now: Timestamp,
     ) -> Self {
-        let request = SchedulingRequest::new(spec, volumes);
+        let request = SchedulingRequest::new(view, spec, volumes);
         let filters = FILTERS.iter().copied().filter(|filter| filter.is_relevant(&request)).collect();
         let history = Rc::new(ServiceHistory::new(view, spec.id, now));
         Self { request, filters, history }

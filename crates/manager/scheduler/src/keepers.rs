@@ -1,5 +1,8 @@
 //! The nodes that keep copies of the images of services.
 
+mod expansion;
+mod groups;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,13 +15,14 @@ use store::{Draft, Env, ImageNeed, ServiceExtent, Touched, View};
 /// The number of failing keepers after which no further node is asked: the image may not exist.
 const FAILED_KEEPERS_MAX: usize = 4;
 
-/// Keeps an object with two keepers for each needed image, and deletes the others.
+/// Keeps an object with two keepers per group of nodes for each needed image, and deletes the others.
 pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     if draft.view().format() < FormatVersion::V5 {
         return;
     }
     let mut images = BTreeSet::new();
     for service in affected_services(draft.view(), touched) {
+        expansion::reconcile(draft, service);
         images.extend(reconcile_service(draft, service));
         confirm_copies(draft, service, env);
     }
@@ -29,16 +33,23 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
     if touched.has_any_node() {
         images.extend(draft.view().kept_images().map(|image| image.id));
     }
+    let is_mixed = !images.is_empty() && groups::is_mixed(draft.view());
     for id in images {
         let view = draft.view();
-        let Some(stored) = view.kept_image_by_id(id).filter(|image| !is_settled(view, image)) else {
+        let Some(stored) = view.kept_image_by_id(id) else { continue };
+        let has_groups = is_mixed || !stored.can_be_copied();
+        if !has_groups && is_settled(view, stored) {
             continue;
-        };
+        }
         let mut image = KeptImage::clone(stored);
         renew_request(view, &mut image);
         record_lost_builders(view, &mut image);
-        release_keepers(view, &mut image);
-        add_keepers(view, &mut image, env);
+        if has_groups {
+            groups::reconcile(view, &mut image, env);
+        } else {
+            release_keepers(view, &mut image);
+        }
+        add_keepers(view, &mut image, env, &|_| true);
         if image != **stored {
             draft.put(image);
         }
@@ -49,9 +60,13 @@ pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>)
 /// fetch these images anyway, and has the copies confirmed for automatic rollbacks and for updates that were pending.
 pub fn adjust_keepers(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) {
     let created: Vec<_> = draft.view().kept_images_since(draft.base()).cloned().collect();
+    let is_mixed = !created.is_empty() && groups::is_mixed(draft.view());
     for image in created {
         let mut image = KeptImage { keepers: BTreeMap::new(), ..KeptImage::clone(&image) };
-        add_keepers(draft.view(), &mut image, env);
+        if is_mixed || !image.can_be_copied() {
+            groups::reconcile(draft.view(), &mut image, env);
+        }
+        add_keepers(draft.view(), &mut image, env, &|_| true);
         draft.put(image);
     }
     let changed: Vec<_> = store::changed_services(draft.base(), draft.view()).collect();
@@ -60,7 +75,7 @@ pub fn adjust_keepers(draft: &mut Draft, _touched: &Touched, env: &mut Env<'_>) 
     }
 }
 
-/// Changes of tasks are left out. They can only end a need, which the next complete pass notices.
+/// Changes of tasks are left out. They can only end a need or move a replica, which the next complete pass notices.
 fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
     if let Touched::Only { services, cluster: false, .. } = touched {
         return services
@@ -69,7 +84,10 @@ fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
             .map(|(id, _)| *id)
             .collect();
     }
-    view.services().map(|service| service.id).chain(view.kept_images().map(|image| image.service)).collect()
+    let users = view
+        .kept_images()
+        .flat_map(|image| image.expanded_from.iter().map(|template| template.service).chain([image.service]));
+    view.services().map(|service| service.id).chain(users).collect()
 }
 
 /// Creates the objects that a service lacks, and hands over or deletes those that it no longer needs. Returns all of them.
@@ -118,7 +136,7 @@ fn confirm_copies(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
     let view = draft.view().clone();
     let Some(service) = view.service(service).filter(|service| !service.spec.mode.is_job()) else { return };
     let is_started = draft.has_changed_version(service);
-    for stored in service.spec.task.images().filter_map(|name| view.kept_image(name)) {
+    for (_, stored) in view.kept_images_of(service.template_id(), &service.spec.task) {
         if let Some(written_at) = requested_at(&view, service, stored.id)
             && (is_started || written_at > stored.requested_at)
             && view.tasks_of_service(service.id).any(|task| {
@@ -145,7 +163,9 @@ fn confirm_copies(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
 fn requested_at(view: &View, service: &Service, id: KeptImageId) -> Option<Version> {
     let written_at = view.template_with_image(service.id, id)?.meta.version.max(service.spec_based_on);
     let mut names = service.active_specs().flat_map(|spec| spec.task.images());
-    names.any(|name| KeptImageId::of_image(name) == Some(id)).then_some(written_at)
+    let is_expanded =
+        view.kept_image_by_id(id).is_some_and(|image| image.expanded_from.contains(&service.template_id()));
+    (is_expanded || names.any(|name| KeptImageId::of_image(name) == Some(id))).then_some(written_at)
 }
 
 fn copied_images(view: &View, service: ServiceId) -> BTreeMap<KeptImageId, &str> {
@@ -213,10 +233,12 @@ fn record_lost_builders(view: &View, image: &mut KeptImage) {
     }
 }
 
-fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
+/// Adds keepers from the members of a group.
+fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>, is_member: &dyn Fn(&Node) -> bool) {
     let tagged: Vec<&Arc<Node>> = nodes_with_tag(view, &image.name)
         .into_iter()
         .filter_map(|id| view.node(id))
+        .filter(|node| is_member(node))
         .filter(|node| node.status.state == NodeState::Ready && (env.silent_since)(node.id).is_none())
         .collect();
     let (id, service) = (image.id, image.service);
@@ -226,7 +248,7 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
         if let Some(node) = tagged.first() {
             image.keepers.entry(node.id).or_insert(KeeperState::Wanted);
         }
-        add_keepers_with_credentials(view, image, env);
+        add_keepers_with_credentials(view, image, env, is_member);
     }
     // A keeper without credentials waits for a copy on another node.
     let has_failed = |node: NodeId, state: &KeeperState| {
@@ -244,7 +266,7 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
         .into_iter()
         .chain(preferred_nodes(view, service, id).filter(|node| (env.silent_since)(node.id).is_none()))
         .chain(other_nodes())
-        .filter(|node| is_active(node) && can_keep(node, platforms));
+        .filter(|node| is_active(node) && can_keep(node, platforms) && is_member(node));
     while image
         .keepers
         .iter()
@@ -261,6 +283,7 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
     if usable.count() == 1
         && let Some(node) = other_nodes().find(|node| {
             can_keep(node, platforms)
+                && is_member(node)
                 && !image.keepers.contains_key(&node.id)
                 && (env.silent_since)(node.id).is_none()
         })
@@ -271,14 +294,22 @@ fn add_keepers(view: &View, image: &mut KeptImage, env: &Env<'_>) {
     if !image.keepers.keys().any(|node| view.is_node_up(*node)) {
         let mut running = view.nodes_of_service(service).filter_map(|(node, _)| view.node(node));
         let node = running.find(|node| {
-            node.status.state == NodeState::Ready && is_active(node) && node.has_disk_pressure()
+            node.status.state == NodeState::Ready
+                && is_active(node)
+                && node.has_disk_pressure()
+                && is_member(node)
         });
         image.keepers.extend(node.map(|node| (node.id, KeeperState::Wanted)));
     }
 }
 
 /// Ensures that a keeper gets the credentials of the image's service, and after a failure those of each other service.
-fn add_keepers_with_credentials(view: &View, image: &mut KeptImage, env: &Env<'_>) {
+fn add_keepers_with_credentials(
+    view: &View,
+    image: &mut KeptImage,
+    env: &Env<'_>,
+    is_member: &dyn Fn(&Node) -> bool,
+) {
     let id = image.id;
     let mut services = vec![image.service];
     if image.keepers.values().any(KeeperState::is_failed) {
@@ -290,8 +321,8 @@ fn add_keepers_with_credentials(view: &View, image: &mut KeptImage, env: &Env<'_
             .keys()
             .filter_map(|node| view.node(*node))
             .any(|node| view.may_run_image(node, service, id))
-            && let Some(node) =
-                preferred_nodes(view, service, id).find(|node| (env.silent_since)(node.id).is_none())
+            && let Some(node) = preferred_nodes(view, service, id)
+                .find(|node| is_member(node) && (env.silent_since)(node.id).is_none())
         {
             image.keepers.insert(node.id, KeeperState::Wanted);
         }

@@ -1,8 +1,12 @@
 //! The requirements of a spec on its nodes.
 
+use std::collections::BTreeSet;
+
 use model::{
-    Constraint, MountKind, Operator, Platform, Protocol, Reservations, ServiceId, TaskSpec, TaskTemplate,
+    Constraint, MountKind, NodeId, Operator, Platform, Protocol, Reservations, ServiceId, TaskSpec,
+    TaskTemplate,
 };
+use store::View;
 
 use crate::volume::VolumeRequirement;
 
@@ -31,6 +35,7 @@ pub(crate) struct SchedulingRequest {
     pub(crate) resources: ResourceRequest,
     pub(crate) constraints: Vec<Constraint>,
     pub(crate) platforms: Vec<Platform>,
+    pub(crate) nodes_without_image: BTreeSet<NodeId>,
     pub(crate) drivers: Vec<Driver>,
     /// The maximum number of tasks of the service per node; 0 means unlimited.
     pub(crate) max_replicas: u64,
@@ -44,13 +49,14 @@ pub(crate) struct SchedulingRequest {
 
 impl SchedulingRequest {
     /// Returns the requirements of the spec's tasks that have these volumes.
-    pub(crate) fn new(spec: &TaskTemplate, volumes: Vec<VolumeRequirement>) -> Self {
+    pub(crate) fn new(view: &View, spec: &TaskTemplate, volumes: Vec<VolumeRequirement>) -> Self {
         let placement = spec.task.placement.clone().unwrap_or_default();
         Self {
             service: spec.id.service,
             resources: ResourceRequest::of(spec),
             constraints: parse_constraints(spec),
             platforms: placement.platforms,
+            nodes_without_image: view.nodes_without_image(spec),
             drivers: drivers(&spec.task),
             max_replicas: placement.max_replicas,
             volumes,

@@ -97,12 +97,16 @@ impl ImageFetcher {
                 requested_at: image.requested_at,
                 state,
                 is_in_registry: false,
+                is_foreign: false,
             };
             match result {
                 Ok(held) => {
                     backoff = BACKOFF_MIN;
-                    let success =
-                        KeeperReport { is_in_registry: held.is_in_registry, ..report(KeeperState::Held) };
+                    let success = KeeperReport {
+                        is_in_registry: held.is_in_registry,
+                        is_foreign: held.is_foreign,
+                        ..report(KeeperState::Held)
+                    };
                     tokio::select! {
                         () = self.report_until_outdated(&image, success) => continue,
                         () = runtime.wait_for_image_removal(&held.id) => {}
@@ -195,6 +199,7 @@ mod tests {
                 requested_at: Version(1),
                 state: KeeperState::Held,
                 is_in_registry: false,
+                is_foreign: false,
             };
 
             let ended =

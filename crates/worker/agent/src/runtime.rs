@@ -80,7 +80,7 @@ pub trait Runtime: Send + Sync + 'static {
 
     /// Fetches an image unless this host has it. A runtime without an image store has every image.
     async fn keep_image(&self, image: &AssignedImage) -> Result<HeldImage, Error> {
-        Ok(HeldImage { id: image.name.clone(), is_in_registry: true })
+        Ok(HeldImage { id: image.name.clone(), is_in_registry: true, is_foreign: false })
     }
 
     /// Waits until this host lacks the image with this id.
@@ -174,6 +174,8 @@ pub struct HeldImage {
     pub id: String,
     /// Set if a registry outside of the cluster has it under the requested name.
     pub is_in_registry: bool,
+    /// Set if the image is for a platform that the node cannot run.
+    pub is_foreign: bool,
 }
 
 /// The properties of a started container.

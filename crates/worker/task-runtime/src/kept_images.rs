@@ -36,7 +36,19 @@ impl Runtime {
         // Registries do not find an image by its id.
         let is_in_registry =
             !is_id && !name.ends_with(&id) && !self.images.images_without_registry().contains(&image.id);
-        Ok(HeldImage { id, is_in_registry })
+        Ok(HeldImage { id, is_in_registry, is_foreign: !self.may_run(&image.platform) })
+    }
+
+    /// Returns `true` unless the programs of a platform are known not to run here. A running container refutes that,
+    /// since some images name the wrong platform.
+    fn may_run(&self, platform: &image::Platform) -> bool {
+        if image::Platform::host().accepts(platform) || has_emulator() {
+            return true;
+        }
+        let running = self.engine.images_in_use().into_iter().filter(|used| used.is_running);
+        running
+            .filter_map(|used| self.images.find(&used.image.to_string()))
+            .any(|image| image.platform.can_run(platform))
     }
 
     /// Returns a project archive of this node, or copies it from another one.
@@ -68,4 +80,11 @@ impl Runtime {
         let mut changes = self.images.watch_inventory();
         while !condition() && changes.changed().await.is_ok() {}
     }
+}
+
+/// Returns `true` if binfmt_misc has an interpreter for ELF files, such as QEMU.
+fn has_emulator() -> bool {
+    let entries = std::fs::read_dir("/proc/sys/fs/binfmt_misc").into_iter().flatten().flatten();
+    let mut handlers = entries.filter_map(|entry| std::fs::read_to_string(entry.path()).ok());
+    handlers.any(|handler| handler.starts_with("enabled") && handler.contains("magic 7f454c46"))
 }

@@ -19,6 +19,8 @@ impl From<&KeptImage> for pb::KeptImage {
             keepers,
             last_holders,
             is_in_registry,
+            foreign_holders,
+            expanded_from,
         } = image;
         let resolved =
             resolved.iter().map(|(architecture, ResolvedImage { image, based_on })| pb::ResolvedImage {
@@ -38,6 +40,8 @@ impl From<&KeptImage> for pb::KeptImage {
             requested_at: requested_at.0,
             keepers: keepers.collect(),
             last_holders: last_holders.clone(),
+            foreign_holders: foreign_holders.iter().map(|node| (*node).into()).collect(),
+            expanded_from: expanded_from.iter().map(|template| (*template).into()).collect(),
             is_in_registry: *is_in_registry,
         }
     }
@@ -57,6 +61,8 @@ impl TryFrom<pb::KeptImage> for KeptImage {
             keepers,
             last_holders,
             is_in_registry,
+            foreign_holders,
+            expanded_from,
         } = image;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -66,6 +72,14 @@ impl TryFrom<pb::KeptImage> for KeptImage {
             resolved: resolved.into_iter().map(convert_resolved).collect::<Result<_, _>>()?,
             requested_at: Version(requested_at),
             keepers: keepers.into_iter().map(convert_keeper).collect::<Result<_, _>>()?,
+            foreign_holders: foreign_holders
+                .into_iter()
+                .map(|node| convert_required(Some(node), "foreign_holders"))
+                .collect::<Result<_, _>>()?,
+            expanded_from: expanded_from
+                .into_iter()
+                .map(model::TaskTemplateId::try_from)
+                .collect::<Result<_, _>>()?,
             last_holders,
             is_in_registry,
         })
@@ -142,12 +156,13 @@ impl TryFrom<pb::AssignedImage> for AssignedImage {
 
 impl From<&KeeperReport> for pb::KeeperReport {
     fn from(report: &KeeperReport) -> Self {
-        let KeeperReport { image, requested_at, state, is_in_registry } = report;
+        let KeeperReport { image, requested_at, state, is_in_registry, is_foreign } = report;
         Self {
             image: Some((*image).into()),
             requested_at: requested_at.0,
             state: Some(state.into()),
             is_in_registry: *is_in_registry,
+            is_foreign: *is_foreign,
         }
     }
 }
@@ -156,12 +171,13 @@ impl TryFrom<pb::KeeperReport> for KeeperReport {
     type Error = Error;
 
     fn try_from(report: pb::KeeperReport) -> Result<Self, Error> {
-        let pb::KeeperReport { image, requested_at, state, is_in_registry } = report;
+        let pb::KeeperReport { image, requested_at, state, is_in_registry, is_foreign } = report;
         Ok(Self {
             image: convert_required(image, "image")?,
             requested_at: Version(requested_at),
             state: convert_required(state, "state")?,
             is_in_registry,
+            is_foreign,
         })
     }
 }
@@ -184,6 +200,10 @@ mod tests {
             KeeperState::Held,
             failed,
         ]));
+        image.foreign_holders.insert(NodeId::from_bits(2));
+        image
+            .expanded_from
+            .insert(model::TaskTemplateId { service: image.service, version: model::SpecVersion(1) });
 
         assert_eq!(KeptImage::try_from(pb::KeptImage::from(&image)).unwrap(), image);
     }

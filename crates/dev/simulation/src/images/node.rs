@@ -12,6 +12,7 @@ use wire::pb;
 use wire::pb::image_tags_client::ImageTagsClient;
 
 use super::content::{self, BUILT};
+use super::format4;
 use crate::fake_runtime::delay;
 use crate::host::HostId;
 use crate::{clock, network};
@@ -40,7 +41,11 @@ impl NodeImages {
             has_run: false,
         });
         let request = pb::TagChanges { changes: vec![(&BUILT.to_owned(), &change).into()] };
-        self.call(request, |mut client, request| async move { client.publish(request).await }).await;
+        if format4::is_active() {
+            while self.ask_leader().await != Some(image) {}
+        } else {
+            self.call(request, |mut client, request| async move { client.publish(request).await }).await;
+        }
         content::with(|content| content.acknowledge(BUILT, image));
         image
     }
@@ -66,11 +71,11 @@ impl NodeImages {
     pub async fn keep(self, image: &AssignedImage) -> Result<HeldImage, RuntimeError> {
         let Some((tag, pinned)) = content::parse(&image.name) else {
             delay(COPY_MILLIS_MAX).await;
-            return Ok(HeldImage { id: image.name.clone(), is_in_registry: true });
+            return Ok(HeldImage { id: image.name.clone(), is_in_registry: true, is_foreign: false });
         };
         let digest = self.fetch(tag, pinned.or(image.resolved)).await?;
         let is_in_registry = content::with(|content| content.registry.contains(&digest));
-        Ok(HeldImage { id: digest.to_string(), is_in_registry })
+        Ok(HeldImage { id: digest.to_string(), is_in_registry, is_foreign: false })
     }
 
     /// Waits until this node no longer has an image.
@@ -84,6 +89,9 @@ impl NodeImages {
     async fn fetch(&self, tag: &'static str, pinned: Option<Digest>) -> Result<Digest, RuntimeError> {
         if pinned.is_some() {
             return self.copy(pinned).await;
+        }
+        if format4::is_active() {
+            return self.copy(self.ask_leader().await).await;
         }
         loop {
             let (lookup, fallback) = match self.look_up(tag, TagUse::Task).await {

@@ -4,7 +4,7 @@ use engine_json::MissingCopy;
 use model::{FormatVersion, KeptImage, KeptImageId, Node, Service};
 use orchestrator::Copies;
 use problem::name_some;
-use store::View;
+use store::{NodeGroup, View};
 
 /// Returns the images of the requested spec that lack a copy. A single node needs only its own.
 pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
@@ -12,18 +12,40 @@ pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
         return Vec::new();
     }
     let images = service.requested_spec().task.images();
-    images.filter_map(|name| missing_copy(view, name)).collect()
+    let version = service.pending.as_ref().map_or(service.spec_version, |pending| pending.spec_version);
+    let expanded = view.expanded_images(service.id).filter(|(other, _)| *other == version);
+    let names = images.chain(expanded.map(|(_, image)| image.name.as_str()));
+    names.filter_map(|name| missing_copy(view, service, name)).collect()
 }
 
-fn missing_copy(view: &View, name: &str) -> Option<MissingCopy> {
+/// Returns the image with the keepers of an architecture that may run a service and has too few copies, and its name.
+pub(crate) fn incomplete_architecture(
+    view: &View,
+    service: &Service,
+    image: &KeptImage,
+) -> Option<(String, KeptImage)> {
+    let parts = Some(view.image_by_group(image)).filter(|parts| parts.len() > 1)?;
+    let spec = &view.template_with_image(service.id, image.id)?.task;
+    parts.into_iter().find_map(|(group, part)| {
+        let NodeGroup::Architecture(name) = &group else { return None };
+        let is_member = |node: &Node| NodeGroup::architecture_of(node) == group;
+        let wanted = view.nodes().filter(|node| is_member(node)).take(KeptImage::COPIES).count();
+        let is_incomplete = part.holders().count() < wanted && view.nodes_for_spec(spec).any(is_member);
+        // The last holders may be of another architecture.
+        is_incomplete.then(|| (name.clone(), KeptImage { last_holders: Vec::new(), ..part }))
+    })
+}
+
+fn missing_copy(view: &View, service: &Service, name: &str) -> Option<MissingCopy> {
     let wanted = view.nodes().take(KeptImage::COPIES).count();
-    let copies = match view.kept_image_by_id(KeptImageId::of_image(name)?) {
+    let image = view.kept_image_by_id(KeptImageId::of_image(name)?);
+    let mut copies = match image {
         Some(image) => Copies::of(view, image),
         // The leader has yet to plan the spec.
         None => Copies { is_copying: true, ..Copies::default() },
     };
     if copies.holders.len() >= wanted {
-        return None;
+        copies = Copies::of(view, &incomplete_architecture(view, service, image?)?.1);
     }
     let reason = match (copies.holders.first(), copies.failure) {
         _ if copies.is_copying => format!("image {name} is still being copied"),

@@ -8,7 +8,7 @@ use orchestrator::Copies;
 use problem::{Detected, Object, Remedy, Severity, name_some};
 use store::{ImageNeed, View};
 
-use crate::explanation::advice;
+use crate::explanation::{advice, incomplete_architecture};
 use crate::service_problems::kind;
 
 /// The time in which keepers recover from a restart or an election, and failing tasks get a problem of their own.
@@ -27,17 +27,42 @@ pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
     let wanted = view.nodes().take(KeptImage::COPIES).count();
     let mut found = Vec::new();
     for image in view.kept_images() {
+        let services = view.services_with_image(image.id).filter_map(|id| view.service(id));
         if image.holders().filter(|node| view.is_node_up(*node)).count() < wanted {
-            let ids = view.services_with_image(image.id);
-            found.extend(ids.filter_map(|id| examine(view, view.service(id)?, image)));
+            found.extend(services.filter_map(|service| examine(view, service, image, "")));
+        } else {
+            found.extend(services.filter_map(|service| {
+                let (architecture, part) = incomplete_architecture(view, service, image)?;
+                examine(view, service, &part, &format!(" for {architecture}"))
+            }));
         }
+    }
+    if view.format() >= model::FormatVersion::V5 {
+        found.extend(view.services().filter_map(|service| unexpanded_source(view, service)));
     }
     found
         .retain(|it| it.problem.kind != kind::IMAGE_UNAVAILABLE || !affected.contains(&it.problem.object.id));
     found
 }
 
-fn examine(view: &View, service: &Service, image: &KeptImage) -> Option<Detected> {
+/// Returns the problem of a service whose mount sources expand to no name that nodes could keep.
+fn unexpanded_source(view: &View, service: &Service) -> Option<Detected> {
+    let source = &service.spec.task.image_patterns().next()?.source;
+    if view.expanded_images(service.id).any(|(version, _)| version == service.spec_version) {
+        return None;
+    }
+    let cause = format!("no node keeps its image {source}, since it has no valid name before a task starts");
+    let remedy = Remedy::new(
+        "use only placeholders of the service and the slot in that name",
+        "the tasks are replaced",
+    );
+    let detected =
+        Detected::new(kind::IMAGE_SINGLE_COPY, Severity::Warning, Object::service(service), cause, remedy);
+    Some(detected.delay(COPY_DELAY))
+}
+
+/// Returns the problem of an image, whose name is followed by `suffix`.
+fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> Option<Detected> {
     let copies = Copies::of(view, image);
     let (name, need) = view
         .needed_images(service.id)
@@ -45,9 +70,9 @@ fn examine(view: &View, service: &Service, image: &KeptImage) -> Option<Detected
         .filter(|(name, _)| KeptImageId::of_image(name) == Some(image.id))
         .max_by_key(|(_, need)| *need)?;
     let subject = match need {
-        ImageNeed::Spec => format!("its image {name}"),
-        ImageNeed::Rollback => format!("its previous image {name}"),
-        ImageNeed::Task | ImageNeed::Revision => format!("its earlier image {name}"),
+        ImageNeed::Spec => format!("its image {name}{suffix}"),
+        ImageNeed::Rollback => format!("its previous image {name}{suffix}"),
+        ImageNeed::Task | ImageNeed::Revision => format!("its earlier image {name}{suffix}"),
         ImageNeed::History => return None,
     };
     let (kind, delay, cause, text) = match (copies.holders.first(), &copies.failure) {

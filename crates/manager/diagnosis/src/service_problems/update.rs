@@ -79,8 +79,9 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
 
 /// Returns `true` if a node holds each image of the service.
 fn has_images(replicas: &Replicas<'_>) -> bool {
-    let mut images = replicas.service.spec.task.images().filter_map(|name| replicas.view.kept_image(name));
-    images.all(|image| !Copies::of(replicas.view, image).holders.is_empty())
+    let mut images =
+        replicas.view.kept_images_of(replicas.service.template_id(), &replicas.service.spec.task);
+    images.all(|(_, image)| !Copies::of(replicas.view, image).holders.is_empty())
 }
 
 /// Returns `true` if a rollback restores a different spec that may have worked.

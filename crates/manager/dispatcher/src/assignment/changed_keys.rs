@@ -172,6 +172,9 @@ impl<'a> Collector<'a> {
 
     /// Adds the images whose keepers get the credentials of a service.
     fn add_images(&mut self, service: ServiceId) {
+        for (_, image) in self.after.view.expanded_images(service) {
+            self.keys.add_image(image);
+        }
         for side in [self.before, self.after] {
             for name in side.view.templates_of_service(service).flat_map(|template| template.task.images()) {
                 if let Some(image) = self.after.view.kept_image(name) {

@@ -251,3 +251,68 @@ fn service_that_loses_its_digest_falls_back_to_it() {
     let resolved = image(&cluster).resolved.into_values().map(|it| format!("img:latest@{}", it.image));
     assert_eq!(Vec::from_iter(resolved), [name]);
 }
+
+#[test]
+fn each_architecture_that_may_run_a_service_has_keepers() {
+    for (words, before, after) in [
+        ("", "", "a? b? c? d?"),
+        ("", "a+ b+", "a+ b+ c? d?"),
+        ("", "a+ b+ c+ d+", "a+ b+ c+ d+"),
+        ("platform=linux/arm64", "", "c? d?"),
+        ("where=node.hostname==a", "a+ b+ c! d+", "a+ b+ d+"),
+    ] {
+        let text = format!("node a | node b | node c arch=aarch64 | node d arch=aarch64 | web {words}");
+        let mut cluster = with_keepers(&text, before);
+
+        cluster.run_stage(reconcile_images);
+
+        assert_eq!(image(&cluster).keepers, keepers(after), "{words} with {before}");
+        assert!(cluster.plan(reconcile_images).is_empty());
+    }
+}
+
+#[test]
+fn update_places_no_task_in_a_group_without_its_image() {
+    let mut cluster =
+        with_keepers("node a | node b arch=aarch64 | web x2 v2 previous=v1 status=updating/10s", "a+ b!");
+    let stages: [testkit::Stage; 3] = [orchestrator::plan, allocator::plan, crate::plan];
+
+    let plan = cluster.plan_stages(&stages, &Touched::Everything);
+    cluster.apply(&plan);
+
+    let nodes: Vec<_> = cluster.view.tasks().filter_map(|task| task.node).collect();
+    assert_eq!(nodes, [notation::node("a").id; 2]);
+}
+
+#[test]
+fn mount_sources_are_kept_under_their_expanded_names() {
+    for (words, placeholder, tag, count) in [
+        ("x0", "Service.Name", "web", 1),
+        ("x2 : 5→a running", "Task.Slot", "5", 2),
+        ("x1001", "Task.Slot", "1000", 1000),
+        ("global", "Node.Hostname", "b", 2),
+        ("x2 : 1→a running", "Node.Hostname", "a", 1),
+        ("x1", "Task.Name", "1", 0),
+    ] {
+        let mut cluster = TestCluster::parse(&format!("node a | node b | web {words}"));
+        let service = web(&cluster);
+        let mut template = notation::spec_at(&service, SpecVersion(1));
+        template.task.container.mounts.push(model::Mount {
+            source: ["files:{{.", placeholder, "}}"].concat(),
+            kind: model::MountKind::Image { subpath: String::new() },
+            target: "/files".into(),
+            read_only: true,
+            consistency: String::new(),
+        });
+        cluster.edit(|draft| draft.put(template));
+
+        cluster.run_stage(reconcile_images);
+
+        let kept = cluster.view.kept_image(&format!("files:{tag}"));
+        assert_eq!(kept.map(|image| image.keepers.len()), (count > 0).then_some(2), "{words} {placeholder}");
+        assert_eq!(cluster.view.kept_images_of(service.template_id(), &service.spec.task).count(), count + 1);
+        cluster.edit(|draft| draft.delete(service.id));
+        cluster.run_stage(reconcile_images);
+        assert_eq!(cluster.view.kept_images().count(), 0);
+    }
+}
