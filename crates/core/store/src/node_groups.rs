@@ -11,7 +11,7 @@ use crate::View;
 /// The nodes that get the same image for a name, and can copy it from each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeGroup {
-    /// For an expanded mount source, whose placeholders may already have selected the architecture.
+    /// For a project archive, and for an expanded mount source, whose placeholders may already have selected the architecture.
     All,
     /// The nodes with this canonical architecture.
     Architecture(String),
@@ -24,7 +24,7 @@ impl NodeGroup {
     pub fn of(image: &KeptImage, node: &Node) -> Self {
         if !image.can_be_copied() {
             Self::Node(node.id)
-        } else if image.expanded_from.is_empty() {
+        } else if image.expanded_from.is_empty() && model::ProjectArchive::parse(&image.name).is_none() {
             Self::architecture_of(node)
         } else {
             Self::All
