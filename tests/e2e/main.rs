@@ -76,6 +76,7 @@ mod port_conflicts;
 mod postgres_faults;
 mod previous_release;
 mod problems;
+mod project_files;
 mod published_ports;
 mod published_udp;
 mod python_sdk;

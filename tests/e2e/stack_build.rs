@@ -101,21 +101,21 @@ fn stack_is_built_and_runs_on_all_nodes() {
 
 #[test]
 fn mounted_image_is_pinned_and_follows_its_tag() {
-    let lab = Lab::start("mounted-image", 1, 0);
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("mounted-image", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().display();
+    let in_project = |line: &str| lab.workstation("m1", dir.path(), line);
     let service =
         "{image: busybox, deploy: {replicas: 0}, volumes: [{type: image, source: assets, target: /a}]}";
     fs::write(dir.path().join("compose.yaml"), format!("services: {{web: {service}}}")).unwrap();
     fs::write(dir.path().join("Dockerfile"), "FROM scratch\nCOPY version /").unwrap();
     let build = |version: &str| {
         fs::write(dir.path().join("version"), version).unwrap();
-        drover.run(&format!("build -t assets {path}")).success();
+        in_project("drover build -t assets .").success();
     };
     let deploy =
-        |when: &str| drover.run(&format!("stack deploy --resolve-image {when} -c {path}/compose.yaml shop"));
+        |when: &str| in_project(&format!("drover stack deploy --resolve-image {when} -c compose.yaml shop"));
     let source = |name: &str| {
         let template = "{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{.Source}}{{end}}";
         drover.run(&format!("service inspect -f '{template}' {name}")).success()
@@ -152,9 +152,9 @@ fn mounted_image_is_pinned_and_follows_its_tag() {
 
 #[test]
 fn deployment_keeps_a_digest_only_for_the_tag_in_its_file() {
-    let lab = Lab::start("kept-digest", 1, 0);
-    let [drover, _] = Client::both(&lab, "m1");
     let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("kept-digest", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
     let file = dir.path().join("compose.yaml");
     // No registry listens on this port.
     let hotfix = format!("localhost:1/app:2@sha256:{}", "a".repeat(64));
@@ -164,7 +164,8 @@ fn deployment_keeps_a_digest_only_for_the_tag_in_its_file() {
             format!("services: {{a: {{image: 'localhost:1/app:{tag}', deploy: {{replicas: 0}}}}}}"),
         )
         .unwrap();
-        drover.run(&format!("stack deploy --resolve-image {when} -c {} shop", file.display())).success();
+        let line = format!("drover stack deploy --resolve-image {when} -c compose.yaml shop");
+        lab.workstation("m1", dir.path(), &line).success();
         drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_a").success()
     };
     deploy(1, "never");

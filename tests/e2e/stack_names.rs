@@ -25,15 +25,15 @@ const WARNING: &str = "the name db is ambiguous (blog_db on proxy, shop_db on sh
 
 #[test]
 fn another_stack_does_not_redirect_a_name() {
-    let lab = Lab::start("stack-names", 1, 0);
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("stack-names", 1, 0, &[dir.path()]);
     let [drover, docker] = Client::both(&lab, "m1");
     drover.load("busybox");
     drover.run("network create -d overlay --subnet 10.82.0.0/24 proxy").success();
-    let file = tempfile::NamedTempFile::new().unwrap();
     let stack = |client: Client<'_>, verb: &str, name: &str, text: &str| {
-        std::fs::write(file.path(), text).unwrap();
-        let output =
-            client.run(&format!("stack {verb} --resolve-image never -c {} {name}", file.path().display()));
+        std::fs::write(dir.path().join("compose.yaml"), text).unwrap();
+        let line = format!("{} stack {verb} --resolve-image never -c compose.yaml {name}", client.program);
+        let output = lab.workstation("m1", dir.path(), &line);
         output.stderr.clone() + &output.success()
     };
     let query = |name: &str| format!("exec shop_web.1 nslookup -type=a {name}.");

@@ -75,6 +75,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
             .map(|(kind, names)| secret::all(kind, &names, &namespace, project, host, &mut diagnostics));
     labels::warn_of_objects(&project.node, &mut diagnostics);
     let networks = network::all(&services, &namespace, &validator, &mut diagnostics);
+    let project_mounts = project.mounts(name, host, &mut diagnostics);
     diagnostics.finish()?;
     let mut builds = Vec::new();
     if project.request.builds == BuildMode::Execute {
@@ -90,6 +91,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         configs,
         services,
         builds,
+        project_mounts,
         definitions,
         warnings: diagnostics.warnings,
         interpreted_variables: project.interpreted_variables.clone(),

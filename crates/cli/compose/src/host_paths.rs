@@ -1,4 +1,4 @@
-//! The warning about host paths that Compose would create.
+//! The warning about absolute host paths that Compose would create.
 //!
 //! A cluster does not create them: a database that moved to another node would start with an empty directory.
 
@@ -7,6 +7,7 @@ use std::path::Path;
 
 use crate::location::Problem;
 use crate::project::Project;
+use crate::project_mounts::mounts_of;
 use crate::yaml::Node;
 
 /// Directories whose content the operating system provides.
@@ -18,8 +19,8 @@ const LISTED_MAX: usize = 10;
 impl Project {
     /// Returns one warning for all host paths that Compose would create, and nodes do not.
     pub fn host_path_warning(&self) -> Option<Problem> {
-        let services = self.node.get("services")?.fields()?.values();
-        let mounts = services.flat_map(|service| service.node.items_of("volumes"));
+        let mounts =
+            mounts_of(&self.node).map(|(_, mount)| mount).filter(|mount| !self.sources.contains(mount));
         let sources: Vec<&Node> = mounts.filter_map(implicitly_created_source).collect();
         let paths: BTreeSet<&str> = sources.iter().filter_map(|source| source.as_text()).collect();
         let mut listed = paths.iter().copied().take(LISTED_MAX).collect::<Vec<_>>().join(", ");
@@ -27,8 +28,10 @@ impl Project {
             listed.push_str(&format!(" and {} more", paths.len() - LISTED_MAX));
         }
         Some(sources.first()?.problem(format!(
-"host paths are not created, and a task fails on a node that lacks one: {listed}. Use a named volume, or \
-             `bind: {{create_host_path: true}}` with a placement constraint for one node; `false` confirms that the path exists")))
+            "absolute host paths are neither shipped nor created, and a task fails on a node that lacks one: {listed}. \
+             Use a relative path for files of the project, and a named volume for new data; \
+             `bind: {{create_host_path: false}}` confirms that the nodes have the path"
+        )))
     }
 }
 
@@ -36,6 +39,9 @@ impl Project {
 fn implicitly_created_source(mount: &Node) -> Option<&Node> {
     let source = mount.get("source")?;
     let path = Path::new(source.as_text()?);
-    let is_of_system = path.parent().is_none() || SYSTEM_DIRECTORIES.iter().any(|dir| path.starts_with(dir));
-    (mount.get("bind")?.get("create_host_path").is_none() && !is_of_system).then_some(source)
+    (mount.get("bind")?.get("create_host_path").is_none() && !is_of_system(path)).then_some(source)
+}
+
+pub(crate) fn is_of_system(path: &Path) -> bool {
+    path.parent().is_none() || SYSTEM_DIRECTORIES.iter().any(|dir| path.starts_with(dir))
 }

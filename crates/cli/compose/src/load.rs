@@ -20,6 +20,7 @@ use crate::normalize::{is_capitalized_boolean, normalize};
 use crate::port_ranges;
 use crate::profiles::Profiles;
 use crate::project::Project;
+use crate::project_mounts::ProjectSources;
 use crate::request::{LoadRequest, PROJECT_NAME, Scope};
 use crate::schema::{FILE, ValueSyntax};
 use crate::yaml::{self, Node, Value};
@@ -45,6 +46,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
         host,
         request,
         boundary: Boundary { root, allowed },
+        sources: ProjectSources::new(&dir, home.as_deref()),
         home,
         budget: Budget::default(),
         ports: PortBudget::default(),
@@ -68,7 +70,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     let loaded = loader.diagnostics.record_error(result);
     loader.diagnostics.finish()?;
     let (node, scope) = loaded.expect("what is missing has been noted as an error");
-    Project::new(node, scope, request, loader.boundary, &loader.profiles, loader.diagnostics)
+    Project::new(node, scope, request, loader.boundary, loader.sources, &loader.profiles, loader.diagnostics)
 }
 
 /// Returns the Git work tree that contains a directory. The home directory does not count: it has the private files.
@@ -81,6 +83,7 @@ struct Loader<'a> {
     host: &'a dyn HostEnvironment,
     request: &'a LoadRequest,
     boundary: Boundary,
+    sources: ProjectSources,
     home: Option<String>,
     budget: Budget,
     /// The ports of all files that have been read.
@@ -138,11 +141,14 @@ impl Loader<'_> {
             if self.request.builds == BuildMode::Skip {
                 build::sections(&mut node).for_each(|build| build.value = Value::Map(yaml::Map::new()));
             }
+            // `$PWD` is visible only before the interpolation, and the value of a variable only after it.
+            self.sources.record(&node);
             if !self.request.keeps_variables {
                 let lookup = |name: &str| scope.variable(name, self.request, self.host);
                 let variables = Interpolation::new(&lookup, &self.budget);
                 interpolate(&mut node, ValueSyntax::Mapping(&FILE), &variables, &mut self.diagnostics);
             }
+            self.sources.record(&node);
             port_ranges::deduct(&node, &mut self.ports)?;
             let mut node = normalize(node, ValueSyntax::Mapping(&FILE), &base_dir, &mut self.diagnostics);
             build::sections(&mut node).for_each(|build| build::resolve_paths(build, &base_dir));
@@ -332,7 +338,9 @@ fn interpolate(
         Value::Map(map) => {
             for (name, entry) in map {
                 let syntax = match syntax {
-                    ValueSyntax::Mapping(_) if name.starts_with("x-") => continue,
+                    ValueSyntax::Mapping(table) if name.starts_with("x-") && table.find(name).is_none() => {
+                        continue;
+                    }
                     ValueSyntax::Mapping(table) => {
                         table.find(name).map_or(ValueSyntax::Any, |key| key.syntax)
                     }

@@ -215,7 +215,7 @@ fn normalize_fields(
     let Value::Map(map) = node.value else { return node };
     let mut known_fields = Map::new();
     for (name, Entry { at, node }) in map {
-        if name.starts_with("x-") {
+        if name.starts_with("x-") && table.find(&name).is_none() {
             continue;
         }
         match table.find(&name) {

@@ -7,6 +7,7 @@ use crate::host::Boundary;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::{apply_resets, identity};
 use crate::profiles::Profiles;
+use crate::project_mounts::ProjectSources;
 use crate::request::{LoadRequest, Scope};
 use crate::schema::{FILE, KeySupport, Table, ValueSyntax};
 use crate::yaml::{Map, Node, Value};
@@ -37,6 +38,7 @@ pub struct Project {
     pub(crate) scope: Scope,
     pub(crate) request: LoadRequest,
     pub(crate) boundary: Boundary,
+    pub(crate) sources: ProjectSources,
     warnings: Vec<Problem>,
     pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
 }
@@ -47,6 +49,7 @@ impl Project {
         scope: Scope,
         request: &LoadRequest,
         boundary: Boundary,
+        sources: ProjectSources,
         profiles: &Profiles,
         mut diagnostics: Diagnostics,
     ) -> Result<Self, Problems> {
@@ -75,6 +78,7 @@ impl Project {
             scope,
             request: request.clone(),
             boundary,
+            sources,
             warnings: diagnostics.warnings,
             interpreted_variables: diagnostics.interpreted_variables,
         })

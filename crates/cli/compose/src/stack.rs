@@ -6,6 +6,7 @@ use engine_json::{NetworkCreate, SecretKind, ServiceSpec};
 
 use crate::build::Build;
 use crate::location::{Location, Problem};
+use crate::project_mounts::ProjectMounts;
 use crate::secret_content::SecretContent;
 
 /// The label with the name of the stack that an object belongs to.
@@ -27,6 +28,7 @@ pub struct Stack {
     pub services: Vec<Service>,
     /// The images to build, each after those that it needs.
     pub builds: Vec<Build>,
+    pub project_mounts: ProjectMounts,
     /// The location of each object that the files define, used or not, by its name in the cluster.
     pub definitions: BTreeMap<(ObjectKind, String), Location>,
     /// The warnings of the conversion, in addition to those of the project.

@@ -541,6 +541,7 @@ fn written_project_round_trips() {
     assert_eq!(reparsed.to_yaml(), first.to_yaml());
     let objects = |text: &str| Stack {
         definitions: Default::default(),
+        project_mounts: Default::default(),
         ..stack(&[("compose.yaml", text), ("key.txt", "k")]).unwrap()
     };
     assert_eq!(objects(&first.to_yaml()), objects(RICH));

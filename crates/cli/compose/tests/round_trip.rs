@@ -137,6 +137,7 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
         "profiles",
         "expose",
         "required",
+        "x-ship",
         "file",
     ];
     // Labels are exported without regard to their names.

@@ -14,6 +14,7 @@ mod migrations;
 mod plan;
 mod port_transfer;
 mod prepare;
+mod project_files;
 mod prune;
 mod ps;
 mod restart_hint;

@@ -22,5 +22,12 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
         --auth-local=trust --auth-host=scram-sha-256 --no-sync
     rm "$secret"
     echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
+    if [ -d /docker-entrypoint-initdb.d ]; then
+        as_postgres pg_ctl --wait --options="-c listen_addresses=''" start
+        for script in /docker-entrypoint-initdb.d/*.sql; do
+            as_postgres psql -v ON_ERROR_STOP=1 -U "${POSTGRES_USER:-postgres}" -d postgres -f "$script"
+        done
+        as_postgres pg_ctl --wait stop
+    fi
 fi
 exec setpriv --reuid=postgres --regid=postgres --init-groups "$@" -c listen_addresses='*'

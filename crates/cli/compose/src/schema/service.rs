@@ -85,7 +85,7 @@ const SERVICE_KEYS: &[Key] = &[
         "volumes",
         ValueSyntax::MappingList(&MOUNT),
         "[\"site:/data:ro\"]",
-        "mounts; a host path must exist on each node that may run the service",
+        "mounts: volumes, [files of the project](#files-of-the-project) and host paths",
     ),
     supported("tmpfs", ValueSyntax::Scalars, "/run:size=1m", "tmpfs mounts"),
     supported(
@@ -343,6 +343,12 @@ const BIND_KEYS: &[Key] = &[
         ValueSyntax::Scalar,
         "disabled",
         "`enabled`, `disabled`, `writable` or `readonly`: how submounts are mounted",
+    ),
+    supported(
+        crate::project_mounts::SHIP_KEY,
+        ValueSyntax::Boolean,
+        "true",
+        "`true` sends the [files of the project](#files-of-the-project) to the cluster; `false` mounts the path of the node",
     ),
     ignored("selinux", "files are not relabeled"),
 ];

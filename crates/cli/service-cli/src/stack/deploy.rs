@@ -76,6 +76,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 async fn deploy(context: &mut Context, arguments: &Arguments, plan: &DeploymentPlan) -> Result<()> {
+    plan.files.upload(context).await?;
     let mut writer = Writer {
         deployment: format!("{:016x}", RandomState::new().hash_one(&arguments.options.stack)),
         ids: BTreeMap::new(),

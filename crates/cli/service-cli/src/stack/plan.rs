@@ -10,7 +10,7 @@ use format::json;
 use serde_json::{Value, json};
 
 use super::prepare::{DeployOptions, DeploymentPlan, ServiceChange};
-use super::{dry_run, stack_filter};
+use super::{dry_run, project_files, stack_filter};
 use crate::difference::{Difference, diff_lines};
 use crate::task::NameCache;
 
@@ -99,6 +99,7 @@ fn steps(
                 step["Warnings"] = json!(warnings);
             }
         }
+        plan.files.add_to_step(&mut step);
         steps.push(step);
     }
     for orphan in &plan.orphans {
@@ -124,6 +125,7 @@ fn text(steps: &[Value], index: &str) -> String {
             if restarts.is_empty() { String::new() } else { format!(", restarts {}", restarts.join(" ")) };
         out.push_str(&format!("{action:<6} {kind} {name}{restarts}\n"));
         out.push_str(&scheduling_lines(step));
+        out.push_str(&project_files::step_lines(step));
         for difference in step["Fields"].as_array().into_iter().flatten() {
             let field = field(difference, "Field");
             for line in diff_lines(&difference["From"], &difference["To"]) {

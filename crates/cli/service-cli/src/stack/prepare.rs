@@ -11,6 +11,7 @@ use engine_json::{
 
 use super::files::ComposeFileOptions;
 use super::images::{ImageResolver, ResolveImage};
+use super::project_files::ProjectFiles;
 use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::upload::Upload;
@@ -50,6 +51,7 @@ pub(super) struct DeploymentPlan {
     pub current: StackState,
     pub networks: Vec<NetworkCreate>,
     pub versions: SecretVersions,
+    pub files: ProjectFiles,
     pub services: Vec<ServiceChange>,
     /// Services that are no longer in the compose files.
     pub removed: Vec<Service>,
@@ -90,7 +92,7 @@ impl DeployOptions {
     /// Computes the difference between the compose files and the cluster, and checks that the manager would accept it.
     pub(super) async fn plan(&self, context: &mut Context, is_quiet: bool) -> Result<DeploymentPlan> {
         let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
-        let stack = match &self.upload {
+        let mut stack = match &self.upload {
             Some(upload) => upload.stack(context, &self.stack)?,
             None => self.files.stack(context, &self.stack, builds).await?,
         };
@@ -103,6 +105,7 @@ impl DeployOptions {
         }
         let built = build_cli::build_stack(context, &stack.builds, is_quiet).await?;
         let current_state = StackState::fetch(context, &self.stack).await?;
+        let files = ProjectFiles::plan(context, &mut stack, &current_state, &info).await?;
         let networks = networks(context, &stack, &current_state).await?;
         let versions = SecretVersions::resolve(context, &stack, &current_state).await?;
         let mut images = ImageResolver::new(self.resolve_image, built);
@@ -138,6 +141,7 @@ impl DeployOptions {
             current: current_state,
             networks,
             versions,
+            files,
             services,
             removed,
             orphans,

@@ -42,7 +42,16 @@ impl Upload {
         let project = load(&request, self)?;
         warn(context, project.warnings());
         warn(context, project.host_path_warning().as_slice());
-        convert(context, &project, name, self)
+        let mut stack = convert(context, &project, name, self)?;
+        // A deployment would read their sources from this computer.
+        let mounts = std::mem::take(&mut stack.project_mounts.mounts);
+        match mounts.iter().find(|mount| mount.ship == Some(true)) {
+            Some(mount) => Err(mount
+                .at
+                .problem("the web interface ships no files: use `configs`, or `drover stack deploy`")
+                .into()),
+            None => Ok(stack),
+        }
     }
 }
 

@@ -1,0 +1,154 @@
+//! The bind mounts whose sources are files of the project.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::host::HostEnvironment;
+use crate::host_paths::is_of_system;
+use crate::location::{Diagnostics, Location};
+use crate::project::Project;
+use crate::yaml::Node;
+
+/// The key of `bind` by which a file chooses. Compose ignores keys with this prefix.
+pub(crate) const SHIP_KEY: &str = "x-ship";
+
+/// The bind mounts for which a deployment decides where their files come from. Specs have them as host paths.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ProjectMounts {
+    /// The directory of the first compose file.
+    pub dir: PathBuf,
+    /// The paths whose content may be sent to the cluster, with symbolic links resolved.
+    pub allowed: Vec<PathBuf>,
+    pub mounts: Vec<ProjectMount>,
+}
+
+/// One of [`ProjectMounts`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProjectMount {
+    /// The name of the service in the cluster.
+    pub service: String,
+    /// The absolute path on this computer.
+    pub source: PathBuf,
+    pub target: String,
+    pub is_read_only: bool,
+    /// Set if the source is written with a leading `.` or `$PWD`.
+    pub is_relative: bool,
+    /// Set if the mount has `create_host_path` or `propagation`.
+    pub has_host_options: bool,
+    /// The value of `x-ship`.
+    pub ship: Option<bool>,
+    pub at: Location,
+}
+
+/// What identifies the sources of the project once all paths are absolute.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ProjectSources {
+    /// The mounts that are written with a relative source.
+    relative: BTreeSet<Location>,
+    /// The directory in which absolute sources count too, such as those that `stack config` writes.
+    dir: Option<PathBuf>,
+}
+
+impl ProjectSources {
+    pub(crate) fn new(dir: &Path, home: Option<&str>) -> Self {
+        let contains_home = Path::new(home.unwrap_or("/")).starts_with(dir);
+        Self {
+            relative: BTreeSet::new(),
+            dir: (dir.parent().is_some() && !contains_home).then(|| dir.to_owned()),
+        }
+    }
+
+    /// Records the relative sources of a file that is not normalized yet.
+    pub(crate) fn record(&mut self, file: &Node) {
+        for (_, mount) in mounts_of(file) {
+            let source = mount.get("source").unwrap_or(mount).as_text().unwrap_or_default();
+            if [".", "$PWD/", "$PWD:", "${PWD}", "${PWD:"].iter().any(|prefix| source.starts_with(prefix)) {
+                self.relative.insert(mount.at.clone());
+            }
+        }
+    }
+
+    /// Returns `true` if a normalized mount is a [`ProjectMount`]. Only nodes know the value of a template.
+    pub(crate) fn contains(&self, mount: &Node) -> bool {
+        let source = mount.text_of("source");
+        let path = Path::new(&source);
+        let is_inside = self.dir.as_ref().is_some_and(|dir| path.starts_with(dir)) && !is_of_system(path);
+        let has_choice = mount.get("bind").is_some_and(|bind| bind.get(SHIP_KEY).is_some());
+        mount.text_of("type") == "bind"
+            && !source.contains("{{")
+            && (is_inside || has_choice || self.relative.contains(&mount.at))
+    }
+}
+
+/// Returns the items of `volumes` of all services, with the keys of the services.
+pub(crate) fn mounts_of(file: &Node) -> impl Iterator<Item = (&String, &Node)> {
+    let services = file.get("services").and_then(Node::fields).into_iter().flatten();
+    services.flat_map(|(key, service)| service.node.items_of("volumes").iter().map(move |mount| (key, mount)))
+}
+
+impl Project {
+    pub(crate) fn mounts(
+        &self,
+        stack: &str,
+        host: &dyn HostEnvironment,
+        diagnostics: &mut Diagnostics,
+    ) -> ProjectMounts {
+        let mut mounts = Vec::new();
+        for (key, mount) in mounts_of(&self.node).filter(|(_, mount)| self.sources.contains(mount)) {
+            let option = |name: &str| mount.get("bind")?.get(name);
+            mounts.push(ProjectMount {
+                service: format!("{stack}_{key}"),
+                source: mount.text_of("source").into(),
+                target: mount.text_of("target"),
+                is_read_only: matches!(mount.read("read_only", Node::boolean), Ok(Some(true))),
+                is_relative: self.sources.relative.contains(&mount.at),
+                has_host_options: option("create_host_path").is_some() || option("propagation").is_some(),
+                ship: option(SHIP_KEY).and_then(|ship| diagnostics.record_error(ship.boolean())),
+                at: mount.at.clone(),
+            });
+        }
+        let mut boundary = self.boundary.resolved(host);
+        boundary.allowed.push(boundary.root);
+        ProjectMounts { dir: self.scope.dir.clone(), allowed: boundary.allowed, mounts }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    #[test]
+    fn sources_of_the_project_are_recognized() {
+        let file = "include: [sub/included.yaml]
+services:
+  a:
+    extends: {file: sub/base.yaml, service: base}
+    volumes:
+      - ../out:/1
+      - ${PWD:-/p}/pwd:/2
+      - ${UNSET:-./default}:/3
+      - /p/absolute:/4
+      - /srv:/5
+      - ./{{.Task.Slot}}:/6
+      - {type: bind, source: /chosen, target: /7, bind: {x-ship: true}}";
+        let base = "services: {base: {image: x, volumes: ['./base:/0']}}";
+        let included = "services: {b: {image: x, volumes: ['./b:/0']}}";
+
+        let stack =
+            stack(&[("compose.yaml", file), ("sub/base.yaml", base), ("sub/included.yaml", included)])
+                .unwrap();
+
+        let mounts = stack.project_mounts.mounts.iter();
+        let found: Vec<_> = mounts.map(|it| (it.source.to_str().unwrap(), it.is_relative, it.ship)).collect();
+        let expected = [
+            ("/p/sub/base", true, None),
+            ("/out", true, None),
+            ("/p/pwd", true, None),
+            ("/p/default", true, None),
+            ("/p/absolute", false, None),
+            ("/chosen", false, Some(true)),
+            ("/p/sub/b", true, None),
+        ];
+        assert_eq!(found, expected);
+    }
+}

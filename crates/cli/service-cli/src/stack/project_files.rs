@@ -1,0 +1,159 @@
+//! The files of a project that its services mount.
+//!
+//! `facts` asks the cluster, `decision` chooses what each mount becomes, and `conversion` changes the specs. Nothing is
+//! sent before [`ProjectFiles::upload`].
+
+mod conversion;
+mod decision;
+mod facts;
+mod host_directories;
+mod names;
+mod report;
+mod tree;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Cursor;
+
+use anyhow::{Context as _, Result};
+use bytes::Bytes;
+use client::{Context, Route};
+use compose::{Problems, Stack};
+use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile};
+use image_reference::ProjectArchive;
+use model::FormatVersion;
+use serde_json::{Value, json};
+
+use self::conversion::Converter;
+use super::files::warn;
+use super::state::StackState;
+
+/// The part of a deployment that concerns the files of the project.
+#[derive(Default)]
+pub(super) struct ProjectFiles {
+    stack: String,
+    /// The archives that the specs refer to, as far as this computer has their content.
+    archives: BTreeMap<ProjectArchive, LocalArchive>,
+    mounts: Vec<PlannedMount>,
+}
+
+struct LocalArchive {
+    /// The path in the project.
+    source: String,
+    tar: Bytes,
+    files: Vec<ProjectFile>,
+}
+
+struct PlannedMount {
+    service: String,
+    /// The path in the project.
+    source: String,
+    target: String,
+    /// What is mounted.
+    description: String,
+    /// The files that differ from those that the service has.
+    changes: Vec<String>,
+}
+
+impl ProjectFiles {
+    /// Decides on the mounts of the project, changes the specs of the stack accordingly, and prints warnings.
+    pub(super) async fn plan(
+        context: &mut Context,
+        stack: &mut Stack,
+        current: &StackState,
+        info: &Info,
+    ) -> Result<Self> {
+        let project = stack.project_mounts.clone();
+        let Some(first) = project.mounts.first() else { return Ok(Self::default()) };
+        if !is_supported(context, info).await? {
+            let text = "files of the project are not shipped before the active format of the cluster is 5, and a task \
+                        fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
+            warn(context, &[first.at.problem(text)]);
+            return Ok(Self::default());
+        }
+        let facts = facts::gather(context, stack, current).await?;
+        let decisions = decision::decide(&facts);
+        let mut converter = Converter::new(&context.engine, &facts, &project.allowed);
+        let mut errors = BTreeSet::new();
+        for (source, decision) in &decisions {
+            if let Err(error) = converter.convert(stack, source, decision).await {
+                let name = facts.names.relative(&source.mount.source);
+                errors.insert(source.mount.at.problem(format!("cannot ship {name}: {error:#}")));
+            }
+        }
+        if !errors.is_empty() {
+            return Err(Problems(errors.into_iter().collect()).into());
+        }
+        let (files, mut warnings) = converter.finish();
+        for service in &mut stack.services {
+            let running = current.service(&service.spec.name).map(|running| &running.spec);
+            host_directories::add_label(&mut service.spec, running, &facts, &decisions);
+        }
+        warnings.extend(report::warnings(&facts, &decisions));
+        warnings.sort();
+        let mut seen = BTreeSet::new();
+        warnings.retain(|warning| seen.insert(warning.what.clone()));
+        warn(context, &warnings);
+        Ok(files)
+    }
+
+    /// Prints what is mounted, and uploads the archives that the cluster lacks.
+    pub(super) async fn upload(&self, context: &mut Context) -> Result<()> {
+        let sources: BTreeSet<_> =
+            self.mounts.iter().map(|mount| (&mount.source, &mount.description)).collect();
+        for (source, description) in sources {
+            context.console.write_line(&format!("Mounting {source}: {description}"))?;
+        }
+        if self.archives.is_empty() {
+            return Ok(());
+        }
+        let all = ProjectArchives { archives: self.archives.keys().map(ToString::to_string).collect() };
+        let route = Route::new(format!("/drover/stacks/{}/archives/missing", self.stack));
+        let missing: ProjectArchives = context.engine.post(route, &all).await?;
+        for (archive, LocalArchive { source, tar, files: _ }) in &self.archives {
+            if missing.archives.contains(&archive.to_string()) {
+                context.console.write_line(&format!("Uploading {source}"))?;
+                let upload =
+                    context.engine.upload(self.route(archive), "application/x-tar", Cursor::new(tar.clone()));
+                upload.await.with_context(|| format!("upload {source}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the mounts of a service to its step in the output of `stack plan`.
+    pub(super) fn add_to_step(&self, step: &mut Value) {
+        let own = self.mounts.iter().filter(|mount| step["Name"] == mount.service);
+        let to_json = |PlannedMount { service: _, source, target, description, changes }: &PlannedMount| json!({"Source": source, "Target": target, "Description": description, "Changes": changes});
+        let mounts: Vec<Value> = own.map(to_json).collect();
+        if !mounts.is_empty() {
+            step["ProjectMounts"] = mounts.into();
+        }
+    }
+
+    fn route(&self, archive: &ProjectArchive) -> Route {
+        Route::new(format!("/drover/stacks/{}/archives/{}", self.stack, archive.digest()))
+    }
+}
+
+/// Returns the text of what [`ProjectFiles::add_to_step`] has added.
+pub(super) fn step_lines(step: &Value) -> String {
+    let mut out = String::new();
+    for mount in step["ProjectMounts"].as_array().into_iter().flatten() {
+        let [source, description] =
+            ["Source", "Description"].map(|key| mount[key].as_str().unwrap_or_default());
+        out.push_str(&format!("         {source}: {description}\n"));
+        let changes = mount["Changes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        for change in report::abridged(changes.map(str::to_owned).collect()) {
+            out.push_str(&format!("           {change}\n"));
+        }
+    }
+    out
+}
+
+async fn is_supported(context: &Context, info: &Info) -> Result<bool> {
+    let cluster: ClusterInfo = match &info.swarm.cluster {
+        Some(cluster) => cluster.clone(),
+        None => context.engine.get(Route::new("/swarm")).await?,
+    };
+    Ok(cluster.format.is_some_and(|status| status.active >= FormatVersion::V5.number()))
+}

@@ -1,0 +1,183 @@
+//! Conversion of decisions to the mounts of specs, and to the archives that these need.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use client::EngineClient;
+use compose::{NAMESPACE_LABEL, Problem, Stack};
+use engine_json::{ImageOptions, Mount, PathKind, ProjectFile, VolumeOptions};
+use image_reference::ProjectArchive;
+use model::EMPTY_PROJECT_SOURCE;
+use project_archive::Packed;
+
+use super::decision::Decision;
+use super::facts::{Facts, Running, Source};
+use super::{LocalArchive, PlannedMount, ProjectFiles, report, tree};
+
+/// The converter of one deployment. It reads each source once, so that all services get the same files.
+pub(super) struct Converter<'a> {
+    engine: &'a EngineClient,
+    facts: &'a Facts,
+    allowed: &'a [PathBuf],
+    packed: BTreeMap<PathBuf, ProjectArchive>,
+    /// The values of the source labels, by the directories of the volumes.
+    volume_sources: BTreeMap<PathBuf, String>,
+    /// The archives that are mounted as images.
+    shipped: Vec<ProjectArchive>,
+    files: ProjectFiles,
+    warnings: Vec<Problem>,
+}
+
+impl<'a> Converter<'a> {
+    pub(super) fn new(engine: &'a EngineClient, facts: &'a Facts, allowed: &'a [PathBuf]) -> Self {
+        Self {
+            engine,
+            facts,
+            allowed,
+            packed: BTreeMap::new(),
+            volume_sources: BTreeMap::new(),
+            shipped: Vec::new(),
+            files: ProjectFiles { stack: facts.names.stack.clone(), ..ProjectFiles::default() },
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Returns the result, without the archives that were only compared, and the warnings.
+    pub(super) fn finish(mut self) -> (ProjectFiles, Vec<Problem>) {
+        let mut used = self.shipped;
+        used.extend(self.volume_sources.values().map(String::as_str).filter_map(ProjectArchive::parse));
+        self.files.archives.retain(|archive, _| used.contains(archive));
+        (self.files, self.warnings)
+    }
+
+    /// Replaces the bind mount of a source in the spec of its service.
+    pub(super) async fn convert(
+        &mut self,
+        stack: &mut Stack,
+        source: &Source,
+        decision: &Decision,
+    ) -> Result<()> {
+        let Some(mount) = mount_of(stack, source) else { return Ok(()) };
+        let name = self.facts.names.relative(&source.mount.source);
+        let mut changes = Vec::new();
+        let description = match decision {
+            Decision::HostPath(path) => {
+                mount.source = path.display().to_string();
+                format!("host path {}", mount.source)
+            }
+            Decision::Shipped => {
+                let archive = self.pack(&source.mount.source)?;
+                if let Some(Running::Shipped(old)) = &source.running {
+                    changes = self.changes(&name, old, &archive).await;
+                }
+                *mount = Mount {
+                    kind: "image".into(),
+                    source: archive.to_string(),
+                    target: source.mount.target.clone(),
+                    read_only: true,
+                    image_options: Some(ImageOptions { subpath: ProjectArchive::CONTENT.into() }),
+                    ..Mount::default()
+                };
+                self.shipped.push(archive);
+                "shipped read-only".to_owned()
+            }
+            Decision::Volume(root) => {
+                *mount = self.volume_mount(source, root).await?;
+                format!("volume {}, filled once from {}", mount.source, self.facts.names.relative(root))
+            }
+        };
+        let (service, target) = (source.mount.service.clone(), source.mount.target.clone());
+        self.files.mounts.push(PlannedMount { service, source: name, target, description, changes });
+        Ok(())
+    }
+
+    async fn volume_mount(&mut self, source: &Source, root: &Path) -> Result<Mount> {
+        let value = match self.volume_sources.get(root).cloned() {
+            Some(value) => value,
+            None => self.volume_source(source, root).await?,
+        };
+        self.volume_sources.insert(root.to_owned(), value.clone());
+        let labels = [(NAMESPACE_LABEL, self.files.stack.clone()), (label::PROJECT_SOURCE.name, value)];
+        Ok(Mount {
+            kind: "volume".into(),
+            source: self.facts.names.volume(root),
+            target: source.mount.target.clone(),
+            read_only: source.mount.is_read_only,
+            volume_options: Some(VolumeOptions {
+                no_copy: true,
+                labels: labels.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+                subpath: source.mount.source.strip_prefix(root)?.display().to_string(),
+                driver_config: None,
+            }),
+            ..Mount::default()
+        })
+    }
+
+    /// Returns the value of a volume's source label. Once the volume exists, another value would only restart tasks.
+    async fn volume_source(&mut self, source: &Source, root: &Path) -> Result<String> {
+        let facts = self.facts;
+        let (name, volume) = (facts.names.relative(root), facts.names.volume(root));
+        let kept = facts.mounted_volumes.get(&volume).cloned();
+        let local = self.pack_directory(root);
+        let value = local.as_ref().ok().and_then(Option::as_ref).map(ToString::to_string);
+        if !facts.volumes.contains(&volume) {
+            local?;
+            return Ok(value.or(kept).unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()));
+        }
+        let detail = match (local, kept.as_deref().map(ProjectArchive::parse)) {
+            (Ok(None), _) => Vec::new(),
+            (Ok(Some(new)), Some(Some(old))) => self.changes(&name, &old, &new).await,
+            (Ok(Some(_)), Some(None)) => vec!["it started empty".to_owned()],
+            (Ok(Some(_)), None) => vec!["it is left of an earlier deployment".to_owned()],
+            (Err(_), _) => vec!["the files cannot be compared".to_owned()],
+        };
+        if !detail.is_empty() {
+            self.warnings.push(source.mount.at.problem(format!(
+                "edits in {name} do not arrive, since the volume {volume} is filled only once ({}): mount what services \
+                 only read with `read_only: true` and `bind: {{x-ship: true}}`, or copy files with `drover cp`",
+                report::abridged(detail).join(", ")
+            )));
+        }
+        Ok(kept.or(value).unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()))
+    }
+
+    /// Returns `None` if the directory is missing or empty.
+    fn pack_directory(&mut self, path: &Path) -> Result<Option<ProjectArchive>> {
+        let is_empty = path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+        if is_empty || tree::kind(path) == PathKind::Missing {
+            return Ok(None);
+        }
+        self.pack(path).map(Some)
+    }
+
+    fn pack(&mut self, path: &Path) -> Result<ProjectArchive> {
+        if let Some(archive) = self.packed.get(path) {
+            return Ok(archive.clone());
+        }
+        let Packed { archive, tar, files } =
+            project_archive::pack(&self.files.stack, &tree::read(path, self.allowed)?)?;
+        let local = LocalArchive { source: self.facts.names.relative(path), tar: tar.into(), files };
+        self.files.archives.insert(archive.clone(), local);
+        self.packed.insert(path.to_owned(), archive.clone());
+        Ok(archive)
+    }
+
+    async fn changes(&self, name: &str, old: &ProjectArchive, new: &ProjectArchive) -> Vec<String> {
+        if old == new {
+            return Vec::new();
+        }
+        match (self.engine.get::<Vec<ProjectFile>>(self.files.route(old)).await, self.files.archives.get(new))
+        {
+            (Ok(old), Some(new)) => report::changes(name, &old, &new.files),
+            // A lost archive must not prevent the deployment that replaces it.
+            (Err(_), _) | (_, None) => vec![format!("changed {name}")],
+        }
+    }
+}
+
+fn mount_of<'s>(stack: &'s mut Stack, source: &Source) -> Option<&'s mut Mount> {
+    let service = stack.services.iter_mut().find(|service| service.spec.name == source.mount.service)?;
+    let container = service.spec.task_template.container_spec.as_mut()?;
+    container.mounts.iter_mut().find(|mount| mount.kind == "bind" && mount.target == source.mount.target)
+}

@@ -1,0 +1,58 @@
+//! Names that are the same in every checkout of a project.
+
+use std::path::{Path, PathBuf};
+
+use image_reference::Digest;
+
+/// The maximum length of the part of a volume's name that repeats its path.
+const PATH_CHARACTERS_MAX: usize = 40;
+
+pub(super) struct Names {
+    pub stack: String,
+    /// The directory of the first compose file.
+    pub dir: PathBuf,
+}
+
+impl Names {
+    /// Returns a path as the first compose file would have it, such as `./data`.
+    pub(super) fn relative(&self, path: &Path) -> String {
+        let (levels, suffix) = self.split(path);
+        let prefix = if levels == 0 { "./".to_owned() } else { "../".repeat(levels) };
+        format!("{prefix}{}", suffix.display())
+    }
+
+    /// Returns the end of a path that other checkouts have too.
+    pub(super) fn suffix<'p>(&self, path: &'p Path) -> &'p Path {
+        self.split(path).1
+    }
+
+    /// Returns the name of the project volume of a directory. Deployments find their data by it, so it must never change.
+    pub(super) fn volume(&self, path: &Path) -> String {
+        let relative = self.relative(path);
+        let words = relative.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        let readable: String =
+            words.flat_map(|word| word.chars().chain(['-'])).take(PATH_CHARACTERS_MAX).collect();
+        format!("{}_{readable}{}", self.stack, &Digest::of(relative.as_bytes()).hex()[..8])
+    }
+
+    fn split<'p>(&self, path: &'p Path) -> (usize, &'p Path) {
+        let mut ancestors = self.dir.ancestors().enumerate();
+        ancestors.find_map(|(levels, dir)| Some((levels, path.strip_prefix(dir).ok()?))).unwrap_or((0, path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_a_volume_depends_only_on_the_stack_and_the_relative_path() {
+        let name =
+            |dir: &str, path: &str| Names { stack: "shop".into(), dir: dir.into() }.volume(Path::new(path));
+
+        assert_eq!(name("/a", "/a/data"), "shop_data-c2bbd0a0");
+        assert_eq!(name("/b/c", "/b/c/data"), name("/a", "/a/data"));
+        assert_ne!(name("/a", "/data"), name("/a", "/a/data"));
+        assert_ne!(name("/a", "/a/b/c"), name("/a", "/a/b-c"));
+    }
+}

@@ -1,0 +1,115 @@
+//! Stacks with relative bind mounts, on hosts that do not have the project.
+
+use std::fs;
+use std::path::Path;
+
+use crate::support::{Client, CommandOutput, Lab, Site};
+
+const SHOP: &str = "
+services:
+  web:
+    image: nginx
+    ports: ['8080:80']
+    volumes: ['./site.conf:/etc/nginx/conf.d/default.conf', './html:/srv/html:ro']
+    stop_grace_period: 1s
+    deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
+  db:
+    image: postgres
+    environment: {POSTGRES_PASSWORD: secret, PGPASSWORD: secret}
+    volumes: ['./data:/var/lib/postgresql/data', './init:/docker-entrypoint-initdb.d:ro']
+    deploy: {update_config: {monitor: 100ms}}";
+const MONITORING: &str = "
+services:
+  prometheus:
+    image: prometheus
+    ports: ['9090:9090']
+    volumes: ['./prometheus:/etc/prometheus:ro', './rules.yml:/etc/prometheus/rules/shop.yml:ro']
+    deploy: {placement: {constraints: [node.role==manager]}}";
+const FILES: [(&str, &str); 7] = [
+    ("shop.yaml", SHOP),
+    ("site.conf", "server { listen 80; root /srv/html; }"),
+    ("html/index.html", "first page"),
+    ("init/schema.sql", "create table notes (note text); insert into notes values ('initial');"),
+    ("monitoring.yaml", MONITORING),
+    ("prometheus/prometheus.yml", "rule_files: [rules/shop.yml]"),
+    ("rules.yml", "groups: [{name: shop, rules: [{alert: ShopIsDown, expr: up == 0}]}]"),
+];
+/// The server accepts TCP only after its initialization.
+const PSQL: &str = "exec shop_db.1 psql -h 127.0.0.1 -U postgres -c";
+
+fn write(project: &Path, name: &str, text: &str) {
+    let path = project.join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+fn shop(lab: &Lab, project: &Path, verb: &str) -> CommandOutput {
+    lab.workstation("m1", project, &format!("drover stack {verb} -c shop.yaml shop"))
+}
+
+#[test]
+fn files_follow_their_services_and_data_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
+    for project in [&first, &second] {
+        FILES.iter().for_each(|(name, text)| write(project, name, text));
+        (0..1000).for_each(|number| write(project, &format!("html/{number}.txt"), &format!("file {number}")));
+    }
+    let lab = Lab::start_hiding("project-files", 1, 1, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    // On a busy machine, a node that unpacks an image can miss heartbeats of a second.
+    drover.run("swarm update --dispatcher-heartbeat 3s").success();
+    ["nginx", "postgres", "prometheus"].into_iter().for_each(|image| drover.load(image));
+    let site = Site::at(lab.address("m1"), 8080);
+
+    std::os::unix::fs::symlink(second.join("site.conf"), first.join("html/link")).unwrap();
+    shop(&lab, &first, "deploy -d").fails_with(&["cannot ship ./html", "outside of the project"]);
+    assert!(!drover.run("network ls").success().contains("shop_default"));
+    fs::remove_file(first.join("html/link")).unwrap();
+
+    drover.run("node update --availability pause m1").success();
+    shop(&lab, &first, "plan").prints(&["./html: shipped read-only", "./data: volume shop_data-"]);
+    shop(&lab, &first, "deploy --detach=false").prints(&["Uploading ./html", "Uploading ./init"]);
+    drover.run("node update --availability active m1").success();
+    deploy_monitoring_as_a_user(&lab, &first);
+    site.wait_for_page("/999.txt", &["file 999"]);
+    drover.wait_for_output(90, &format!("{PSQL} 'table notes'"), "initial");
+    drover.run(&format!("{PSQL} 'insert into notes values (31337)'")).success();
+    Site::at(lab.address("m1"), 9090).wait_for_page("/api/v1/rules", &["ShopIsDown"]);
+
+    let unchanged =
+        shop(&lab, &second, "deploy -d").prints(&["Keeping service shop_db", "Keeping service shop_web"]);
+    assert!(!unchanged.contains("Uploading"), "{unchanged}");
+
+    write(&second, "html/index.html", "second page");
+    write(&second, "data/late", "");
+    shop(&lab, &second, "plan").prints(&["changed ./html/index.html"]);
+    let changed = shop(&lab, &second, "deploy --detach=false");
+    assert!(changed.stderr.contains("edits in ./data do not arrive"), "{}", changed.stderr);
+    changed.prints(&["Keeping service shop_db", "Updating service shop_web"]);
+    site.wait_for_page("/", &["second page"]);
+    drover.run("stack rollback shop").success();
+    site.wait_for_page("/", &["first page"]);
+
+    drover.run("node update --availability drain w1").success();
+    let tasks = |service: &str| {
+        format!(
+            "service ps -f desired-state=running --format '{{{{.Node}}}} {{{{.CurrentState}}}}' {service}"
+        )
+    };
+    drover.wait_for_output(60, &tasks("shop_web"), "m1 Running");
+    site.wait_for_page("/", &["first page"]);
+    drover.wait_for_output(60, "service ps shop_db", "Pending");
+    drover.run("node update --availability active w1").success();
+    drover.wait_for_output(60, &tasks("shop_db"), "w1 Running");
+    drover.wait_for_output(60, &format!("{PSQL} 'table notes'"), "31337");
+}
+
+fn deploy_monitoring_as_a_user(lab: &Lab, project: &Path) {
+    let script = format!(
+        "drover user create ci --role deploy --stack monitoring --output ../ci && DOCKER_HOST=tcp://{}:2376 \
+         DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=../ci drover stack deploy -d -c - monitoring < monitoring.yaml",
+        lab.address("m1")
+    );
+    lab.workstation("m1", project, &script).prints(&["Mounting ./prometheus: shipped read-only"]);
+}
