@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine_json::ProjectFile;
-use image_reference::{Digest, Digester, ProjectArchive};
+use image_reference::{Digest, ProjectArchive};
 
 use crate::{Error, list};
 
@@ -66,10 +66,10 @@ pub fn pack(stack: &str, tree: &Tree) -> Result<Packed, Error> {
 }
 
 impl Record<'_> {
-    /// Appends a header in the format of GNU tar, and the content.
+    /// Appends a header in the format of GNU tar, and the content. The time is 0, since nodes set their own.
     fn write(&self, tar: &mut Vec<u8>) {
-        let (mode, size, time) = (self.mode, self.content.len(), self.modification_time());
-        let numbers = format!("{mode:07o}\0{0:07o}\0{0:07o}\0{size:011o}\0{time:011o}\0{1:8}", 0, "");
+        let (mode, size) = (self.mode, self.content.len());
+        let numbers = format!("{mode:07o}\0{0:07o}\0{0:07o}\0{size:011o}\0{0:011o}\0{1:8}", 0, "");
         let mut header = [0; BLOCK_BYTES];
         for (offset, text) in [(0, self.name), (100, numbers.as_str()), (157, self.link), (257, "ustar  ")] {
             let length = text.len().min(NAME_BYTES);
@@ -81,15 +81,5 @@ impl Record<'_> {
         tar.extend_from_slice(&header);
         tar.extend_from_slice(self.content);
         tar.resize(tar.len().next_multiple_of(BLOCK_BYTES), 0);
-    }
-
-    /// Derives the time from the content, since web servers derive `ETag` from the time. It is within the last two years
-    /// of a 32-bit `time_t`: browsers would cache a file of the past for a tenth of its age (RFC 9111, section 4.2.2).
-    fn modification_time(&self) -> u32 {
-        let mut digester = Digester::default();
-        digester.update(self.link.as_bytes());
-        digester.update(self.content);
-        let bits = digester.finish().as_bytes().first_chunk().copied().map_or(0, u32::from_be_bytes);
-        i32::MAX.unsigned_abs() - (bits >> 6)
     }
 }

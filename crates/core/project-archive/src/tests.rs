@@ -4,15 +4,19 @@ fn directory(entries: impl IntoIterator<Item = (String, Entry)>) -> Result<Packe
     pack("shop", &entries.into_iter().chain([(String::new(), Entry::Directory)]).collect())
 }
 
+/// Another digest would restart every service with shipped files.
 #[test]
-fn time_of_a_file_depends_on_its_content_alone() {
-    let times = ["one", "one", "two"].map(|text| {
-        let packed = pack("shop", &Tree::from([(String::new(), Entry::File(text.into()))])).unwrap();
-        archive::TarReader::new(packed.tar.as_slice()).next().unwrap().unwrap().mtime
-    });
+fn format_never_changes() {
+    let packed = directory([
+        ("a".into(), Entry::File("one".into())),
+        ("b".into(), Entry::Executable("two".into())),
+        ("z".repeat(101), Entry::Symlink("z".repeat(101))),
+    ]);
 
-    assert_eq!(times[0], times[1]);
-    assert_ne!(times[0], times[2]);
+    assert_eq!(
+        packed.unwrap().archive.digest().hex(),
+        "34ca610eceebd1af76dede3a2a34c67552611e6bde988d6bbf67364e952c0180"
+    );
 }
 
 #[test]

@@ -4,9 +4,15 @@
 //! layer, which any other image could name. So neither `resolve_image` nor `read_stored` returns an archive.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::{fs, io};
 
 use bytes::Bytes;
 use model::ProjectArchive;
+use nix::fcntl::AT_FDCWD;
+use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::sys::time::TimeSpec;
+use nix::time::{ClockId, clock_gettime};
 use registry_client::{Digest, PullSource};
 
 use crate::error::{Error, ErrorKind};
@@ -70,6 +76,13 @@ impl ImageStore {
         }
     }
 
+    /// Gives all files of a local archive the current time. Its tar stream, and thus its digest, stays the same.
+    pub async fn renew_file_times(&self, archive: &ProjectArchive) -> io::Result<()> {
+        let layers = self.project_archive(archive).map_err(io::Error::other)?.layers;
+        let now = clock_gettime(ClockId::CLOCK_REALTIME)?;
+        blocking_task::spawn_blocking(move || set_times(layers, now)).await.map_err(io::Error::other)?
+    }
+
     /// Returns `true` if a usable image or archive has this id.
     pub fn contains(&self, id: Digest) -> bool {
         self.build_image(&self.inner.lock_state(), id).is_some()
@@ -110,6 +123,20 @@ impl Tables {
     pub(crate) fn is_archive(&self, id: Digest) -> bool {
         self.references.iter().any(|(name, target)| *target == id && names_archive(name, id))
     }
+}
+
+/// Follows no symbolic link.
+fn set_times(mut directories: Vec<PathBuf>, time: TimeSpec) -> io::Result<()> {
+    while let Some(directory) = directories.pop() {
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            utimensat(AT_FDCWD, &entry.path(), &time, &time, UtimensatFlags::NoFollowSymlink)?;
+            if entry.file_type()?.is_dir() {
+                directories.push(entry.path());
+            }
+        }
+    }
+    Ok(())
 }
 
 fn names_archive(name: &str, id: Digest) -> bool {

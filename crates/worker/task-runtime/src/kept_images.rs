@@ -61,6 +61,15 @@ impl Runtime {
             .map_err(|error| RuntimeError::with_cause(model::EndCause::ImageUnavailable, error.error_chain()))
     }
 
+    /// Gives the files of an archive the current time unless they are in use, so that times also rise with a rollback.
+    pub(crate) async fn renew_file_times(&self, archive: &model::ProjectArchive) {
+        if !self.engine.images_in_use().iter().any(|used| used.is_running && used.image == archive.digest())
+            && let Err(error) = self.images.renew_file_times(archive).await
+        {
+            tracing::warn!(%archive, %error, "cannot set the times of project files");
+        }
+    }
+
     /// Copies the image with this id from another node.
     pub(crate) async fn copy_image(&self, name: &str) -> Result<image::Image, RuntimeError> {
         let unavailable =

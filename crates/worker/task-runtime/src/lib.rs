@@ -441,7 +441,8 @@ impl Runtime {
                 continue;
             }
             let mounted = self.image(&mount.source, &spec.credentials_for(&mount.source)).await?;
-            if model::ProjectArchive::parse(&mount.source).is_some() {
+            if let Some(archive) = model::ProjectArchive::parse(&mount.source) {
+                self.renew_file_times(&archive).await;
                 continue;
             }
             self.image_gc.record_service(&format!("{service}{}", mount.target), mounted.id).await;

@@ -33,3 +33,18 @@ async fn archive_reaches_other_nodes_only_under_the_name_of_its_stack() {
         }
     }
 }
+
+#[tokio::test]
+async fn files_get_the_current_time_and_keep_their_digest() {
+    let (first, tar) = (TestStore::open().await, LayerBuilder::new().file("content", b"page").tar());
+    let second = store_beside(&first, Corruption::None).await;
+    let archive = ProjectArchive::of_layer("shop", Digest::of(&tar));
+    first.images.add_project_archive(&archive, tar.into()).await.unwrap();
+    let before = std::time::SystemTime::now();
+
+    first.images.renew_file_times(&archive).await.unwrap();
+
+    let file = first.images.project_archive(&archive).unwrap().layers[0].join("content");
+    assert!((before..=std::time::SystemTime::now()).contains(&file.metadata().unwrap().modified().unwrap()));
+    second.images.fetch_project_archive(&archive).await.unwrap();
+}
