@@ -36,15 +36,21 @@ impl Runtime {
         // Registries do not find an image by its id.
         let is_in_registry =
             !is_id && !name.ends_with(&id) && !self.images.images_without_registry().contains(&image.id);
-        Ok(HeldImage { id, is_in_registry, is_foreign: !self.may_run(&image.platform) })
+        Ok(HeldImage { id, is_in_registry, is_foreign: self.is_foreign(image).await })
     }
 
-    /// Returns `true` unless the programs of a platform are known not to run here. A running container refutes that,
-    /// since some images name the wrong platform.
-    fn may_run(&self, platform: &image::Platform) -> bool {
-        if image::Platform::host().accepts(platform) || has_emulator() {
-            return true;
+    /// Returns `true` if the programs of an image are known not to run here. A running container of its platform refutes
+    /// that, since its program may come from a mount.
+    async fn is_foreign(&self, image: image::Image) -> bool {
+        if image::Platform::host().accepts(&image.platform) || self.runs_platform(&image.platform) {
+            return false;
         }
+        blocking_task::spawn_blocking(move || crate::platform_check::is_foreign(image.layers))
+            .await
+            .unwrap_or(false)
+    }
+
+    fn runs_platform(&self, platform: &image::Platform) -> bool {
         let running = self.engine.images_in_use().into_iter().filter(|used| used.is_running);
         running
             .filter_map(|used| self.images.find(&used.image.to_string()))
@@ -89,11 +95,4 @@ impl Runtime {
         let mut changes = self.images.watch_inventory();
         while !condition() && changes.changed().await.is_ok() {}
     }
-}
-
-/// Returns `true` if binfmt_misc has an interpreter for ELF files, such as QEMU.
-fn has_emulator() -> bool {
-    let entries = std::fs::read_dir("/proc/sys/fs/binfmt_misc").into_iter().flatten().flatten();
-    let mut handlers = entries.filter_map(|entry| std::fs::read_to_string(entry.path()).ok());
-    handlers.any(|handler| handler.starts_with("enabled") && handler.contains("magic 7f454c46"))
 }

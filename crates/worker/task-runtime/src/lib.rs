@@ -32,6 +32,7 @@ pub mod network_report;
 mod networks;
 mod node_tunnel;
 mod overlays;
+mod platform_check;
 mod port_failures;
 mod port_takeover;
 mod project_volumes;
