@@ -45,6 +45,12 @@ impl Containers {
         join_result(spawn_blocking(move || owned_entry.redefine(spec)).await)
     }
 
+    /// Creates the waiting init process of a defined container, which finds its user and its program.
+    pub async fn create_process(&self, id: &str) -> Result<(), Error> {
+        let (this, entry) = (self.clone(), self.entry(id)?);
+        join_result(tokio::spawn(async move { this.ensure_created(&entry).await }).await)
+    }
+
     /// Executes the program. An exited container is started again with its writable layer.
     pub async fn start(&self, id: &str) -> Result<Started, Error> {
         let entry = self.entry(id)?;

@@ -41,7 +41,7 @@ impl AnonymousPolicy {
         mounts
     }
 
-    fn slot_volume(&self, labels: &Labels) -> Option<String> {
+    pub(crate) fn slot_volume(&self, labels: &Labels) -> Option<String> {
         if self.volumes == AnonymousVolumes::Slot { slot_volume_name(labels) } else { None }
     }
 }

@@ -58,8 +58,12 @@ impl Engine {
     /// Creates the container of a task.
     pub async fn create_task(&self, task: TaskContainer) -> Result<(), Error> {
         self.run_to_completion(|engine| async move {
-            engine.create_slot_volume(&task).await?;
-            engine.create_task_inner(task).await
+            let (id, provisional) = (task.id.to_string(), engine.begin_provisional_volumes(&task).await);
+            let created = match engine.create_slot_volume(&task).await {
+                Ok(()) => engine.create_task_inner(task).await,
+                Err(error) => Err(error),
+            };
+            engine.end_provisional_volumes(id, provisional, created).await
         })
         .await
     }
@@ -192,6 +196,7 @@ impl Engine {
             self.prepare_slot_directories(&record).await?;
             self.prepare_project_paths(&record).await?;
             self.containers().redefine(&build_spec(&record.mounts, network_namespace)?).await?;
+            self.check_before_binding(&record.id).await?;
         } else {
             self.containers().create(&build_spec(&record.mounts, network_namespace)?).await?;
         }

@@ -10,7 +10,7 @@ use crate::create::check_bind_source;
 use crate::engine::run_blocking;
 use crate::events::{Action, EventSubject};
 use crate::record::{Origin, Record};
-use crate::{ContainerId, Engine, Error};
+use crate::{ContainerId, Engine, Error, TaskContainer};
 
 impl Engine {
     /// Releases the volumes of a task that has ended. Without this, one that was never started would keep them until its
@@ -23,8 +23,61 @@ impl Engine {
         }
     }
 
-    /// Acquires the volumes of a new task. Whatever may be missing on this node comes first, because a new local volume
-    /// would bind the replica to a node on which it cannot run.
+    /// Returns the names of the local volumes that a task is about to create, and makes them provisional.
+    pub(crate) async fn begin_provisional_volumes(&self, task: &TaskContainer) -> Vec<String> {
+        let local = task.mounts.iter().filter_map(request).filter(|(_, request)| request.options.is_empty());
+        let mut names: Vec<String> =
+            local.map(|(name, _)| name).chain(task.anonymous.slot_volume(&task.config.labels)).collect();
+        names.retain(|name| !name.is_empty() && !task.volume_ids.contains_key(name));
+        if names.is_empty() {
+            return names;
+        }
+        let (volumes, id) = (self.volumes().clone(), task.id.to_string());
+        run_blocking(move || names.into_iter().filter(|name| volumes.begin_provisional(name, &id)).collect())
+            .await
+    }
+
+    /// Fails now instead of at its start if a defined container with provisional volumes lacks its user or its program.
+    pub(crate) async fn check_before_binding(&self, id: &ContainerId) -> Result<(), Error> {
+        let (volumes, creator) = (self.volumes().clone(), id.to_string());
+        if run_blocking(move || volumes.has_provisional(&creator)).await {
+            self.containers().create_process(id).await?;
+        }
+        Ok(())
+    }
+
+    /// Confirms or abandons provisional volumes by the result of the creation of their container, and returns it.
+    pub(crate) async fn end_provisional_volumes(
+        &self,
+        id: String,
+        names: Vec<String>,
+        created: Result<(), Error>,
+    ) -> Result<(), Error> {
+        if names.is_empty() {
+            return created;
+        }
+        let engine = self.clone();
+        run_blocking(move || {
+            for name in names {
+                if created.is_ok() {
+                    engine.volumes().confirm(&name);
+                    continue;
+                }
+                match engine.volumes().abandon(&name, &id) {
+                    Ok(true) => {
+                        engine.events().publish(EventSubject::volume(&name, DRIVER), Action::Destroy, [])
+                    }
+                    Ok(false) => {}
+                    Err(error) => tracing::warn!(volume = name, %error, "failed to remove an unused volume"),
+                }
+            }
+            created
+        })
+        .await
+    }
+
+    /// Acquires the volumes of a new task. Whatever may be missing on this node comes first, so that nothing is created
+    /// in vain.
     pub(crate) async fn acquire_task_volumes(
         &self,
         record: &Record,

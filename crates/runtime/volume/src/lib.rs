@@ -25,6 +25,7 @@ mod name;
 mod network_storage;
 mod options;
 mod project;
+mod provisional;
 mod relocation;
 mod rename;
 mod retention;

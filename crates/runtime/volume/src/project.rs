@@ -38,7 +38,7 @@ impl Volumes {
         let mut state = self.lock();
         if state.find(name)?.is_none() {
             let volume = NewVolume { name, id: Some(identity::random()), labels, options: BTreeMap::new() };
-            state.insert(self.disk.create(&staging, volume)?);
+            state.insert_new(self.disk.create(&staging, volume)?);
         }
         Ok(state.get(name)?.volume.clone())
     }

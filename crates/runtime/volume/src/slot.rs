@@ -43,7 +43,8 @@ impl Volumes {
         });
         if let Some((previous, _)) = predecessors.max_by_key(|(_, record)| record.owner.created) {
             // Excludes the removal of the previous volume.
-            let _state = self.lock();
+            let mut state = self.lock();
+            state.confirm(name);
             fs::rename(self.disk.mount_point(&previous), &dir).map_err(Error::file("create", &dir))?;
             self.disk.recreate_content(&previous)?;
         } else {

@@ -76,6 +76,7 @@ impl Volumes {
     /// Records that a volume may have been written to without being acquired.
     pub fn record_write(&self, name: &str) {
         let mut state = self.lock();
+        state.confirm(name);
         if let Some(entry) = state.volumes.get_mut(name) {
             entry.generation = rand::random();
         }
@@ -99,6 +100,9 @@ impl Volumes {
         user: &str,
         access: Access,
     ) -> Result<PathBuf, Error> {
+        if state.provisional.get(name).is_some_and(|creators| !creators.contains(user)) {
+            state.confirm(name);
+        }
         state.examine(name);
         let entry = state.get(name)?;
         if entry.has_user(Access::Import) {

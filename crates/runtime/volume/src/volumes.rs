@@ -1,6 +1,6 @@
 //! The volumes of a host: creation, lookup and removal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -29,6 +29,8 @@ pub(crate) struct State {
     pub volumes: BTreeMap<String, VolumeEntry>,
     pub inventory: Inventory,
     pub tombstones: Tombstones,
+    /// The creators of provisional volumes, by the names of these.
+    pub provisional: BTreeMap<String, BTreeSet<String>>,
     disk: Arc<Disk>,
 }
 
@@ -84,7 +86,13 @@ impl Volumes {
     pub fn open(root: &Path) -> Result<Volumes, Error> {
         let disk = Arc::new(Disk::open(root)?);
         let (inventory, tombstones) = (Inventory::default(), Tombstones::read(root));
-        let mut state = State { volumes: BTreeMap::new(), inventory, tombstones, disk: disk.clone() };
+        let mut state = State {
+            volumes: BTreeMap::new(),
+            inventory,
+            tombstones,
+            provisional: BTreeMap::new(),
+            disk: disk.clone(),
+        };
         let trash = disk.trash()?;
         trash
             .iter()
@@ -237,7 +245,7 @@ impl State {
         let id = (!labels.contains_key(ANONYMOUS_LABEL)).then(identity::random);
         let volume =
             self.disk.create(&self.disk.staging_dir()?, NewVolume { name: &name, id, labels, options })?;
-        self.insert(volume);
+        self.insert_new(volume);
         Ok(self.get(&name)?.volume.clone())
     }
 
@@ -261,7 +269,14 @@ impl State {
         Ok(self.find(name)?.filter(|entry| entry.content.is_some()))
     }
 
+    /// Adds a volume that may have data.
     pub(crate) fn insert(&mut self, volume: Volume) {
+        self.provisional.remove(&volume.name);
+        self.insert_new(volume);
+    }
+
+    /// Adds a volume that has only its initial files.
+    pub(crate) fn insert_new(&mut self, volume: Volume) {
         let name = volume.name.clone();
         let (users, mount_lock) = (BTreeMap::new(), Arc::default());
         let entry = VolumeEntry { volume, users, content: None, generation: rand::random(), mount_lock };
@@ -291,6 +306,9 @@ impl State {
 
     /// Adds a named volume to the inventory if there is room, also for the time after a restart.
     pub(crate) fn report(&mut self, name: &str, priority: Priority) {
+        if self.provisional.contains_key(name) {
+            return;
+        }
         let Some(entry) = self.volumes.get(name).filter(|entry| !entry.volume.is_anonymous()) else { return };
         self.inventory.admit(name, priority);
         if !self.inventory.is_admitted(name) {

@@ -60,3 +60,24 @@ fn first_writer_owns_its_path_and_others_can_write() {
         assert_eq!((metadata.uid(), metadata.mode() & 0o7777), (uid, mode), "{path}");
     }
 }
+
+#[test]
+fn new_volume_is_removed_only_if_all_its_users_were_tasks_that_failed() {
+    let host = Host::new();
+    let volumes = host.open();
+    let is_reported = |name: &str| volumes.inventory().borrow().get(name).is_some();
+    for (name, user, is_kept) in [("unused", "a", false), ("used", "other", true), ("started", "a", true)] {
+        assert!(volumes.begin_provisional(name, "a"));
+        volumes.create_project_volume(name, BTreeMap::new(), None).unwrap();
+        assert!(volumes.begin_provisional(name, "b") && !is_reported(name));
+        volumes.acquire(name, user).unwrap();
+        volumes.release(name, user).unwrap();
+        if name == "started" {
+            volumes.confirm(name);
+        }
+
+        assert_eq!(["a", "b"].map(|task| volumes.abandon(name, task).unwrap()), [false, !is_kept], "{name}");
+        assert_eq!((volumes.get(name).is_ok(), is_reported(name)), (is_kept, is_kept), "{name}");
+        assert_eq!(volumes.begin_provisional(name, "c"), !is_kept, "{name}");
+    }
+}
