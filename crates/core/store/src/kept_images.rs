@@ -147,15 +147,27 @@ impl View {
             .filter_map(|entry| Some((entry.1, self.kept_image_by_id(entry.2)?)))
     }
 
-    /// Returns the kept images of the spec of a template, with their names in that spec or after its expansion.
+    /// Returns the kept images of the spec of a template, with their names in that spec or after its expansion. Archives
+    /// that have filled their volumes are left out.
     pub fn kept_images_of<'a>(
         &'a self,
         id: TaskTemplateId,
         spec: &'a TaskSpec,
     ) -> impl Iterator<Item = (&'a str, &'a Arc<KeptImage>)> {
-        let named = spec.images().filter_map(move |name| Some((name, self.kept_image(name)?)));
+        let named = spec
+            .images()
+            .filter(move |name| !self.has_filled_volumes(spec, name))
+            .filter_map(move |name| Some((name, self.kept_image(name)?)));
         let expanded = self.expanded_images(id.service).filter(move |(version, _)| *version == id.version);
         named.chain(expanded.map(|(_, image)| (image.name.as_str(), image)))
+    }
+
+    /// Returns `true` if a spec names an archive only for project volumes that exist, so that its loss affects no task.
+    pub fn has_filled_volumes(&self, spec: &TaskSpec, archive: &str) -> bool {
+        let mounts = spec.container.mounts.iter().filter(|mount| mount.initial_archive() == Some(archive));
+        let filled =
+            mounts.filter(|mount| self.nodes().any(|node| node.volume(&mount.source).is_some())).count();
+        filled > 0 && filled == spec.images().filter(|name| *name == archive).count()
     }
 
     fn is_only_in_cluster(&self, image: &str) -> bool {

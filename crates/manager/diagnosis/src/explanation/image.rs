@@ -11,7 +11,8 @@ pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
     if view.format() < FormatVersion::V5 {
         return Vec::new();
     }
-    let images = service.requested_spec().task.images();
+    let spec = &service.requested_spec().task;
+    let images = spec.images().filter(|name| !view.has_filled_volumes(spec, name));
     let version = service.pending.as_ref().map_or(service.spec_version, |pending| pending.spec_version);
     let expanded = view.expanded_images(service.id).filter(|(other, _)| *other == version);
     let names = images.chain(expanded.map(|(_, image)| image.name.as_str()));

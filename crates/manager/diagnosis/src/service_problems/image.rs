@@ -69,6 +69,9 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
         .into_iter()
         .filter(|(name, _)| KeptImageId::of_image(name) == Some(image.id))
         .max_by_key(|(_, need)| *need)?;
+    if is_dispensable(view, service, name) {
+        return None;
+    }
     let subject = match need {
         ImageNeed::Spec => format!("its image {name}{suffix}"),
         ImageNeed::Rollback => format!("its previous image {name}{suffix}"),
@@ -102,6 +105,14 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
     let detected = Detected::new(kind, Severity::Warning, Object::service(service), cause, remedy);
     let evidence = copies.failure.map(|failure| format!("last on {}: {}", failure.node, failure.message));
     Some(detected.key(image.id).evidence(evidence).delay(delay))
+}
+
+/// Returns `true` for an archive that a service has only for project volumes that exist.
+fn is_dispensable(view: &View, service: &Service, name: &str) -> bool {
+    let revisions = view.revisions_of_service(service.id).map(|revision| &revision.spec.task);
+    let specs = service.stored_specs().map(|spec| &spec.task).chain(revisions);
+    let mut users = specs.filter(|spec| spec.images().any(|image| image == name)).peekable();
+    users.peek().is_some() && users.all(|spec| view.has_filled_volumes(spec, name))
 }
 
 /// Returns the delay, the reason and the remedy for an image with one holder.
