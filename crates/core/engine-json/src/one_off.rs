@@ -23,6 +23,8 @@ pub struct OneOffRequest {
     pub slot: Option<u32>,
 }
 
+impl crate::ignored_fields::RequestBody for OneOffRequest {}
+
 /// The response to the creation of a one-off task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

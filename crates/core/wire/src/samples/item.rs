@@ -38,6 +38,24 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         .prop_map(|(network, service, name, aliases, stack, virtual_ip, ports)| {
             assignment::AssignedService { network, service, name, aliases, stack, virtual_ip, ports }
         });
+    prop_oneof![
+        task().prop_map(|task| AssignmentItem::Task(task.into())),
+        spec().prop_map(|spec| AssignmentItem::TaskTemplate(spec.into())),
+        assigned_network().prop_map(AssignmentItem::Network),
+        endpoint.prop_map(AssignmentItem::Endpoint),
+        assigned_node().prop_map(AssignmentItem::Node),
+        assigned_port().prop_map(AssignmentItem::Port),
+        service.prop_map(AssignmentItem::Service),
+        assigned_image().prop_map(|image| AssignmentItem::Image(image.into())),
+        assigned_policy().prop_map(AssignmentItem::Policy),
+        secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
+        super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
+        super::routes::assigned_certificate()
+            .prop_map(|certificate| AssignmentItem::Certificate(certificate.into())),
+    ]
+}
+
+fn assigned_node() -> impl Strategy<Value = assignment::AssignedNode> {
     let node = (node_id(), maybe(any::<u32>().prop_map(|bits| IpAddr::V4(Ipv4Addr::from_bits(bits)))));
     let trusted = route::TrustedProxies::parse("10.0.0.0/8,::1").unwrap();
     let trusted = route::TrustedProxies { header: route::ProxyHeader::Forwarded, ..trusted };
@@ -45,8 +63,8 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
         route::NodeHealth { port, is_drained, ends_keep_alive }
     });
     let proxy = (maybe(Just(trusted)), health, maybe(subnet()));
-    let node = (node, any::<Option<u32>>(), maybe(text()), labels(), proxy, encryption::data_path())
-        .prop_map(|((id, address), number, manager_address, bound_volumes, proxy, data_path)| {
+    (node, any::<Option<u32>>(), maybe(text()), labels(), proxy, encryption::data_path()).prop_map(
+        |((id, address), number, manager_address, bound_volumes, proxy, data_path)| {
             let (trusted, health, proxy_subnet) = proxy;
             assignment::AssignedNode {
                 id,
@@ -59,22 +77,8 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
                 health,
                 data_path,
             }
-        });
-    prop_oneof![
-        task().prop_map(|task| AssignmentItem::Task(task.into())),
-        spec().prop_map(|spec| AssignmentItem::TaskTemplate(spec.into())),
-        assigned_network().prop_map(AssignmentItem::Network),
-        endpoint.prop_map(AssignmentItem::Endpoint),
-        node.prop_map(AssignmentItem::Node),
-        assigned_port().prop_map(AssignmentItem::Port),
-        service.prop_map(AssignmentItem::Service),
-        assigned_image().prop_map(|image| AssignmentItem::Image(image.into())),
-        assigned_policy().prop_map(AssignmentItem::Policy),
-        secret().prop_map(|secret| AssignmentItem::Secret(secret.into())),
-        super::routes::assigned_routes().prop_map(|routes| AssignmentItem::Routes(routes.into())),
-        super::routes::assigned_certificate()
-            .prop_map(|certificate| AssignmentItem::Certificate(certificate.into())),
-    ]
+        },
+    )
 }
 
 fn assigned_image() -> impl Strategy<Value = assignment::AssignedImage> {
