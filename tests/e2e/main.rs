@@ -91,6 +91,7 @@ mod remote_containers;
 mod request_fields;
 mod restricted_listeners;
 mod revisions;
+mod risks;
 mod roles;
 mod rolling_update;
 mod root_rotation;

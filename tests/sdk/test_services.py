@@ -140,6 +140,10 @@ class Services(TestCase):
 
         [finding] = send(manager, "GET", "/drover/services/pending/why").json()["Findings"]
         self.assertEqual(send(manager, "POST", "/drover/risks", json=request).json()["Risks"], [])
+        risk = {"Name": "outdated-image", "Text": "it is old", "Remedy": "log in"}
+        for key, count in [("Found", 1), ("Ended", 0)]:
+            send(manager, "POST", "/drover/services/pending/risks", json={key: [risk]})
+            self.assertEqual(len(send(manager, "POST", "/drover/risks", json=request).json()["Risks"]), count)
         [forecast] = send(manager, "POST", "/drover/forecast", json=request).json()
 
         self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])

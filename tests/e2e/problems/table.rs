@@ -209,7 +209,7 @@ pub fn problems(lab: &Lab, manager: &str) -> Result<Vec<Value>, String> {
     let output = lab.drover(manager, "why --format json");
     let list: Value = serde_json::from_str(&output.stdout).map_err(|_| format!("{output:?}"))?;
     let problems = list["Problems"].as_array().unwrap().clone();
-    assert!(problems.is_empty() || output.code == Some(1), "{output:?}");
+    assert!(problems.iter().all(|problem| problem["Kind"] == "risk") || output.code == Some(1), "{output:?}");
     Ok(problems)
 }
 

@@ -1,12 +1,14 @@
 //! The flags `--accept-risk` and `--refuse-risks`, and the risks that a command reports.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::{Context, Error, Route};
-use engine_json::{DryRunRequest, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec};
+use engine_json::{
+    DryRunRequest, ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec,
+};
 use format::escape;
 
 /// The number of services in one request, which keeps it below the size limit of a daemon.
@@ -34,6 +36,12 @@ pub(crate) struct RiskReport {
     /// Those that the flag accepts.
     accepted: Vec<ServiceRisk>,
     stores_acceptance: bool,
+    /// What the client has found, with the names of the services.
+    found: Vec<(String, RiskFinding)>,
+    /// What the client has ruled out, although it may be recorded.
+    ended: Vec<(String, RiskFinding)>,
+    /// The services whose images are yet to be built, so that the risks of these are unknown.
+    pub unbuilt: BTreeSet<String>,
 }
 
 impl RiskOptions {
@@ -49,11 +57,12 @@ impl RiskOptions {
         specs: &[ServiceSpec],
         own: RiskReport,
     ) -> Result<RiskReport> {
-        if self.refuse_risks || !own.open.is_empty() {
-            let request = DryRunRequest { services: specs.to_vec(), ..DryRunRequest::default() };
-            self.assess(context, request, &own).await?;
+        if !self.refuse_risks && own.open.is_empty() {
+            return Ok(own);
         }
-        Ok(own)
+        let request = DryRunRequest { services: specs.to_vec(), ..DryRunRequest::default() };
+        let all = self.assess(context, request, &own).await?;
+        Ok(RiskReport { open: own.open, ..all })
     }
 
     /// Returns the manager's risks together with those of the client, or fails if one is refused.
@@ -63,7 +72,7 @@ impl RiskOptions {
         mut request: DryRunRequest,
         own: &RiskReport,
     ) -> Result<RiskReport> {
-        let (mut risks, mut last) = (own.open.clone(), RiskAssessment::default());
+        let (mut risks, mut last) = (Vec::new(), RiskAssessment::default());
         for batch in std::mem::take(&mut request.services).chunks(BATCH_SERVICES) {
             request.services = batch.to_vec();
             let response: Result<RiskAssessment, Error> =
@@ -81,8 +90,11 @@ impl RiskOptions {
             }
             risks.append(&mut last.risks);
         }
-        let (accepted, open): (Vec<_>, Vec<_>) =
-            risks.into_iter().partition(|risk| self.accept_risk.iter().any(|it| it.as_str() == risk.name));
+        let merged = own.merge(risks);
+        let (accepted, open): (Vec<_>, Vec<_>) = merged
+            .open
+            .into_iter()
+            .partition(|risk| self.accept_risk.iter().any(|it| it.as_str() == risk.name));
         let is_refused = |risk: &&ServiceRisk| self.refuse_risks || (last.refuses_risks && risk.is_new);
         let refused: Vec<ServiceRisk> = open.iter().filter(is_refused).cloned().collect();
         ensure!(
@@ -90,7 +102,7 @@ impl RiskOptions {
             "risks are refused, so nothing was changed:\n{}",
             lines(&refused).join("\n")
         );
-        Ok(RiskReport { open, accepted, stores_acceptance: last.stores_acceptance })
+        Ok(RiskReport { open, accepted, stores_acceptance: last.stores_acceptance, ..merged })
     }
 }
 
@@ -99,6 +111,57 @@ impl RiskReport {
     pub(crate) fn add(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
         if !Risk::accepted_in(&spec.labels).contains(&finding.risk) {
             self.open.push(ServiceRisk::new(&spec.name, finding));
+            self.found.push((spec.name.clone(), finding.clone()));
+        }
+    }
+
+    /// Like [`Self::add`], for a risk that the service has without the change.
+    pub(crate) fn add_present(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
+        let count = self.open.len();
+        self.add(spec, finding);
+        self.open.iter_mut().skip(count).for_each(|risk| risk.is_new = false);
+    }
+
+    /// Notes that a service does not have a risk that an earlier command may have recorded.
+    pub(crate) fn rule_out(&mut self, spec: &ServiceSpec, finding: RiskFinding) {
+        self.ended.push((spec.name.clone(), finding));
+    }
+
+    /// Adds the manager's risks. Of the client's results, only those that differ from them remain to be recorded.
+    fn merge(&self, mut open: Vec<ServiceRisk>) -> Self {
+        let warning = |(service, finding): &(String, RiskFinding)| finding.warning(service);
+        let known: BTreeSet<String> = open.iter().map(|risk| risk.warning.clone()).collect();
+        let (mut found, mut ended) = (self.found.clone(), self.ended.clone());
+        found.retain(|it| !known.contains(&warning(it)));
+        ended.retain(|it| known.contains(&warning(it)));
+        open.retain(|risk| {
+            let is_of_image =
+                matches!(risk.name.parse::<Risk>(), Ok(Risk::AnonymousVolume | Risk::OutdatedImage));
+            let is_unknown = is_of_image && self.unbuilt.contains(&risk.service);
+            !is_unknown && ended.iter().all(|it| warning(it) != risk.warning)
+        });
+        open.extend(self.open.iter().filter(|risk| !known.contains(&risk.warning)).cloned());
+        Self { open, found, ended, ..Self::default() }
+    }
+
+    /// Records the client's risks of services that have their new specs, so that they become problems.
+    pub(crate) async fn record(&self, context: &mut Context, services: &[&str]) {
+        let is_selected =
+            |it: &&(String, RiskFinding)| self.stores_acceptance && services.contains(&it.0.as_str());
+        let mut reports = BTreeMap::<&String, ReportedRisks>::new();
+        for (service, finding) in self.found.iter().filter(is_selected) {
+            reports.entry(service).or_default().found.push(finding.clone().into());
+        }
+        for (service, finding) in self.ended.iter().filter(is_selected) {
+            reports.entry(service).or_default().ended.push(finding.clone().into());
+        }
+        for (service, report) in reports {
+            let route = Route::new(format!("/drover/services/{service}/risks"));
+            if let Err(error) = context.engine.post_raw(route, &report).await {
+                context.console.write_error_line(&format!(
+                    "warning: cannot record the risks of service {service}: {error}"
+                ));
+            }
         }
     }
 

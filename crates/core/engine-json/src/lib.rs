@@ -116,7 +116,7 @@ pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
 pub use revision::{DEPLOYMENT_HEADER, Revision, RollbackPlan, RollbackStep};
-pub use risk::{RiskAssessment, ServiceRisk};
+pub use risk::{ReportedRisk, ReportedRisks, RiskAssessment, ServiceRisk};
 pub use route::RouteSummary;
 pub use schedule::{Run, RunCreated, ScheduleStatus};
 pub use secret::{ConfigReference, FileTarget, Secret, SecretCreated, SecretReference, SecretSpec};

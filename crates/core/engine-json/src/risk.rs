@@ -37,3 +37,34 @@ impl ServiceRisk {
         }
     }
 }
+
+/// The request of `/drover/services/{id}/risks`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ReportedRisks {
+    pub found: Vec<ReportedRisk>,
+    pub ended: Vec<ReportedRisk>,
+}
+
+/// A risk that only a client can see.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ReportedRisk {
+    pub name: String,
+    pub text: String,
+    pub remedy: String,
+}
+
+impl From<RiskFinding> for ReportedRisk {
+    fn from(RiskFinding { risk, text, remedy }: RiskFinding) -> Self {
+        Self { name: risk.to_string(), text, remedy }
+    }
+}
+
+impl TryFrom<ReportedRisk> for RiskFinding {
+    type Error = model::Invalid;
+
+    fn try_from(ReportedRisk { name, text, remedy }: ReportedRisk) -> Result<Self, Self::Error> {
+        Ok(Self { risk: name.parse()?, text, remedy })
+    }
+}

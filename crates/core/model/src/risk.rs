@@ -64,6 +64,12 @@ risks! {
     OutdatedImage = "outdated-image",
     /// The syntax of env files changes the value of a running service.
     ChangedEnvironment = "changed-environment",
+    /// Only some eligible nodes have a writable directory of the project.
+    MissingDirectory = "missing-directory",
+    /// Tasks use a host directory on several nodes, each with its own files.
+    SplitDirectory = "split-directory",
+    /// A replica starts on another copy of its volume if its node is removed.
+    OlderCopy = "older-copy",
 }
 
 impl Risk {
@@ -144,6 +150,15 @@ pub struct RecordedRisk {
     pub finding: RiskFinding,
     /// The settings that caused it, as text. It applies while the service has them.
     pub settings: String,
+}
+
+impl crate::ServiceSpec {
+    /// Returns a short text that changes with the variables, but not with their order.
+    pub fn environment_hash(&self) -> String {
+        let mut variables = self.task.container.env.clone();
+        variables.sort();
+        crate::id::bits_of_name(&variables.join("\0")).to_string()
+    }
 }
 
 #[cfg(test)]

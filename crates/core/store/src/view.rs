@@ -201,6 +201,13 @@ impl View {
         if has_rejoined { format!("the former {}", node.name()) } else { node.name() }
     }
 
+    /// Returns `true` for the copy of a host directory that a task has used, and to which a service is still bound.
+    pub fn is_directory_in_use(&self, name: &str, copy: &model::BoundCopy) -> bool {
+        let mut services = copy.replicas.keys().filter_map(|service| self.service_by_name(service));
+        copy.state != model::CopyState::Pending
+            && services.any(|service| service.spec.is_bound_to_directory(name))
+    }
+
     /// Returns `true` if no node differs between the views. Nodes that they share are not visited.
     pub fn has_same_nodes(&self, other: &Self) -> bool {
         self.nodes == other.nodes

@@ -104,6 +104,15 @@ paths:
           description: The risks of `Services`, after `Removed` and `Networks`.
           content: {application/json: {schema: {$ref: '#/components/schemas/RiskAssessment'}}}
 
+  /drover/services/{id}/risks:
+    post:
+      operationId: reportRisks
+      summary: Record the risks of a service that only a client can see
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ReportedRisks'}}}}
+      responses:
+        '204': {description: The risks are problems until they end or are accepted.}
+
   /drover/forecast:
     post:
       operationId: dryRun
@@ -130,6 +139,21 @@ components:
         NextRunAt: {type: string, format: date-time, description: Absent while the schedule is paused.}
         LastResult: {type: string, enum: [completed, failed, timed_out]}
         LastSuccessAt: {type: string, format: date-time}
+
+    ReportedRisks:
+      type: object
+      description: The risks to record, and the recorded ones that have ended.
+      properties:
+        Found: {type: array, items: {$ref: '#/components/schemas/ReportedRisk'}}
+        Ended: {type: array, items: {$ref: '#/components/schemas/ReportedRisk'}}
+
+    ReportedRisk:
+      type: object
+      description: A risk that only a client can see.
+      properties:
+        Name: {type: string}
+        Text: {type: string}
+        Remedy: {type: string}
 
     ScalingDecision:
       type: object

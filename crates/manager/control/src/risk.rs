@@ -1,6 +1,8 @@
 //! The named risks of a service; pure.
 
+mod directory;
 mod enforcement;
+mod report;
 mod volume;
 
 use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
@@ -13,6 +15,8 @@ pub(crate) use enforcement::with_acceptance;
 pub struct RiskFacts {
     /// The paths of the anonymous volumes that may have data: all before a change, and afterwards those that tasks have written to.
     pub anonymous_data: Vec<String>,
+    /// Those of them that only the new image has.
+    pub added_by_image: Vec<String>,
     pub unpushed_builds: Vec<UnpushedBuild>,
 }
 
@@ -58,6 +62,7 @@ pub fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk
                 .filter(|it| keeps_images || it.risk != Risk::OutdatedImage),
         );
     }
+    known.retain(|it| facts.added_by_image.iter().all(|path| anonymous_volume(path) != *it));
     found.into_iter().map(|finding| OpenRisk { is_new: !known.contains(&finding), finding }).collect()
 }
 
@@ -67,8 +72,9 @@ pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<
 }
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
-    let RiskFacts { anonymous_data, unpushed_builds } = facts;
+    let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds } = facts;
     let mut found = volume::risks(view, spec);
+    found.extend(directory::risks(view, spec));
     if spec.may_lose_anonymous_data() {
         let targets = spec.anonymous_targets(anonymous_data);
         found.extend(
@@ -107,16 +113,21 @@ fn applies(recorded: &RecordedRisk, spec: &ServiceSpec) -> bool {
     settings(recorded.finding.risk, spec).is_some_and(|settings| settings == recorded.settings)
 }
 
-/// Returns the settings whose next change ends a risk, if that risk can be seen only before its change.
+/// Returns the settings whose next change ends a risk, if that risk can be seen only before its change or by a client.
 fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
-    let mounts = spec.task.container.mounts.iter().filter(|mount| mount.named_volume().is_some());
+    let mounts = spec.mounts().filter(|mount| mount.named_volume().is_some());
     let mut parts: Vec<String> = mounts.map(|mount| format!("{}:{}", mount.source, mount.target)).collect();
     match risk {
         Risk::MissingVolume | Risk::MountOptions => {}
         Risk::SeparateCopies => {
             parts.push(matches!(spec.mode, Mode::Replicated { replicas: 2.. }).to_string())
         }
-        Risk::AbandonedData => {
+        Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],
+        Risk::AbandonedData | Risk::MissingDirectory => {
+            parts.extend(
+                directory::writable_binds(spec).map(|mount| format!("{}:{}", mount.source, mount.target)),
+            );
+            parts.extend(spec.labels.extensions().host_directories.paths().iter().cloned());
             parts.extend(spec.task.placement.iter().flat_map(|placement| placement.constraints.clone()));
             parts.push(spec.labels.extensions().has_volumes_per_node.to_string());
         }
@@ -136,7 +147,8 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::MissingImage
         | Risk::TwoWriters
         | Risk::UnfencedVolume
-        | Risk::ChangedEnvironment => return None,
+        | Risk::SplitDirectory
+        | Risk::OlderCopy => return None,
     }
     parts.sort();
     Some(parts.join("\n"))

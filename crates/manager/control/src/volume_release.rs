@@ -15,17 +15,30 @@ pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
 
 /// Returns these descriptions, each with the replicas that it is about.
 pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, model::Replicas)> {
+    describe_copies(view, node, &used_copies(view, node))
+}
+
+/// Returns the descriptions without those of host directories.
+pub(crate) fn describe_volumes(view: &View, node: &Node) -> Vec<String> {
+    let mut copies = used_copies(view, node);
+    copies.retain(|name, _| !model::is_host_directory(name));
+    describe_copies(view, node, &copies).into_iter().map(|(text, _)| text).collect()
+}
+
+fn used_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
     let mut copies = unbound_copies(view, node);
     let bound = view.volume_bindings().filter_map(|binding| Some((binding, binding.copies.get(&node.id)?)));
     copies.extend(bound.map(|(binding, copy)| (binding.name.clone(), copy.clone())));
     // No command removes a host directory, so its binding counts only while a service uses it.
-    copies.retain(|name, copy| {
-        let mut services = copy.replicas.keys().filter_map(|service| view.service_by_name(service));
-        !model::is_host_directory(name)
-            || services.any(|service| {
-                service.spec.binds_volumes() && service.spec.bound_directories().contains(name)
-            })
-    });
+    copies.retain(|name, copy| !model::is_host_directory(name) || view.is_directory_in_use(name, copy));
+    copies
+}
+
+fn describe_copies(
+    view: &View,
+    node: &Node,
+    copies: &BTreeMap<String, BoundCopy>,
+) -> Vec<(String, model::Replicas)> {
     let describe = |name: &str, copy: &BoundCopy| {
         let (replicas, fallback) = (replicas(copy), fallback(view, name, node));
         match node.volume(name).is_some_and(|volume| !volume.is_local()) {
@@ -44,7 +57,7 @@ pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, m
 /// Describes what replicas do that have lost their binding.
 fn fallback(view: &View, name: &str, node: &Node) -> String {
     if model::is_host_directory(name) {
-        return "would then start on the files that another node has at this path".to_owned();
+        return format!("would then wait for `drover volume bind {name} NODE --force`");
     }
     if let Some(binding) = view.volume_binding(name) {
         let mut remaining = (**binding).clone();
@@ -95,12 +108,15 @@ fn unbound_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
     copies
 }
 
-/// Returns the changes that remove a node from all bindings.
+/// Returns the changes that remove a node from all bindings but those of host directories in use, whose replicas wait.
 pub(crate) fn release(view: &View, node: &Node) -> Vec<Change> {
     let bindings = view
         .volume_bindings()
         .filter(|binding| binding.copies.contains_key(&node.id) || binding.obsolete.contains_key(&node.id));
     bindings
+        .filter(|binding| {
+            !binding.copies.get(&node.id).is_some_and(|copy| view.is_directory_in_use(&binding.name, copy))
+        })
         .map(|binding| {
             let mut binding = (**binding).clone();
             binding.obsolete.remove(&node.id);

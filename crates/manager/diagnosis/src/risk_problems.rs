@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use control::{OpenRisk, RiskFacts};
-use model::{Service, Timestamp, Version};
+use model::{Risk, Service, Timestamp, Version};
 use problem::node_report::Reports;
 use problem::{Detected, Object, Remedy, Severity};
 use store::View;
@@ -49,7 +49,9 @@ fn facts(view: &View, reports: &Reports, service: &Service) -> RiskFacts {
 }
 
 fn of_service(view: &View, reports: &Reports, service: &Service) -> Vec<Detected> {
-    let risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
+    let mut risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
+    // A volume with several copies is a problem of its own.
+    risks.retain(|open| open.finding.risk != Risk::OlderCopy);
     risks
         .chunk_by(|a, b| a.finding.risk == b.finding.risk)
         .filter_map(|group| detected(service, group))

@@ -22,12 +22,17 @@ pub(crate) struct UnresolvedImage {
 impl UnresolvedImage {
     /// Returns the risk for a service that already has this name. A name with a digest has none.
     pub(crate) fn risk(&self) -> Option<RiskFinding> {
+        Self::risk_of(&self.image)
+    }
+
+    /// Returns that risk for any name of an image.
+    pub(crate) fn risk_of(image: &str) -> Option<RiskFinding> {
         let text = format!(
             "{} cannot be resolved, so the service continues on an image that may be outdated",
-            self.image
+            familiar(image)
         );
-        let remedy = "restore the access to its registry, or name a digest";
-        (!self.image.contains('@')).then(|| RiskFinding::new(Risk::OutdatedImage, text, remedy))
+        let remedy = "restore the access to its registry and deploy it again, or name a digest";
+        (!image.contains('@')).then(|| RiskFinding::new(Risk::OutdatedImage, text, remedy))
     }
 
     /// Returns `true` if a spec has this tag with a digest.

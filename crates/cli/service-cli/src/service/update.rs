@@ -108,6 +108,7 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     submit_update(context, service, &spec, kind, resolution).await?;
     schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
+    risks.record(context, &[spec.name.as_str()]).await;
     risks.warn(context);
     Ok(())
 }

@@ -159,6 +159,8 @@ async fn write_batches(
             port_transfer::wait(context, stack, &batch).await?;
         }
         changed.extend(write_services(context, &batch, writer, &plan.risks).await?);
+        let names: Vec<&str> = batch.iter().map(|change| change.spec.name.as_str()).collect();
+        plan.risks.record(context, &names).await;
     }
     Ok(changed)
 }

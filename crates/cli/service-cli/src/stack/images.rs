@@ -1,6 +1,6 @@
 //! The digests that a deployment gives to the images in its files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use build_cli::BuiltImage;
 use clap::ValueEnum;
@@ -29,12 +29,30 @@ pub(super) struct ImageResolver {
     queried: BTreeMap<String, Result<PinnedImage, UnresolvedImage>>,
     /// The risks of the service that is being pinned.
     outdated: Vec<RiskFinding>,
+    /// The risks that its resolved tags rule out.
+    resolved: Vec<RiskFinding>,
+    /// The names of the images that are yet to be built.
+    unbuilt: BTreeSet<String>,
     pub risks: RiskReport,
 }
 
 impl ImageResolver {
     pub(super) fn new(mode: ResolveImage, built: BTreeMap<String, BuiltImage>) -> Self {
-        Self { mode, built, queried: BTreeMap::new(), outdated: Vec::new(), risks: RiskReport::default() }
+        Self {
+            mode,
+            built,
+            queried: BTreeMap::new(),
+            outdated: Vec::new(),
+            resolved: Vec::new(),
+            unbuilt: BTreeSet::new(),
+            risks: RiskReport::default(),
+        }
+    }
+
+    /// Returns a resolver that leaves the images of these builds as they are.
+    pub(super) fn before_builds(mode: ResolveImage, builds: &[compose::Build]) -> Self {
+        let unbuilt = builds.iter().flat_map(|build| build.names.clone()).collect();
+        Self { unbuilt, ..Self::new(mode, BTreeMap::new()) }
     }
 
     /// Pins the images of a service's containers and mounts.
@@ -44,6 +62,9 @@ impl ImageResolver {
         spec: &mut ServiceSpec,
         current: Option<&ServiceSpec>,
     ) -> Result<(), Error> {
+        if self.unbuilt.contains(&familiar(image_of(spec))) {
+            self.risks.unbuilt.insert(spec.name.clone());
+        }
         let kept = current.and_then(|current| kept_image(current, image_of(spec)));
         let has_same_label =
             current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
@@ -60,6 +81,9 @@ impl ImageResolver {
         }
         for mount in mounted_image::unpinned(&mut spec.task_template) {
             let (label, name) = (format!("{IMAGE_LABEL}{}", mount.target), mount.source.clone());
+            if self.unbuilt.contains(&familiar(&name)) {
+                self.risks.unbuilt.insert(spec.name.clone());
+            }
             let has_same_label = current.is_some_and(|current| current.labels.get(&label) == Some(&name));
             let kept = current.and_then(|current| mounted_image::kept_in(current, mount));
             let pinned =
@@ -73,6 +97,9 @@ impl ImageResolver {
         }
         for finding in self.outdated.drain(..) {
             self.risks.add(spec, &finding);
+        }
+        for finding in self.resolved.drain(..) {
+            self.risks.rule_out(spec, finding);
         }
         Ok(())
     }
@@ -95,7 +122,7 @@ impl ImageResolver {
                 platforms: vec![built.platform.clone()],
             }));
         }
-        if self.mode == ResolveImage::Never {
+        if self.mode == ResolveImage::Never || self.unbuilt.contains(&familiar(name)) {
             return Ok(None);
         }
         if !self.queried.contains_key(name) {
@@ -105,7 +132,10 @@ impl ImageResolver {
             self.outdated.extend(unresolved.risk());
         }
         match (&self.queried[name], kept.as_ref().filter(|kept| kept.image.contains('@'))) {
-            (Ok(pinned), _) => return Ok(Some(pinned.clone())),
+            (Ok(pinned), _) => {
+                self.resolved.extend(UnresolvedImage::risk_of(name));
+                return Ok(Some(pinned.clone()));
+            }
             (Err(unresolved), Some(kept)) => unresolved.warn_of_kept_image(context, &kept.image),
             (Err(unresolved), None) => unresolved.warn(context),
         }

@@ -1,8 +1,10 @@
 //! The plan of a deployment: the difference between the compose files and the cluster.
 
+use std::io;
+
 use anyhow::{Result, bail};
 use clap::Args;
-use client::{Context, Route, percent_encode_path};
+use client::{Console, Context, Route, percent_encode_path};
 use compose::{BuildMode, FileReference, Network, ObjectKind, Stack};
 use engine_json::{
     ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, Risk, SecretKind,
@@ -92,7 +94,7 @@ impl DeployOptions {
     /// Computes the difference between the compose files and the cluster, and checks that the manager would accept it.
     pub(super) async fn plan(&self, context: &mut Context, is_quiet: bool) -> Result<DeploymentPlan> {
         let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
-        let mut stack = match &self.upload {
+        let stack = match &self.upload {
             Some(upload) => upload.stack(context, &self.stack)?,
             None => self.files.stack(context, &self.stack, builds).await?,
         };
@@ -103,12 +105,34 @@ impl DeployOptions {
                  node to swarm and try again"
             );
         }
+        if !stack.builds.is_empty() {
+            // Builds move tags of the cluster, so errors come first. The second comparison prints the warnings.
+            let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
+            let mut silent = Context { engine: context.engine.clone(), console };
+            let images = ImageResolver::before_builds(self.resolve_image, &stack.builds);
+            self.compare(&mut silent, stack.clone(), &info, images).await?;
+        }
         let built = build_cli::build_stack(context, &stack.builds, is_quiet).await?;
+        let plan = self.compare(context, stack, &info, ImageResolver::new(self.resolve_image, built)).await?;
+        if !is_quiet {
+            for change in &plan.services {
+                schedule::print_preview(context, &change.spec, change.current.as_ref());
+            }
+        }
+        Ok(plan)
+    }
+
+    async fn compare(
+        &self,
+        context: &mut Context,
+        mut stack: Stack,
+        info: &Info,
+        mut images: ImageResolver,
+    ) -> Result<DeploymentPlan> {
         let current_state = StackState::fetch(context, &self.stack).await?;
-        let files = ProjectFiles::plan(context, &mut stack, &current_state, &info).await?;
+        let files = ProjectFiles::plan(context, &mut stack, &current_state, info).await?;
         let networks = networks(context, &stack, &current_state).await?;
         let versions = SecretVersions::resolve(context, &stack, &current_state).await?;
-        let mut images = ImageResolver::new(self.resolve_image, built);
         let mut services = Vec::new();
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
@@ -150,11 +174,6 @@ impl DeployOptions {
         };
         risks::assess(context, &self.risks, &mut plan).await?;
         dry_run::check(context, &plan).await?;
-        if !is_quiet {
-            for change in &plan.services {
-                schedule::print_preview(context, &change.spec, change.current.as_ref());
-            }
-        }
         Ok(plan)
     }
 }

@@ -18,14 +18,16 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use client::{Context, Route};
 use compose::{Problems, Stack};
-use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile};
+use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile, ServiceSpec};
 use image_reference::ProjectArchive;
 use model::FormatVersion;
 use serde_json::{Value, json};
 
 use self::conversion::Converter;
+use self::report::MountRisk;
 use super::files::warn;
 use super::state::StackState;
+use crate::risk::RiskReport;
 
 /// The part of a deployment that concerns the files of the project.
 #[derive(Default)]
@@ -34,6 +36,8 @@ pub(super) struct ProjectFiles {
     /// The archives that the specs refer to, as far as this computer has their content.
     archives: BTreeMap<ProjectArchive, LocalArchive>,
     mounts: Vec<PlannedMount>,
+    /// With the names of their services.
+    risks: Vec<(String, MountRisk)>,
 }
 
 struct LocalArchive {
@@ -93,7 +97,18 @@ impl ProjectFiles {
         let mut seen = BTreeSet::new();
         warnings.retain(|warning| seen.insert(warning.what.clone()));
         warn(context, &warnings);
-        Ok(files)
+        Ok(Self { risks: report::risks(&facts, &decisions), ..files })
+    }
+
+    /// Adds the risks of the mounts of a service to a report.
+    pub(super) fn add_risks(&self, spec: &ServiceSpec, report: &mut RiskReport) {
+        for (_, risk) in self.risks.iter().filter(|(service, _)| *service == spec.name) {
+            match risk {
+                MountRisk::New(finding) => report.add(spec, finding),
+                MountRisk::Present(finding) => report.add_present(spec, finding),
+                MountRisk::RuledOut(finding) => report.rule_out(spec, finding.clone()),
+            }
+        }
     }
 
     /// Prints what is mounted, and uploads the archives that the cluster lacks.

@@ -18,33 +18,54 @@ pub(super) async fn targets(
     if !spec.may_lose_anonymous_data() {
         return Vec::new();
     }
-    let of_image: Vec<String> = match app.backend.image(&spec.task.container.image).await {
-        Ok(image) => image.config.unwrap_or_default().volumes.keys().cloned().collect(),
-        Err(_) => {
-            let answer = tokio::time::timeout(WARNING_TIMEOUT, of_remote_image(app, view, spec, auth)).await;
-            answer.ok().flatten().unwrap_or_default()
-        }
+    let new = &spec.task.container;
+    let is_unchanged =
+        view.service_by_name(&spec.name).map(|service| service.requested_spec()).is_some_and(|current| {
+            let old = &current.task.container;
+            current.may_lose_anonymous_data() && old.image == new.image && old.mounts == new.mounts
+        });
+    let of_image = match of_local_image(app, spec).await {
+        // Only for a change that can add the risk: registries limit requests.
+        None if !is_unchanged => of_remote_image(app, view, spec, auth).await,
+        local => local,
     };
-    spec.anonymous_targets(&of_image)
+    spec.anonymous_targets(&of_image.unwrap_or_default())
 }
 
-/// Asks other nodes or the registry, but only for a change that can add the risk: registries limit requests.
+/// Returns the targets that the service lacks with its present image, if that is another one and can be read.
+pub(super) async fn added_by_image(
+    app: &App,
+    view: &View,
+    spec: &ServiceSpec,
+    targets: &[String],
+) -> Option<Vec<String>> {
+    let current = view.service_by_name(&spec.name)?.requested_spec();
+    if targets.is_empty() || current.task.container.image == spec.task.container.image {
+        return None;
+    }
+    let of_image = match of_local_image(app, current).await {
+        Some(volumes) => volumes,
+        None => of_remote_image(app, view, current, None).await?,
+    };
+    let known = current.anonymous_targets(&of_image);
+    Some(targets.iter().filter(|path| !known.contains(path)).cloned().collect())
+}
+
+async fn of_local_image(app: &App, spec: &ServiceSpec) -> Option<Vec<String>> {
+    let image = app.backend.image(&spec.task.container.image).await.ok()?;
+    Some(image.config.unwrap_or_default().volumes.keys().cloned().collect())
+}
+
+/// Asks other nodes or the registry.
 async fn of_remote_image(
     app: &App,
     view: &View,
     spec: &ServiceSpec,
     auth: Option<&RegistryAuth>,
 ) -> Option<Vec<String>> {
-    let (service, new) = (view.service_by_name(&spec.name), &spec.task.container);
-    let is_unchanged = service.map(|service| service.requested_spec()).is_some_and(|current| {
-        let old = &current.task.container;
-        current.may_lose_anonymous_data() && old.image == new.image && old.mounts == new.mounts
-    });
-    if is_unchanged {
-        return None;
-    }
+    let image = &spec.task.container.image;
     let own = auth.filter(|auth| !auth.is_anonymous()).cloned();
-    let own = own.or_else(|| stored_auth(view, service?, &new.image)).unwrap_or_default();
-    let auth = credentials(app, &new.image, &own).ok()?.into_iter().next().unwrap_or_default();
-    app.backend.remote_image_volumes(&new.image, auth).await.ok()
+    let own = own.or_else(|| stored_auth(view, view.service_by_name(&spec.name)?, image)).unwrap_or_default();
+    let auth = credentials(app, image, &own).ok()?.into_iter().next().unwrap_or_default();
+    tokio::time::timeout(WARNING_TIMEOUT, app.backend.remote_image_volumes(image, auth)).await.ok()?.ok()
 }

@@ -2,11 +2,11 @@
 
 use control::{OpenRisk, RiskFacts};
 use engine_json as json;
-use model::{Risk, ServiceSpec};
+use model::{Risk, RiskFinding, ServiceSpec};
 use store::View;
 
-use super::{network, service, service_image};
-use crate::request::{App, Json, RouteResult, Version};
+use super::{anonymous_volume, network, service, service_image};
+use crate::request::{App, Json, Name, RouteResult, Version};
 use crate::respond;
 
 /// Collects what is known about a spec outside of the cluster state.
@@ -16,9 +16,13 @@ pub(super) async fn facts(
     spec: &ServiceSpec,
     auth: Option<&json::RegistryAuth>,
 ) -> RiskFacts {
+    let anonymous_data = anonymous_volume::targets(app, view, spec, auth).await;
     RiskFacts {
         unpushed_builds: service_image::unpushed_builds(app, view, spec, auth).await,
-        anonymous_data: super::anonymous_volume::targets(app, view, spec, auth).await,
+        added_by_image: anonymous_volume::added_by_image(app, view, spec, &anonymous_data)
+            .await
+            .unwrap_or_default(),
+        anonymous_data,
     }
 }
 
@@ -56,4 +60,15 @@ pub(super) async fn assess(
         refuses_risks: view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks),
         stores_acceptance: view.format() >= model::FormatVersion::V5,
     }))
+}
+
+pub(super) async fn report(
+    app: App,
+    Name(id): Name,
+    Json(request): Json<json::ReportedRisks>,
+) -> RouteResult {
+    let [found, ended] = [request.found, request.ended]
+        .map(|risks| risks.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>());
+    app.control()?.report_risks(&id, &found?, &ended?).await?;
+    Ok(respond::empty(http::StatusCode::NO_CONTENT))
 }

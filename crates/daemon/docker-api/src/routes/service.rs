@@ -25,6 +25,7 @@ pub(super) fn routes() -> Routes {
         .delete(Permission::Write, "/services/{id}", remove)
         .post(Permission::Write, "/services/{id}/update", update)
         .post(Permission::Write, "/drover/services/{id}/registry-auth", renew_registry_auth)
+        .post(Permission::Write, "/drover/services/{id}/risks", super::risk::report)
 }
 
 async fn list(app: App, query: Query, Version(version): Version) -> RouteResult {

@@ -6,6 +6,7 @@ use model::{
 };
 use store::View;
 
+use crate::volume_binding::nodes_with_files;
 use crate::volume_name::{VolumeName, describe_copies, short_list};
 use crate::volume_options::has_options;
 
@@ -23,6 +24,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
             found.extend(change.same_program(volume));
             found.extend(change.unbound_directory(volume));
             found.extend(change.unfenced(volume));
+            found.extend(change.older_copy(volume));
         }
         found.extend(change.separate_copies(volume));
         found.extend(change.missing_external(volume));
@@ -37,9 +39,12 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
                 .abandoned_copies()
                 .map(|text| RiskFinding::new(Risk::AbandonedData, text, "remove that label")),
         );
-        let remedy = "restore the former mounts and constraints";
+        let remedy = "restore the former mounts, constraints and --anonymous-volumes";
         found.extend(
-            change.unreachable_copies().map(|text| RiskFinding::new(Risk::AbandonedData, text, remedy)),
+            change
+                .unreachable_copies()
+                .or_else(|| change.unmounted_copies())
+                .map(|text| RiskFinding::new(Risk::AbandonedData, text, remedy)),
         );
     }
     found
@@ -73,7 +78,7 @@ impl SpecChange<'_> {
             && volume.mount.is_local_volume()
             && volume.is_fixed()
             && is_new(volume)
-            && self.allows_several_nodes();
+            && allows_several_nodes(self.view, self.spec);
         is_split.then(|| {
             let text = format!(
                 "each node on which replicas first start gets its own copy of volume {name}, and each replica stays \
@@ -218,7 +223,7 @@ impl SpecChange<'_> {
         let name = &volume.mount.source;
         let may_move = self.spec.mode.has_slots() && !self.spec.labels.extensions().has_volumes_per_node;
         let is_directory = mount_option(volume, "o")?.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
-        (may_move && is_directory && self.allows_several_nodes()).then(|| {
+        (may_move && is_directory && allows_several_nodes(self.view, self.spec)).then(|| {
             let text =
                 format!("replicas are not bound to volume {name}, a directory of whichever node runs them");
             let remedy = "unless all nodes share that directory, add a constraint for the node with the data";
@@ -235,7 +240,7 @@ impl SpecChange<'_> {
             && self.spec.labels.extensions().task.fencing_timeout.is_none();
         // Scaling down adds no writer.
         let had_several = self.current.is_some_and(|current| replica_count(current) > 1);
-        (is_unfenced && !had_several && self.allows_several_nodes()).then(|| {
+        (is_unfenced && !had_several && allows_several_nodes(self.view, self.spec)).then(|| {
             let text =
                 format!("if its node is cut off, the task and its replacement both write to volume {name}");
             RiskFinding::new(
@@ -246,8 +251,37 @@ impl SpecChange<'_> {
         })
     }
 
-    fn allows_several_nodes(&self) -> bool {
-        self.view.nodes().filter(|node| matches_constraints(self.spec, node)).nth(1).is_some()
+    /// Reports files on which a replica would start without its only bound copy.
+    fn older_copy(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let binding = volume.binding().filter(|it| it.copies.len() == 1 && self.spec.binds_volumes())?;
+        let name = &binding.name;
+        let others = nodes_with_files(self.view, name).filter(|node| {
+            !binding.copies.contains_key(&node.id)
+                && !binding.obsolete.contains_key(&node.id)
+                && matches_constraints(self.spec, node)
+        });
+        let nodes = short_list(others.map(|node| node.name()).collect())?;
+        let text = format!(
+            "after `node rm --force` of its node, a replica may start on the other files that volume {name} has on {nodes}"
+        );
+        Some(RiskFinding::new(
+            Risk::OlderCopy,
+            text,
+            format!("if nothing needs them, run `drover volume rm {name}` there"),
+        ))
+    }
+
+    /// Describes the project volumes and slot volumes with files that a service without bindings no longer mounts.
+    fn unmounted_copies(&self) -> Option<String> {
+        let is_per_node = self.spec.labels.extensions().has_volumes_per_node;
+        let current = self.current.filter(|it| is_per_node || !it.binds_volumes())?;
+        let unmounted = VolumeName::all(self.view, current).filter(|volume| {
+            let is_slot_volume = !current.task.container.mounts.contains(volume.mount);
+            (is_slot_volume || volume.mount.project_source().is_some())
+                && self.spec.mounts().all(|mount| mount.source != volume.mount.source)
+        });
+        let copies: Vec<_> = unmounted.flat_map(|volume| volume.copies(VolumeContent::Files)).collect();
+        Some(format!("the data of {} is left behind", describe_copies(&copies)?))
     }
 
     fn abandoned_copies(&self) -> Option<String> {
@@ -307,7 +341,11 @@ fn repository(image: &str) -> &str {
     name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(repository, _)| repository)
 }
 
-fn has_start_first(spec: &ServiceSpec) -> bool {
+pub(super) fn allows_several_nodes(view: &View, spec: &ServiceSpec) -> bool {
+    view.nodes().filter(|node| matches_constraints(spec, node)).nth(1).is_some()
+}
+
+pub(super) fn has_start_first(spec: &ServiceSpec) -> bool {
     [&spec.update, &spec.rollback].into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
 }
 

@@ -59,3 +59,53 @@ async fn cluster_refuses_only_new_risks_that_are_not_accepted() {
     cluster.control.create_service(accepting(new, Risk::TwoWriters)).await.unwrap();
     update(&cluster, spec("db volume=data order=start-first image=fixed")).await.unwrap();
 }
+
+#[tokio::test]
+async fn risk_of_a_client_stays_until_its_settings_change() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec("db")).await.unwrap();
+    let found = [model::RiskFinding::new(Risk::ChangedEnvironment, "A changes", "restore it")];
+    let mut next = spec("db image=other");
+
+    cluster.control.report_risks("db", &found, &[]).await.unwrap();
+    update(&cluster, next.clone()).await.unwrap();
+    assert_eq!(open(&cluster), [Risk::ChangedEnvironment]);
+
+    next.task.container.env.push("A=1".into());
+    update(&cluster, next).await.unwrap();
+    assert!(open(&cluster).is_empty());
+}
+
+#[test]
+fn data_that_replicas_may_not_get_is_a_risk() {
+    let slot = "bound db.1.anonymous a:x=db.1 | db drover.anonymous_volumes=slot";
+    for (state, words, expected) in [
+        ("bound /d a:?=db.1 | db DIR", "db DIR", ""),
+        ("db DIR", "db x2 DIR", "two-writers,split-directory"),
+        ("bound /d a:?=db.1 b:?=app.1 | db DIR | app DIR", "db DIR", "split-directory"),
+        ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
+        ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
+        (slot, "db", "abandoned-data"),
+        ("node c volume=data | bound data a:x=db.1 | db volume=data", "db volume=data", "older-copy"),
+    ] {
+        let expand = |text: &str| text.replace("DIR", "bind=/d drover.host_directories=/d");
+        let view = testkit::notation::parse(&format!("node a | node b | {}", expand(state)));
+
+        let found = control::risks(&view, &spec(&expand(words)), &RiskFacts::default());
+
+        assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{state}: {words}");
+    }
+}
+
+#[test]
+fn anonymous_volume_is_new_only_if_the_former_image_lacks_it() {
+    let facts = RiskFacts {
+        anonymous_data: vec!["/a".into(), "/b".into()],
+        added_by_image: vec!["/b".into()],
+        ..RiskFacts::default()
+    };
+
+    let found = control::risks(&testkit::notation::parse("db"), &spec("db image=other"), &facts);
+
+    assert_eq!(found.iter().map(|open| open.is_new).collect::<Vec<_>>(), [false, true]);
+}

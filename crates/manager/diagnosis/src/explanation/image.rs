@@ -1,7 +1,7 @@
 //! Images that fewer than two nodes hold.
 
 use engine_json::MissingCopy;
-use model::{FormatVersion, KeptImage, KeptImageId, Node, Service};
+use model::{FormatVersion, KeptImage, KeptImageId, Node, ProjectArchive, Service};
 use orchestrator::Copies;
 use problem::name_some;
 use store::{NodeGroup, View};
@@ -65,12 +65,17 @@ fn missing_copy(view: &View, service: &Service, name: &str) -> Option<MissingCop
 /// Returns the warning for the removal of a node that is the only keeper to hold an image.
 pub fn last_copy_warning(view: &View, node: &Node) -> Option<String> {
     let images = view.kept_images().filter(|image| image.holders().eq([node.id]));
-    let names = name_some(images.map(|image| image.name.as_str()));
-    (!names.is_empty()).then(|| {
-        format!(
-            "node {} kept the last copy of {names}; unless a registry has them, `drover save` these images there, and \
-             `drover load` them on another node",
-            node.name()
-        )
-    })
+    let (archives, images): (Vec<&str>, Vec<&str>) =
+        images.map(|image| image.name.as_str()).partition(|name| ProjectArchive::parse(name).is_some());
+    let parts = [
+        (
+            images,
+            "unless a registry has them, `drover save` these images there, and `drover load` them on another node",
+        ),
+        (archives, "run `drover stack deploy` again, which uploads these project files"),
+    ];
+    let lost = parts.into_iter().filter(|(names, _)| !names.is_empty());
+    let texts: Vec<String> =
+        lost.map(|(names, remedy)| format!("the last copy of {}; {remedy}", name_some(names))).collect();
+    (!texts.is_empty()).then(|| format!("node {} kept {}", node.name(), texts.join(". It also kept ")))
 }

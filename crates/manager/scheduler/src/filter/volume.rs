@@ -59,6 +59,14 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     let bind = format!("`drover volume bind {name} {here}{from} --force`");
     let substitute = substitute(view, name, node);
     match &volume.location {
+        Location::Copies(nodes)
+            if model::is_host_directory(name) && nodes.iter().all(|id| view.node(*id).is_none()) =>
+        {
+            Reason::new(
+                format!("lacks the data of directory {name}, whose node was removed"),
+                format!("restore the directory on {here}, and run {bind}"),
+            )
+        }
         Location::Copies(nodes) if model::is_host_directory(name) => {
             let owners = names(view, nodes);
             Reason::new(
@@ -159,8 +167,10 @@ fn source_flag(view: &View, volume: &VolumeRequirement) -> String {
         Location::New | Location::Apart(_) | Location::Mounted(_) | Location::Ambiguous(_) => None,
     };
     let has_several = view.volume_binding(&volume.name).is_some_and(|binding| binding.copies.len() > 1);
-    let own = own.filter(|_| has_several).and_then(|node| view.node(node));
-    own.map(|node| format!(" --from {}", node.name())).unwrap_or_default()
+    let own = own
+        .filter(|_| has_several)
+        .map(|id| view.node(id).map_or_else(|| id.to_string(), |node| node.name()));
+    own.map(|node| format!(" --from {node}")).unwrap_or_default()
 }
 
 /// Describes what a replica finds on a node to which it is bound by force.

@@ -36,6 +36,10 @@ fn reconcile(
         if !touched.has_any_node() && !depends_on_tasks() {
             continue;
         }
+        // Another node may have an empty directory at the path, so the replicas wait for `volume bind`.
+        if view.node(node).is_none() && view.is_directory_in_use(&binding.name, copy) {
+            continue;
+        }
         let next =
             view.node(node).and_then(|node| next_state(view, node, &binding.name, copy.state, progress));
         if next != Some((node, copy.state)) {

@@ -408,3 +408,16 @@ fn rejected_task_binds_no_host_directory() {
         &[("", "db.1→a | +bound /data a=db.1"), ("db.1 rejected", "-bound /data a=db.1")],
     );
 }
+
+#[test]
+fn replica_waits_after_the_node_of_its_host_directory_is_removed() {
+    let mut cluster = TestCluster::parse(&format!(
+        "node a | node b down | bound /data b:?=db.1 | db {DIRECTORY} : 1 pending"
+    ));
+    let node = cluster.view.volume_binding("/data").unwrap().node_of("db", 1).unwrap();
+    cluster.edit(|draft| draft.delete(node));
+
+    cluster.run_stage(plan);
+
+    assert!(cluster.view.tasks().all(|task| task.node.is_none()));
+}

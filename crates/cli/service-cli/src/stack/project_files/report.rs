@@ -1,13 +1,13 @@
-//! Warnings about decisions, and lists of changed files; pure.
+//! Warnings and risks of decisions, and lists of changed files; pure.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use compose::Problem;
-use engine_json::{NodePaths, PathKind, ProjectFile};
+use engine_json::{NodePaths, PathKind, ProjectFile, Risk, RiskFinding};
 
 use super::decision::{Decided, Decision};
-use super::facts::{Facts, Running, Source, lacks};
+use super::facts::{Facts, Running, Source, has, lacks};
 
 /// The maximum number of files or nodes in a message.
 const LISTED_MAX: usize = 10;
@@ -27,7 +27,7 @@ pub(super) fn warnings(facts: &Facts, decisions: &[Decided<'_>]) -> Vec<Problem>
         };
         let texts = [
             own,
-            of_replaced_data(facts, source, decision),
+            of_replaced_volume(facts, source, decision),
             of_inner_data(facts, source, decision, decisions),
         ];
         let name = facts.names.relative(&source.mount.source);
@@ -54,17 +54,6 @@ fn of_host_path(facts: &Facts, source: &Source, path: &Path) -> Option<String> {
 }
 
 fn of_volume(facts: &Facts, source: &Source, root: &Path) -> Option<String> {
-    let is_first_use = source.running != Some(Running::Volume(facts.names.volume(root)));
-    let nodes = node_names(facts.nodes.iter().filter(|node| !lacks(node, root)));
-    if let Some(nodes) =
-        nodes.filter(|_| is_first_use && root == source.mount.source && source.mount.ship.is_none())
-    {
-        return Some(format!(
-            "becomes a volume, although these nodes may have data at {}: {nodes}. To use that data, set \
-             `bind: {{x-ship: false}}` and a placement constraint",
-            root.display()
-        ));
-    }
     let has_writer =
         facts.sources.iter().any(|it| it.is_writable_directory() && it.mount.source.starts_with(root));
     (source.kind == PathKind::Missing && !has_writer).then(|| {
@@ -72,24 +61,80 @@ fn of_volume(facts: &Facts, source: &Source, root: &Path) -> Option<String> {
     })
 }
 
-fn of_replaced_data(facts: &Facts, source: &Source, decision: &Decision) -> Option<String> {
-    let earlier = match source.running.as_ref()? {
-        Running::Shipped(_) => None,
-        Running::HostPath(path) => {
-            let may_have_data =
-                !source.mount.is_read_only && facts.nodes.iter().any(|node| !lacks(node, path));
-            (may_have_data && !matches!(decision, Decision::HostPath(_)))
-                .then(|| format!("host path {}", path.display()))
-        }
-        Running::Volume(name) => {
-            let is_kept = matches!(decision, Decision::Volume(root) if facts.names.volume(root) == *name);
-            (!is_kept).then(|| format!("volume {name}"))
-        }
-    }?;
-    Some(format!(
-        "replaces a mount: {} no longer mounts the {earlier}, whose data is neither copied nor deleted",
-        source.mount.service
-    ))
+/// Only a manager knows whether the volume has data, and reports that risk.
+fn of_replaced_volume(facts: &Facts, source: &Source, decision: &Decision) -> Option<String> {
+    let Some(Running::Volume(name)) = &source.running else { return None };
+    let is_kept = matches!(decision, Decision::Volume(root) if facts.names.volume(root) == *name);
+    let service = &source.mount.service;
+    (!is_kept).then(|| format!("replaces a mount: {service} no longer mounts the volume {name}, whose data is neither copied nor deleted"))
+}
+
+/// The result of checking a mount for a risk.
+#[derive(Debug)]
+pub(super) enum MountRisk {
+    New(RiskFinding),
+    /// The running service has it too.
+    Present(RiskFinding),
+    RuledOut(RiskFinding),
+}
+
+/// Returns the risks for the data in host paths, with the names of their services.
+pub(super) fn risks(facts: &Facts, decisions: &[Decided<'_>]) -> Vec<(String, MountRisk)> {
+    let mut risks = Vec::new();
+    for (source, decision) in decisions {
+        let risk = match decision {
+            Decision::HostPath(path) => missing_directory(facts, source, path),
+            Decision::Shipped => replaced_host_path(facts, source),
+            Decision::Volume(root) => {
+                replaced_host_path(facts, source).or_else(|| unused_host_path(facts, source, root))
+            }
+        };
+        risks.extend(risk.map(|risk| (source.mount.service.clone(), risk)));
+    }
+    risks
+}
+
+/// The text names no nodes, so that a later deployment can end the record. The warning has them.
+fn missing_directory(facts: &Facts, source: &Source, path: &Path) -> Option<MountRisk> {
+    let text = format!(
+        "only some nodes have the directory {}, and a task on another one fails or starts without its data",
+        path.display()
+    );
+    let finding =
+        RiskFinding::new(Risk::MissingDirectory, text, "add a constraint for the node with the data");
+    let nodes = facts.eligible(source);
+    let is_partial = nodes.iter().any(|node| has(node, path)) && nodes.iter().any(|node| lacks(node, path));
+    if !source.is_writable_directory() {
+        None
+    } else if !is_partial {
+        nodes.iter().all(|node| has(node, path)).then_some(MountRisk::RuledOut(finding))
+    } else if matches!(&source.running, Some(Running::HostPath(old)) if old == path) {
+        Some(MountRisk::Present(finding))
+    } else {
+        Some(MountRisk::New(finding))
+    }
+}
+
+fn replaced_host_path(facts: &Facts, source: &Source) -> Option<MountRisk> {
+    let Some(Running::HostPath(path)) = &source.running else { return None };
+    (!source.mount.is_read_only && facts.nodes.iter().any(|node| !lacks(node, path))).then(|| {
+        let text = format!(
+            "it no longer mounts the host path {}, whose data is neither copied nor deleted",
+            path.display()
+        );
+        MountRisk::New(RiskFinding::new(Risk::AbandonedData, text, "mount that absolute path"))
+    })
+}
+
+fn unused_host_path(facts: &Facts, source: &Source, root: &Path) -> Option<MountRisk> {
+    let is_first_use = source.running != Some(Running::Volume(facts.names.volume(root)));
+    let nodes = node_names(facts.nodes.iter().filter(|node| !lacks(node, root)))?;
+    (is_first_use && root == source.mount.source && source.mount.ship.is_none()).then(|| {
+        let (name, path) = (facts.names.relative(root), root.display());
+        let text = format!("{name} becomes a volume, although these nodes may have data at {path}: {nodes}");
+        let remedy = "to use that data, set `bind: {x-ship: false}` and a placement constraint";
+        MountRisk::New(RiskFinding::new(Risk::AbandonedData, text, remedy))
+    })
 }
 
 fn of_inner_data(

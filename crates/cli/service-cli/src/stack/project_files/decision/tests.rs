@@ -132,9 +132,6 @@ fn host_path_changes_if_it_has_no_data_or_the_file_says_so() {
 fn data_that_a_service_does_not_get_is_reported() {
     for (mounts, cluster, expected) in [
         ("d", "a:/p/d", "is missing on b"),
-        ("d", "b:down", "may have data at /p/d: b"),
-        ("d on-a", "b:/p/d", "may have data at /p/d: b"),
-        ("e binds=/p/d", "a:/p/d", "no longer mounts the host path /p/d"),
         ("e volume=/p/d", "", "no longer mounts the volume s_d-"),
         ("d ro | d/x", "", "does not show what services write to ./d/x"),
         ("d ro binds=/old/d", "a:/old/d", "stays the host path /old/d"),
@@ -146,5 +143,23 @@ fn data_that_a_service_does_not_get_is_reported() {
         let warnings = report::warnings(&facts, &decide(&facts));
 
         assert!(warnings.iter().any(|it| it.what.contains(expected)), "{mounts}: {warnings:?}");
+    }
+}
+
+#[test]
+fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
+    for (mounts, cluster, expected) in [
+        ("d", "a:/p/d", "New("),
+        ("d binds=/p/d", "a:/p/d", "Present("),
+        ("d", "a:/p/d b:/p/d", "RuledOut("),
+        ("d", "b:down", "may have data at /p/d: b"),
+        ("d on-a", "b:/p/d", "may have data at /p/d: b"),
+        ("e binds=/p/d", "a:/p/d", "no longer mounts the host path /p/d"),
+    ] {
+        let facts = facts(mounts, cluster);
+
+        let risks = format!("{:?}", report::risks(&facts, &decide(&facts)));
+
+        assert!(risks.contains(expected), "{mounts}: {risks}");
     }
 }

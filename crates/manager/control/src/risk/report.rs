@@ -1,0 +1,54 @@
+//! The risks that only clients can see.
+
+use model::{RecordedRisk, RiskFinding, Service};
+use store::{Change, View};
+
+use super::settings;
+use crate::{Control, Error, ErrorKind, find};
+
+/// These bound what clients can add to a service.
+const RECORDS_MAX: usize = 32;
+const FINDING_BYTES_MAX: usize = 2048;
+
+impl Control {
+    /// Records risks of the requested spec of a service, and removes those that have ended. Its tasks do not change.
+    pub async fn report_risks(
+        &self,
+        name: &str,
+        found: &[RiskFinding],
+        ended: &[RiskFinding],
+    ) -> Result<(), Error> {
+        self.proposer.update(|view: &View| changes(view, name, found, ended)).await.map(|_| ())
+    }
+}
+
+fn changes(
+    view: &View,
+    name: &str,
+    found: &[RiskFinding],
+    ended: &[RiskFinding],
+) -> Result<Vec<Change>, Error> {
+    if view.format() < label::ACCEPT_RISKS.since {
+        return Err(Error::new(
+            ErrorKind::FailedPrecondition,
+            "risks are not recorded before the active format is 5".to_owned(),
+        ));
+    }
+    let mut service = Service::clone(find::service(view, name)?);
+    service.recorded_risks.retain(|it| !ended.contains(&it.finding));
+    for finding in found {
+        let is_short = finding.text.len() + finding.remedy.len() <= FINDING_BYTES_MAX;
+        let Some(settings) = settings(finding.risk, service.requested_spec()).filter(|_| is_short) else {
+            let text = format!(
+                "risk {} is not one that clients report, or has more than {FINDING_BYTES_MAX} bytes",
+                finding.risk
+            );
+            return Err(Error::new(ErrorKind::Invalid, text));
+        };
+        let record = RecordedRisk { finding: finding.clone(), settings };
+        if service.recorded_risks.len() < RECORDS_MAX && !service.recorded_risks.contains(&record) {
+            service.recorded_risks.push(record);
+        }
+    }
+    Ok(vec![Change::Put(service.into())])
+}

@@ -1,0 +1,48 @@
+//! Named risks, from a deployment to their acceptance.
+
+use std::fs;
+
+use crate::support::{Client, Lab};
+
+const STACK: &str = "
+services:
+  db:
+    image: drover/whoami
+    volumes: ['data:/data']
+    deploy: {replicas: 0, update_config: {order: start-first}}
+volumes: {data: {}}";
+const BUILD: &str = "services: {app: {build: ., image: localhost/app}}";
+
+#[test]
+fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in
+        [("compose.yaml", STACK), ("build.yaml", BUILD), ("Dockerfile", "FROM scratch\nCOPY build.yaml /")]
+    {
+        fs::write(dir.path().join(name), text).unwrap();
+    }
+    let lab = Lab::start_hiding("risks", 1, 0, &[dir.path()]);
+    let [drover, docker] = Client::both(&lab, "m1");
+    let deploy = |flags: &str| {
+        let line = format!("drover stack deploy -d --resolve-image never -c compose.yaml shop {flags}");
+        lab.workstation("m1", dir.path(), &line)
+    };
+
+    deploy("--refuse-risks --build -c build.yaml").fails_with(&["nothing was changed", "risk two-writers"]);
+    assert_eq!(drover.run("service ls -q").success(), "");
+    assert_eq!(drover.run("images -q localhost/app").success(), "");
+    assert!(!drover.run("network ls").success().contains("shop_default"));
+
+    let output = deploy("2>&1").prints(&["Creating service shop_db", "risk two-writers"]);
+    assert!(output.trim_end().ends_with("--accept-risk two-writers"), "{output}");
+    drover.wait_for_output(60, "why", "risk two-writers");
+
+    deploy("--accept-risk two-writers").success();
+    drover.wait_for_output(60, "why", "No problems.");
+    deploy("--refuse-risks").prints(&["Keeping service shop_db"]);
+
+    drover.run("swarm update --refuse-risks").success();
+    let create = "service create -d --no-resolve-image --replicas 0 --update-order start-first --mount source=a,target=/a";
+    docker.run(&format!("{create} drover/whoami")).fails_with(&["risk two-writers", "refuses risks"]);
+    docker.run(&format!("{create} --label drover.accept_risks=two-writers drover/whoami")).success();
+}
