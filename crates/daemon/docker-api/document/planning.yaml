@@ -111,7 +111,7 @@ paths:
       x-drover-extension: true
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ReportedRisks'}}}}
       responses:
-        '204': {description: The risks are problems until they end or are accepted.}
+        '200': {description: The risks are problems until they end or are accepted.}
 
   /drover/forecast:
     post:

@@ -70,5 +70,5 @@ pub(super) async fn report(
     let [found, ended] = [request.found, request.ended]
         .map(|risks| risks.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>());
     app.control()?.report_risks(&id, &found?, &ended?).await?;
-    Ok(respond::empty(http::StatusCode::NO_CONTENT))
+    Ok(respond::empty())
 }
