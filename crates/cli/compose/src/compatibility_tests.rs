@@ -95,12 +95,15 @@ networks: {default: {ipam: {config: [{subnet: 'fd00::/64'}, {subnet: 10.9.0.0/24
 #[test]
 fn refusals_use_the_words_of_the_file() {
     for (file, expected) in [
-        ("services: {a.b: {image: x}, c: {image: x, depends_on: [a.b]}}", "\"a.b\" cannot name a service"),
-        ("services: {a: {image: x, networks: [a.b]}}\nnetworks: {a.b: {}}", "\"a.b\" cannot name a network"),
+        ("services: {a.b: {image: x}, a-b: {image: x}}", "would both be named s_a-b"),
+        (
+            "services: {a: {image: x, networks: [a.b]}}\nnetworks: {a.b: {}, a-b: {}}",
+            "would both be named s_a-b",
+        ),
     ] {
         let problems = fixture::stack(&[("compose.yaml", file)]).unwrap_err();
 
-        assert!(matches!(&problems.0[..], [only] if only.what.starts_with(expected)), "{problems}");
+        assert!(matches!(&problems.0[..], [only] if only.what.contains(expected)), "{problems}");
     }
 }
 

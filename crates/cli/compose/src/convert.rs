@@ -9,7 +9,9 @@ mod endpoint;
 mod ineffective;
 mod labels;
 mod link;
+mod literal;
 mod mount;
+mod names;
 mod network;
 mod routes;
 mod secret;
@@ -32,6 +34,7 @@ use crate::yaml::{Map, Node};
 pub(crate) use container::limits_of;
 pub(crate) use device::device_text;
 pub(crate) use endpoint::ports_of;
+pub(crate) use names::object_name;
 
 /// The maximum length of a stack name, which leaves room for the names of services.
 const NAME_CHARACTERS_MAX: usize = 50;
@@ -62,6 +65,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         builds: project.request.builds,
         awaited_completions: dependency::awaited_completions(service_nodes),
     };
+    names::check_collisions(service_nodes, &namespace, &mut diagnostics);
     let validator = Validator::default();
     let services = services(service_nodes, &namespace, &validator, &mut diagnostics);
     let used_names = |references: fn(&Service) -> &Vec<FileReference>| -> BTreeSet<&str> {
@@ -113,6 +117,7 @@ fn services(
         let convert = |node: &Node| service(key, node, namespace);
         let Some(mut service) = diagnostics.record_error(convert(&entry.node)) else { continue };
         ineffective::warn(&service, &entry.node, diagnostics);
+        literal::warn(&service.spec, &entry.node, diagnostics);
         device::warn_of_unused_drivers(&entry.node, diagnostics);
         labels::warn_of_service(&service.spec, entry, diagnostics);
         let has_free_ports =
@@ -159,7 +164,8 @@ fn check_name(name: &str, at: &Location) -> Result<(), Problem> {
 
 /// Rejects a key that cannot be part of the name of a service or network.
 fn check_key(kind: ObjectKind, key: &str, at: &Location) -> Result<(), Problem> {
-    let is_valid = key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+    let is_valid = key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
+        && key.split('.').all(|part| !part.is_empty())
         && key.ends_with(|c: char| c.is_ascii_alphanumeric());
     if is_valid {
         return Ok(());
@@ -212,13 +218,14 @@ impl Namespace<'_> {
         match explicit_name {
             Some(name) => name.to_owned(),
             None if object.is_some_and(is_external) => key.to_owned(),
-            None => self.scoped(key),
+            None if matches!(kind, "services" | "networks") => self.scoped(key),
+            None => format!("{}_{key}", self.name),
         }
     }
 
-    /// Returns a name prefixed with the name of the stack.
+    /// Returns the name of a service or network of the stack.
     fn scoped(&self, key: &str) -> String {
-        format!("{}_{key}", self.name)
+        object_name(self.name, key)
     }
 
     /// Adds the label of the stack.
@@ -273,7 +280,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
         return Err(schedule.problem("`schedule` is empty: use a cron expression, such as \"0 3 * * *\""));
     }
     let is_job = runs_once || labels.contains_key(label::SCHEDULE.name);
-    let spec = ServiceSpec {
+    let mut spec = ServiceSpec {
         name: namespace.scoped(key),
         labels,
         mode: deploy::mode(node, deploy, if is_job { "replicated-job" } else { "replicated" })?,
@@ -291,6 +298,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
         endpoint_spec: Some(endpoint),
         ..ServiceSpec::default()
     };
+    literal::escape(&mut spec);
     let secrets = secret::file_references("secrets", node, namespace)?;
     Ok(Service { spec, secrets, configs: secret::file_references("configs", node, namespace)? })
 }

@@ -18,7 +18,7 @@ const LISTED_MAX: usize = 10;
 
 impl Project {
     /// Returns one warning for all host paths that Compose would create, and nodes do not.
-    pub fn host_path_warning(&self) -> Option<Problem> {
+    pub(crate) fn host_path_warning(&self) -> Option<Problem> {
         let mounts =
             mounts_of(&self.node).map(|(_, mount)| mount).filter(|mount| !self.sources.contains(mount));
         let sources: Vec<&Node> = mounts.filter_map(implicitly_created_source).collect();

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use crate::convert::object_name;
 use crate::host::HostEnvironment;
 use crate::host_paths::is_of_system;
-use crate::location::{Diagnostics, Location};
+use crate::location::{Diagnostics, Location, Problem};
 use crate::project::Project;
 use crate::yaml::Node;
 
@@ -20,6 +21,10 @@ pub struct ProjectMounts {
     /// The paths whose content may be sent to the cluster, with symbolic links resolved.
     pub allowed: Vec<PathBuf>,
     pub mounts: Vec<ProjectMount>,
+    /// The other bind mounts whose sources the nodes must have.
+    pub host_paths: Vec<ProjectMount>,
+    /// The warning about `host_paths` if the nodes cannot be asked.
+    pub host_path_warning: Option<Problem>,
 }
 
 /// One of [`ProjectMounts`].
@@ -31,8 +36,10 @@ pub struct ProjectMount {
     pub source: PathBuf,
     pub target: String,
     pub is_read_only: bool,
-    /// Set if the source is written with a leading `.` or `$PWD`.
+    /// Set if the source is written with a leading `.`, `~` or `$PWD`.
     pub is_relative: bool,
+    /// The home directory, if the source is written with `~`.
+    pub home: Option<PathBuf>,
     /// Set if the mount has `create_host_path` or `propagation`.
     pub has_host_options: bool,
     /// The value of `x-ship`.
@@ -45,6 +52,9 @@ pub struct ProjectMount {
 pub(crate) struct ProjectSources {
     /// The mounts that are written with a relative source.
     relative: BTreeSet<Location>,
+    /// Those of them that are relative to `home`.
+    in_home: BTreeSet<Location>,
+    home: Option<PathBuf>,
     /// The directory in which absolute sources count too, such as those that `stack config` writes.
     dir: Option<PathBuf>,
 }
@@ -54,6 +64,8 @@ impl ProjectSources {
         let contains_home = Path::new(home.unwrap_or("/")).starts_with(dir);
         Self {
             relative: BTreeSet::new(),
+            in_home: BTreeSet::new(),
+            home: home.map(PathBuf::from),
             dir: (dir.parent().is_some() && !contains_home).then(|| dir.to_owned()),
         }
     }
@@ -62,7 +74,13 @@ impl ProjectSources {
     pub(crate) fn record(&mut self, file: &Node) {
         for (_, mount) in mounts_of(file) {
             let source = mount.get("source").unwrap_or(mount).as_text().unwrap_or_default();
-            if [".", "$PWD/", "$PWD:", "${PWD}", "${PWD:"].iter().any(|prefix| source.starts_with(prefix)) {
+            if source.starts_with("~/") {
+                self.in_home.insert(mount.at.clone());
+            }
+            if [".", "~/", "$PWD/", "$PWD:", "${PWD}", "${PWD:"]
+                .iter()
+                .any(|prefix| source.starts_with(prefix))
+            {
                 self.relative.insert(mount.at.clone());
             }
         }
@@ -93,15 +111,24 @@ impl Project {
         host: &dyn HostEnvironment,
         diagnostics: &mut Diagnostics,
     ) -> ProjectMounts {
-        let mut mounts = Vec::new();
-        for (key, mount) in mounts_of(&self.node).filter(|(_, mount)| self.sources.contains(mount)) {
+        let (mut mounts, mut host_paths) = (Vec::new(), Vec::new());
+        for (key, mount) in mounts_of(&self.node).filter(|(_, mount)| mount.text_of("type") == "bind") {
             let option = |name: &str| mount.get("bind")?.get(name);
-            mounts.push(ProjectMount {
-                service: format!("{stack}_{key}"),
+            let is_created = matches!(option("create_host_path").map(Node::boolean), Some(Ok(true)));
+            let list = if self.sources.contains(mount) {
+                &mut mounts
+            } else if is_created || mount.text_of("source").contains("{{") {
+                continue;
+            } else {
+                &mut host_paths
+            };
+            list.push(ProjectMount {
+                service: object_name(stack, key),
                 source: mount.text_of("source").into(),
                 target: mount.text_of("target"),
                 is_read_only: matches!(mount.read("read_only", Node::boolean), Ok(Some(true))),
                 is_relative: self.sources.relative.contains(&mount.at),
+                home: self.sources.home.clone().filter(|_| self.sources.in_home.contains(&mount.at)),
                 has_host_options: option("create_host_path").is_some() || option("propagation").is_some(),
                 ship: option(SHIP_KEY).and_then(|ship| diagnostics.record_error(ship.boolean())),
                 at: mount.at.clone(),
@@ -109,7 +136,13 @@ impl Project {
         }
         let mut boundary = self.boundary.resolved(host);
         boundary.allowed.push(boundary.root);
-        ProjectMounts { dir: self.scope.dir.clone(), allowed: boundary.allowed, mounts }
+        ProjectMounts {
+            dir: self.scope.dir.clone(),
+            allowed: boundary.allowed,
+            mounts,
+            host_paths,
+            host_path_warning: self.host_path_warning(),
+        }
     }
 }
 

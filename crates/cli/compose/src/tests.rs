@@ -223,7 +223,7 @@ fn stack_conversion_errors_are_reported_together() {
   f: {image: x, healthcheck: {interval: 10}}
   g: {image: x, deploy: {mode: global, replicas: 2}}
   h: {image: x, network_mode: 'service:a'}
-  i.j: {image: x, ports: ['80:80', '53:53/udp']}
+  i+j: {image: x, ports: ['80:80', '53:53/udp']}
   k: {image: x, ports: ['53:53', '80:8080']}
   l: {image: x, deploy: {placement: {constraints: [node.role=manager]}}}
   m: {image: Web}
@@ -239,8 +239,8 @@ compose.yaml:6:36: \"many\" is not a valid number
 compose.yaml:7:41: \"10\" is not a duration: use a value such as 10s or 1m30s
 compose.yaml:8:32: `replicas` is for replicated services: a global one runs on every node
 compose.yaml:9:31: \"service:a\" is not possible, since two tasks may run on two nodes: there are host, none and `networks`
-compose.yaml:10:3: \"i.j\" cannot name a service: use letters, digits, - and _, not at the end
-compose.yaml:11:24: port 80 is published by service `i.j` already
+compose.yaml:10:3: \"i+j\" cannot name a service: use letters, digits, - and _, not at the end
+compose.yaml:11:24: port 80 is published by service `i+j` already
 compose.yaml:12:52: \"node.role=manager\" is not a constraint: use == or !=, such as node.role==manager
 compose.yaml:13:14: \"Web\" cannot name an image: invalid reference format: repository name (library/Web) must be lowercase
 compose.yaml:14:24: port 81 is published by service `n` already";

@@ -24,7 +24,7 @@ use format::Budget;
 use model::{Labels, NodeDescription, NodeId, Platform, ServiceId, Task, TaskId, TaskTemplate};
 use serde_json::{Value, json};
 
-pub use service::check_service;
+pub use service::{check_service, escape_invalid_variables};
 pub use volume_pattern::VolumePattern;
 
 /// The budget of one task: its container spec, and all its secrets and configs, each of which has up to 1 MB.

@@ -131,7 +131,7 @@ mod tests {
         // The cause is in the line with the comment.
         for (fragment, expected) in [
             (
-                "environment:\n  A: '{{.Task.Slot}}'\n  B: '{{ .Extension }}' #\n  C: c",
+                "environment:\n  A: '{{.Task.Slot}}'\nhostname: '{{ .Extension }}' #",
                 "write {{\"{{ .Name }}\"}}",
             ),
             (

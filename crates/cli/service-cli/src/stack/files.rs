@@ -77,7 +77,6 @@ impl ComposeFileOptions {
     /// Loads the project as the stack `name`.
     pub(super) async fn stack(&self, context: &mut Context, name: &str, builds: BuildMode) -> Result<Stack> {
         let (project, host) = self.project(context, Some(name), false, builds).await?;
-        warn(context, project.host_path_warning().as_slice());
         convert(context, &project, name, &host)
     }
 }

@@ -7,6 +7,7 @@ mod conversion;
 mod decision;
 mod facts;
 mod host_directories;
+mod missing_paths;
 mod names;
 mod report;
 mod tree;
@@ -66,6 +67,7 @@ impl ProjectFiles {
         current: &StackState,
         info: &Info,
     ) -> Result<Self> {
+        missing_paths::report(context, stack, info).await;
         let project = stack.project_mounts.clone();
         let Some(first) = project.mounts.first() else { return Ok(Self::default()) };
         if !is_supported(context, info).await? {

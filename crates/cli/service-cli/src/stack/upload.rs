@@ -41,7 +41,6 @@ impl Upload {
         };
         let project = load(&request, self)?;
         warn(context, project.warnings());
-        warn(context, project.host_path_warning().as_slice());
         let mut stack = convert(context, &project, name, self)?;
         // A deployment would read their sources from this computer.
         let mounts = std::mem::take(&mut stack.project_mounts.mounts);

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use client::EngineClient;
+use client::{EngineClient, Route};
 use compose::{NAMESPACE_LABEL, Problem, Stack};
-use engine_json::{ImageOptions, Mount, PathKind, ProjectFile, VolumeOptions};
+use engine_json::{ImageOptions, Mount, PathKind, ProjectArchives, ProjectFile, VolumeOptions};
 use image_reference::ProjectArchive;
 use model::EMPTY_PROJECT_SOURCE;
 use project_archive::Packed;
@@ -114,13 +114,25 @@ impl<'a> Converter<'a> {
         })
     }
 
-    /// Returns the value of a volume's source label. Once the volume exists, another value would only restart tasks.
+    /// Returns the value of a volume's source label. Once the volume exists, another value would only restart tasks,
+    /// unless the archive is lost.
     async fn volume_source(&mut self, source: &Source, root: &Path) -> Result<String> {
         let facts = self.facts;
         let (name, volume) = (facts.names.relative(root), facts.names.volume(root));
         let kept = facts.mounted_volumes.get(&volume).cloned();
         let local = self.pack_directory(root);
         let value = local.as_ref().ok().and_then(Option::as_ref).map(ToString::to_string);
+        if let Some(old) = kept.as_deref()
+            && local.is_ok()
+            && kept != value
+            && self.is_lost(old).await
+        {
+            self.warnings.push(source.mount.at.problem(format!(
+                "no reachable node has the initial files of the volume {volume}: new copies start with the present \
+                 content of {name}, existing copies keep their data, and the services that mount it are updated"
+            )));
+            return Ok(value.unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()));
+        }
         if !facts.volumes.contains(&volume) {
             local?;
             return Ok(value.or(kept).unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()));
@@ -140,6 +152,17 @@ impl<'a> Converter<'a> {
             )));
         }
         Ok(kept.or(value).unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()))
+    }
+
+    /// Returns `true` if the cluster answers that it lacks the archive that a source label names.
+    async fn is_lost(&self, value: &str) -> bool {
+        if value == EMPTY_PROJECT_SOURCE {
+            return false;
+        }
+        let route = Route::new(format!("/drover/stacks/{}/archives/missing", self.files.stack));
+        let request = ProjectArchives { archives: vec![value.to_owned()] };
+        let missing: Result<ProjectArchives, client::Error> = self.engine.post(route, &request).await;
+        missing.is_ok_and(|missing| !missing.archives.is_empty())
     }
 
     /// Returns `None` if the directory is missing or empty.

@@ -122,12 +122,13 @@ fn shared_host_path(source: &Source, (writer, decision): &Decided<'_>) -> Option
 fn first_decision(facts: &Facts, source: &Source) -> Decision {
     let mount = &source.mount;
     let has_content = matches!(source.kind, PathKind::File | PathKind::Directory);
+    let is_of_project = mount.is_relative && mount.home.is_none();
     // A writable directory that only some nodes have may hold data, which a copy would lack.
-    let is_replaceable = mount.is_relative && has_content && !source.is_writable_directory();
+    let is_replaceable = is_of_project && has_content && !source.is_writable_directory();
     let is_on_nodes =
         if is_replaceable { is_on_every_node(facts, source) } else { is_on_some_node(facts, source) };
     let is_meant_for_nodes = if mount.is_relative {
-        mount.has_host_options && !has_content
+        mount.has_host_options && !(is_of_project && has_content)
     } else {
         mount.has_host_options || !has_content
     };

@@ -18,7 +18,7 @@ use super::tree;
 use crate::stack::state::StackState;
 
 /// The number of paths or queries in one request, which is below the limit of a manager.
-const BATCH_SIZE: usize = 500;
+pub(super) const BATCH_SIZE: usize = 500;
 
 /// The input of the decisions.
 pub(super) struct Facts {
@@ -85,7 +85,7 @@ fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
 }
 
 pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackState) -> Result<Facts> {
-    let names = Names { stack: stack.name.clone(), dir: stack.project_mounts.dir.clone() };
+    let names = Names::new(&stack.name, &stack.project_mounts.dir, &stack.project_mounts.mounts);
     let copies: VolumeCopyList = context.engine.get(Route::new("/drover/volumes")).await?;
     let (mut sources, mut paths, mut queries) = (Vec::new(), BTreeSet::new(), Vec::new());
     for mount in &stack.project_mounts.mounts {
@@ -132,7 +132,7 @@ pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackStat
     })
 }
 
-async fn query(context: &Context, queries: Vec<HostPathQuery>) -> Result<Vec<Vec<NodePaths>>> {
+pub(super) async fn query(context: &Context, queries: Vec<HostPathQuery>) -> Result<Vec<Vec<NodePaths>>> {
     let response: Result<HostPaths, Error> =
         context.engine.post(Route::new("/drover/host-paths"), &HostPathsRequest { queries }).await;
     match response {

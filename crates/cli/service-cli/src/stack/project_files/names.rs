@@ -1,7 +1,9 @@
 //! Names that are the same in every checkout of a project.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use compose::ProjectMount;
 use image_reference::Digest;
 
 /// The maximum length of the part of a volume's name that repeats its path.
@@ -11,11 +13,29 @@ pub(super) struct Names {
     pub stack: String,
     /// The directory of the first compose file.
     pub dir: PathBuf,
+    /// The home directory, by the paths that are named relative to it.
+    homes: BTreeMap<PathBuf, PathBuf>,
 }
 
 impl Names {
+    pub(super) fn new(stack: &str, dir: &Path, mounts: &[ProjectMount]) -> Self {
+        let mut homes = BTreeMap::new();
+        for mount in mounts {
+            let Some(home) = &mount.home else { continue };
+            let paths = mount.source.ancestors().take_while(|path| path.starts_with(home));
+            homes.extend(paths.map(|path| (path.to_owned(), home.clone())));
+        }
+        for mount in mounts.iter().filter(|mount| mount.is_relative && mount.home.is_none()) {
+            homes.remove(&mount.source);
+        }
+        Self { stack: stack.to_owned(), dir: dir.to_owned(), homes }
+    }
+
     /// Returns a path as the first compose file would have it, such as `./data`.
     pub(super) fn relative(&self, path: &Path) -> String {
+        if let Some(suffix) = self.in_home(path) {
+            return format!("~/{}", suffix.display());
+        }
         let (levels, suffix) = self.split(path);
         let prefix = if levels == 0 { "./".to_owned() } else { "../".repeat(levels) };
         format!("{prefix}{}", suffix.display())
@@ -23,7 +43,7 @@ impl Names {
 
     /// Returns the end of a path that other checkouts have too.
     pub(super) fn suffix<'p>(&self, path: &'p Path) -> &'p Path {
-        self.split(path).1
+        self.in_home(path).unwrap_or_else(|| self.split(path).1)
     }
 
     /// Returns the name of the project volume of a directory. Deployments find their data by it, so it must never change.
@@ -33,6 +53,10 @@ impl Names {
         let readable: String =
             words.flat_map(|word| word.chars().chain(['-'])).take(PATH_CHARACTERS_MAX).collect();
         format!("{}_{readable}{}", self.stack, &Digest::of(relative.as_bytes()).hex()[..8])
+    }
+
+    fn in_home<'p>(&self, path: &'p Path) -> Option<&'p Path> {
+        path.strip_prefix(self.homes.get(path)?).ok()
     }
 
     fn split<'p>(&self, path: &'p Path) -> (usize, &'p Path) {
@@ -47,8 +71,7 @@ mod tests {
 
     #[test]
     fn name_of_a_volume_depends_only_on_the_stack_and_the_relative_path() {
-        let name =
-            |dir: &str, path: &str| Names { stack: "shop".into(), dir: dir.into() }.volume(Path::new(path));
+        let name = |dir: &str, path: &str| Names::new("shop", Path::new(dir), &[]).volume(Path::new(path));
 
         assert_eq!(name("/a", "/a/data"), "shop_data-c2bbd0a0");
         assert_eq!(name("/b/c", "/b/c/data"), name("/a", "/a/data"));

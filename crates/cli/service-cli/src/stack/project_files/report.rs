@@ -165,7 +165,7 @@ fn of_inner_data(
     ))
 }
 
-fn node_names<'n>(nodes: impl Iterator<Item = &'n NodePaths>) -> Option<String> {
+pub(super) fn node_names<'n>(nodes: impl Iterator<Item = &'n NodePaths>) -> Option<String> {
     let mut names: Vec<String> = nodes.map(|node| node.node.clone()).collect();
     names.sort();
     (!names.is_empty()).then(|| abridged(names).join(", "))

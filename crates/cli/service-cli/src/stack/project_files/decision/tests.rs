@@ -23,6 +23,7 @@ fn source(text: &str, names: &Names) -> Source {
             target: "/t".into(),
             is_read_only: is("ro"),
             is_relative: !is("absolute"),
+            home: is("home").then(|| names.dir.clone()),
             has_host_options: is("create"),
             ship: (is("ship") || is("no-ship")).then_some(is("ship")),
             at: Location::start_of(&"compose.yaml".into()),
@@ -35,7 +36,7 @@ fn source(text: &str, names: &Names) -> Source {
 
 /// `cluster` has the words `NODE:PATH` and `NODE:down` for the nodes `a` and `b`, and `volume:PATH`.
 fn facts(mounts: &str, cluster: &str) -> Facts {
-    let names = Names { stack: "s".into(), dir: "/p".into() };
+    let names = Names::new("s", Path::new("/p"), &[]);
     let words: BTreeSet<&str> = cluster.split(' ').collect();
     let node = |name: &str| {
         let is = |word: &str| words.contains(format!("{name}:{word}").as_str());
@@ -82,6 +83,9 @@ fn new_mount_depends_on_its_kind_and_on_the_nodes() {
         ("d", "b:/p/d", "host /p/d"),
         ("d missing ro", "b:/p/d", "host /p/d"),
         ("d socket", "b:/p/d", "host /p/d"),
+        ("d home missing", "", "volume /p/d"),
+        ("d home ro", "a:/p/d", "host /p/d"),
+        ("d home create", "", "host /p/d"),
         ("d absolute ro", "", "shipped"),
         ("d absolute ro", "a:/p/d", "host /p/d"),
         ("d absolute missing", "", "host /p/d"),
@@ -97,6 +101,14 @@ fn paths_in_a_writable_directory_share_it() {
         ("d | d binds=/old/d | d/x ro", "a:/old/d", "host /old/d | host /old/d | host /old/d/x"),
         ("d | d ro shipped", "", "volume /p/d | volume /p/d"),
     ]);
+}
+
+#[test]
+fn path_in_the_home_directory_has_the_same_name_in_every_checkout() {
+    let mounts = [facts("d home", "").sources.remove(0).mount];
+    for dir in ["/p", "/p/a/b", "/srv"] {
+        assert_eq!(Names::new("s", Path::new(dir), &mounts).relative(Path::new("/p/d")), "~/d");
+    }
 }
 
 #[test]
