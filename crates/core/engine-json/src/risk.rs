@@ -46,6 +46,8 @@ pub struct ReportedRisks {
     pub ended: Vec<ReportedRisk>,
 }
 
+impl crate::ignored_fields::RequestBody for ReportedRisks {}
+
 /// A risk that only a client can see.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
