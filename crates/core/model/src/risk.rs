@@ -93,6 +93,13 @@ impl Risk {
         Self::parse_list(label::ACCEPT_RISKS.text_in(labels).unwrap_or_default()).unwrap_or_default()
     }
 
+    /// Copies the label with the acceptances as it is written, if there is one.
+    pub fn copy_acceptances(from: &Labels, to: &mut Labels) {
+        if let Some(text) = label::ACCEPT_RISKS.text_in(from) {
+            to.insert(label::ACCEPT_RISKS.name.to_owned(), text.to_owned());
+        }
+    }
+
     /// Adds its acceptance to the labels of a service. An invalid label stays, so that validation reports it.
     pub fn accept_in(self, labels: &mut Labels) {
         if let Ok(mut accepted) = Self::parse_list(label::ACCEPT_RISKS.text_in(labels).unwrap_or_default())
