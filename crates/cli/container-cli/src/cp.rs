@@ -18,6 +18,7 @@ use tokio::io::AsyncRead;
 use tokio_util::io::{ReaderStream, StreamReader, SyncIoBridge};
 
 use crate::lifecycle::route;
+use crate::service;
 use copy_target::{CopyPlan, Source, Target, parse_location};
 
 /// The size of the buffer between the two sides of a copy.
@@ -28,10 +29,10 @@ const PATH_STAT: &str = "X-Docker-Container-Path-Stat";
 /// Arguments of `cp`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// `CONTAINER:PATH`, a local path, or `-` for a tar archive on standard input
+    /// `CONTAINER:PATH`, `SERVICE:PATH`, a local path, or `-` for a tar archive on standard input
     #[arg(value_name = "SOURCE", allow_hyphen_values = true)]
     source: String,
-    /// `CONTAINER:PATH`, a local path, or `-` for a tar archive on standard output
+    /// `CONTAINER:PATH`, `SERVICE:PATH`, a local path, or `-` for a tar archive on standard output
     #[arg(value_name = "DESTINATION", allow_hyphen_values = true)]
     destination: String,
     /// Archive mode: keep users and groups
@@ -57,10 +58,12 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         ((Some(_), _), (Some(_), _)) => bail!("copying between containers is not supported"),
         ((None, _), (None, _)) => bail!("must specify at least one container source"),
         ((Some(container), path), (None, local_path)) => {
-            fetch(context, &arguments, container, path, local_path).await
+            let container = service::resolve_container(&context.engine, container).await?;
+            fetch(context, &arguments, &container, path, local_path).await
         }
         ((None, local_path), (Some(container), path)) => {
-            send(context, &arguments, local_path, container, path).await
+            let container = service::resolve_container(&context.engine, container).await?;
+            send(context, &arguments, local_path, &container, path).await
         }
     }
 }

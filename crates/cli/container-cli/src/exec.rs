@@ -50,10 +50,7 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let body = arguments.body(context)?;
     let keys = session::detach_keys(&arguments.detach_keys)?;
     session::check_terminal(context, body.attach_stdin, body.tty)?;
-    let container = match service::find(&context.engine, &arguments.container).await? {
-        Some(service) => service::running_task(&context.engine, &service).await?,
-        None => arguments.container,
-    };
+    let container = service::resolve_container(&context.engine, &arguments.container).await?;
     let created: ExecCreated = match context.engine.post(route(&container, "exec"), &body).await {
         Err(error) if error.is_not_found() && service::is_worker(&context.engine).await => {
             bail!("{error}\nThis node is a worker: for a service, run the command on a manager.")

@@ -557,3 +557,16 @@ async fn import_shows_warnings_and_notices_ignored_labels() {
     assert_eq!((current.code, current.err.as_str()), (0, "WARNING: replicas use another copy\n"));
     assert!(older.code == 1 && older.err.contains("imported without its labels"), "{}", older.err);
 }
+
+#[tokio::test]
+async fn cp_uses_a_running_task_of_a_service() {
+    for line in ["cp web:/x -", "cp - web:/x"] {
+        let task = json!({"ID": "t1", "DesiredState": "running", "Status": {"State": "running"}});
+        let service = json!({"ID": "s1", "Spec": {"Name": "web"}});
+
+        let outcome =
+            run(line, responses([("GET /services/web", service), ("GET /tasks", json!([task]))])).await;
+
+        assert!(outcome.requests.iter().any(|(route, _)| route.contains("/containers/t1/archive")), "{line}");
+    }
+}

@@ -32,6 +32,14 @@ pub async fn find(engine: &EngineClient, name: &str) -> Result<Option<Service>, 
     }
 }
 
+/// Returns the first running task of the service with this name, or else the name.
+pub(crate) async fn resolve_container(engine: &EngineClient, name: &str) -> Result<String> {
+    match find(engine, name).await? {
+        Some(service) => running_task(engine, &service).await,
+        None => Ok(name.to_owned()),
+    }
+}
+
 /// Returns `true` if the daemon is a node of a cluster that does not know its services.
 pub(crate) async fn is_worker(engine: &EngineClient) -> bool {
     let system = engine.get::<serde_json::Value>(Route::new("/info")).await.unwrap_or_default();

@@ -15,7 +15,7 @@ pub use text::{incomplete_note, render};
 
 /// Returns all problems, or those of a service; `None` if the daemon is too old to know any.
 pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Result<Option<ProblemList>> {
-    let route = || Route::new("/drover/problems");
+    let route = || Route::new("/drover/problems").with("risks", "true");
     match (engine.get(route()).await, service) {
         (Err(error), _) if error.is_not_found() => Ok(None),
         // Only now is it certain what a 404 refers to.

@@ -17,7 +17,7 @@ const BATCH_SERVICES: usize = 200;
 /// Flags of the commands that change services.
 #[derive(Debug, Args)]
 pub(crate) struct RiskOptions {
-    /// Accept these comma-separated risks, also for later changes
+    /// Accept these comma-separated risks; those of a setting stay accepted
     #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = parser(), hide_possible_values = true)]
     pub accept_risk: Vec<Risk>,
     /// Change nothing if there is a risk that is not accepted
@@ -47,7 +47,7 @@ pub(crate) struct RiskReport {
 impl RiskOptions {
     /// Adds all acceptances of the flag to a spec.
     pub(crate) fn accept(&self, spec: &mut ServiceSpec) {
-        self.accept_risk.iter().for_each(|risk| risk.accept_in(&mut spec.labels));
+        self.accept_risk.iter().for_each(|risk| risk.accept_by_flag(&mut spec.labels));
     }
 
     /// Checks services whose writes return the manager's risks as warnings. Returns the risks that only the client sees.
@@ -90,7 +90,8 @@ impl RiskOptions {
             }
             risks.append(&mut last.risks);
         }
-        let merged = own.merge(risks);
+        let mut merged = own.merge(risks);
+        merged.found.retain(|(_, it)| !(it.risk.is_of_change() && self.accept_risk.contains(&it.risk)));
         let (accepted, open): (Vec<_>, Vec<_>) = merged
             .open
             .into_iter()

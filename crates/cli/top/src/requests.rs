@@ -64,7 +64,7 @@ pub(crate) fn watch(engine: &EngineClient, first: ResponseStream) -> Updates<'_>
 async fn refusal(engine: &EngineClient, error: &Error) -> Update {
     let problems = match error {
         Error::ErrorResponse { .. } => {
-            within(SILENCE_MAX, engine.get(Route::new("/drover/problems"))).await.ok()
+            within(SILENCE_MAX, engine.get(Route::new("/drover/problems").with("risks", "true"))).await.ok()
         }
         _ => None,
     };

@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use crate::{Invalid, Labels};
 
+/// The suffix of a name that is accepted for one write. Managers do not store such a name.
+const ONCE: &str = ":once";
+
 macro_rules! risks {
     ($($(#[$doc:meta])* $variant:ident = $name:literal,)*) => {
         /// The name of a risk, by which the user accepts it.
@@ -85,7 +88,50 @@ impl Risk {
 
     /// Parses comma-separated names, or `none`.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, Invalid> {
-        text.split(',').map(str::trim).filter(|name| !matches!(*name, "" | "none")).map(str::parse).collect()
+        let names = text.split(',').map(str::trim).filter(|name| !matches!(*name, "" | "none"));
+        names.map(|name| name.strip_suffix(ONCE).unwrap_or(name).parse()).collect()
+    }
+
+    /// Returns `true` if each occurrence is the effect of one change, and says nothing about the next.
+    pub fn is_of_change(self) -> bool {
+        matches!(
+            self,
+            Self::AbandonedData | Self::MissingVolume | Self::MountOptions | Self::ChangedEnvironment
+        )
+    }
+
+    /// Adds the acceptance of `--accept-risk`, which lasts for one write if this is the risk of a change.
+    pub fn accept_by_flag(self, labels: &mut Labels) {
+        if self.is_of_change() { self.accept_once(labels) } else { self.accept_in(labels) }
+    }
+
+    fn accept_once(self, labels: &mut Labels) {
+        let text = labels.entry(label::ACCEPT_RISKS.name.to_owned()).or_default();
+        let separator = if text.is_empty() { "" } else { "," };
+        text.extend([separator, self.as_str(), ONCE]);
+    }
+
+    /// Returns the risks that the labels accept for one write.
+    pub fn accepted_once_in(labels: &Labels) -> BTreeSet<Self> {
+        label::ACCEPT_RISKS
+            .text_in(labels)
+            .unwrap_or_default()
+            .split(',')
+            .filter_map(Self::parse_once)
+            .collect()
+    }
+
+    /// Removes the acceptances for one write.
+    pub fn remove_accepted_once(labels: &mut Labels) {
+        let Some(text) = labels.remove(label::ACCEPT_RISKS.name) else { return };
+        let lasting: Vec<&str> = text.split(',').filter(|name| Self::parse_once(name).is_none()).collect();
+        if !lasting.is_empty() {
+            labels.insert(label::ACCEPT_RISKS.name.to_owned(), lasting.join(","));
+        }
+    }
+
+    fn parse_once(name: &str) -> Option<Self> {
+        name.trim().strip_suffix(ONCE)?.parse().ok()
     }
 
     /// Returns the risks that the labels of a service accept.
@@ -102,10 +148,15 @@ impl Risk {
 
     /// Adds its acceptance to the labels of a service. An invalid label stays, so that validation reports it.
     pub fn accept_in(self, labels: &mut Labels) {
+        let once = Self::accepted_once_in(labels);
+        Self::remove_accepted_once(labels);
         if let Ok(mut accepted) = Self::parse_list(label::ACCEPT_RISKS.text_in(labels).unwrap_or_default())
             && accepted.insert(self)
         {
             labels.insert(label::ACCEPT_RISKS.name.to_owned(), Self::join(&accepted));
+        }
+        for risk in once {
+            risk.accept_once(labels);
         }
     }
 }

@@ -59,6 +59,13 @@ impl ProblemList {
         list
     }
 
+    /// Returns the list for consumers that treat each problem as a failure.
+    pub fn without_risks(&self) -> Self {
+        let mut list = self.clone();
+        list.problems.retain(|problem| !problem.is_risk());
+        list
+    }
+
     /// Returns the list with nothing but the lost quorum, for a user who may have been removed meanwhile.
     pub fn only_quorum(&self) -> Self {
         let mut list = Self { omitted: 0, last_backup: None, ..self.clone() };
@@ -76,4 +83,17 @@ pub struct ManagerEntry {
     pub name: String,
     /// The leader reaches it; without a quorum, the answering manager does.
     pub is_reachable: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn list_without_risks_keeps_the_other_problems() {
+        let problems = [RISK, QUORUM_LOST].map(|kind| Problem { kind: kind.into(), ..Problem::default() });
+        let list = ProblemList { problems: problems.to_vec(), ..ProblemList::default() };
+
+        assert_eq!(list.without_risks().problems, &problems[1..]);
+    }
 }

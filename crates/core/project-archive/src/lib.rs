@@ -21,9 +21,11 @@ pub const TAR_BYTES_MAX: usize = BYTES_MAX as usize + ENTRIES_MAX * 2048;
 /// The reason why files are no valid archive.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("the files have more than {} MB: build an image with them", BYTES_MAX / 1_000_000)]
+    #[error("the files have more than {} MB: build an image with them; for data, use `drover volume import` or `x-ship: false`", BYTES_MAX / 1_000_000)]
     TooLarge,
-    #[error("there are more than {ENTRIES_MAX} files: build an image with them")]
+    #[error(
+        "there are more than {ENTRIES_MAX} files: build an image with them; for data, use `drover volume import` or `x-ship: false`"
+    )]
     TooManyEntries,
     #[error("the entry {0:?} has an invalid path, type, owner or mode")]
     InvalidEntry(String),

@@ -4,6 +4,8 @@ paths:
       operationId: explainService
       summary: Explain why a service is not in its desired state
       x-drover-extension: true
+      parameters:
+        - {name: risks, in: query, schema: {type: boolean}, description: Includes the problems of the kind `risk`.}
       responses:
         '200':
           description: The explanation.

@@ -7,6 +7,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: service, in: query, schema: {type: string}, description: Only those of the service with this name or id.}
+        - {name: risks, in: query, schema: {type: boolean}, description: Includes the problems of the kind `risk`.}
       responses:
         '200':
           description: The problems.

@@ -5,6 +5,7 @@ use prometheus_text::{Encoder, LabelSet, MetricType};
 
 /// Writes a series for each problem. Causes are no labels, since each change of their text would begin another series.
 pub fn write_problem_metrics(encoder: &mut Encoder, list: &ProblemList) {
+    let list = list.without_risks();
     let help = "Whether this manager has a current list of all problems.";
     encoder.single("drover_problems_complete", MetricType::Gauge, help, u8::from(list.is_complete()));
     let mut family = encoder.family("drover_problems", MetricType::Gauge, "The number of listed problems.");

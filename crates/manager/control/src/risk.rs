@@ -119,6 +119,8 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
     let mut parts: Vec<String> = mounts.map(|mount| format!("{}:{}", mount.source, mount.target)).collect();
     match risk {
         Risk::MissingVolume | Risk::MountOptions => {}
+        // The spec of a global service shows it.
+        Risk::SeparateCopies if !spec.mode.has_slots() => return None,
         Risk::SeparateCopies => {
             parts.push(matches!(spec.mode, Mode::Replicated { replicas: 2.. }).to_string())
         }

@@ -147,7 +147,11 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut spec = self.check_update(view, service, read_version, spec)?;
+        let accepts_once = !model::Risk::accepted_once_in(&spec.labels).is_empty();
         let service = Service { recorded_risks: self.check_risks(view, &mut spec)?, ..service.clone() };
+        if accepts_once && *service.requested_spec() == spec {
+            return Ok(vec![Change::Put(Service { spec_based_on: service.meta.version, ..service }.into())]);
+        }
         match crate::risk::with_acceptance(&service, &spec) {
             Some(next) => Ok(self.changes(view, &service, next)),
             None => self.update_spec(view, &service, spec),

@@ -4,8 +4,10 @@
 //! may change its user. Their files are not: MySQL and others ignore a configuration that everyone can write.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{PermissionsExt, fchown, symlink};
 use std::path::{Path, PathBuf};
 
@@ -91,23 +93,38 @@ fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Error> {
         current.push(name);
         if matches!(root.stat(&current), Err(archive::Error::NotFound { .. })) {
             root.create_directories(&current, Owner::FromArchive)?;
-            let entry = Entry { mode: DIRECTORY_MODE, ..root.directory_entry(&current)? };
+            let uid = parent_owner(root, &current);
+            let entry = Entry { uid, mode: DIRECTORY_MODE, ..root.directory_entry(&current)? };
             root.set_directory_metadata(&current, &entry, Owner::FromArchive)?;
         }
     }
     Ok(())
 }
 
-/// Gives a user the mounted directory, unless its owner or mode was changed, and the public files of root in it.
-/// Subdirectories remain for the services that mount them.
+/// Returns the owner of the directory that contains a path; root for the top of the volume.
+fn parent_owner(root: &Root, path: &Path) -> u32 {
+    let path = Path::new("/").join(path);
+    path.parent().and_then(|parent| root.directory_entry(parent).ok()).map_or(0, |entry| entry.uid)
+}
+
+/// Gives a user the mounted directory and those in it, unless their owner or mode was changed, and the public files of
+/// root. A directory with the owner of its parent still passes to a service that mounts it.
 fn set_first_owner(root: &Root, path: &Path, uid: u32) -> Result<(), archive::Error> {
     let path = Path::new("/").join(path);
+    let inherited = parent_owner(root, &path);
+    let is_unclaimed = |entry: &Entry| {
+        entry.mode == DIRECTORY_MODE && entry.uid != uid && [0, inherited].contains(&entry.uid)
+    };
     let directory = match root.directory_entry(&path) {
-        Ok(entry) if entry.uid != 0 || entry.mode != DIRECTORY_MODE => return Ok(()),
+        Ok(entry) if !is_unclaimed(&entry) => return Ok(()),
         Err(archive::Error::NotADirectory { .. }) => None,
         found => Some(found?),
     };
     root.visit(&path, &mut |entry, file| {
+        if entry.kind == EntryKind::Directory && !entry.path.is_empty() && is_unclaimed(&entry) {
+            let inner = path.join(OsStr::from_bytes(&entry.path));
+            return root.set_directory_metadata(&inner, &Entry { uid, ..entry }, Owner::FromArchive);
+        }
         let is_public =
             entry.kind == EntryKind::File && entry.uid == 0 && entry.mode & READABLE_BY_OTHERS != 0;
         let Some(file) = file.filter(|_| is_public) else { return Ok(()) };

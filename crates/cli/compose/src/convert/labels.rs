@@ -14,6 +14,9 @@ pub(super) fn add_deploy_keys(labels: &mut Labels, deploy: &Node) -> Result<(), 
         };
         let text =
             value.items().iter().chain([value]).filter_map(Node::as_text).collect::<Vec<_>>().join(",");
+        // Without the label, a service keeps its acceptances.
+        let text =
+            if text.is_empty() && label.name == label::ACCEPT_RISKS.name { "none".to_owned() } else { text };
         if !flags::service::is_off(label, &text) && labels.insert(label.name.to_owned(), text).is_some() {
             return Err(value.problem(format!("the label {} sets this too: remove one of them", label.name)));
         }

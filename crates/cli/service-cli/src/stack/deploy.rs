@@ -7,8 +7,8 @@ use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, EngineClient, Error, Route, credentials};
 use engine_json::{
-    DEPLOYMENT_HEADER, NetworkCreated, Secret, SecretCreated, SecretKind, Service, ServiceCreated,
-    ServiceSpec, ServiceUpdated,
+    DEPLOYMENT_HEADER, NetworkCreate, NetworkCreated, NetworkInspect, Secret, SecretCreated, SecretKind,
+    Service, ServiceCreated, ServiceSpec, ServiceUpdated,
 };
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
@@ -125,11 +125,25 @@ async fn remove_services(context: &mut Context, services: &[&Service], writer: &
     Ok(())
 }
 
+/// Creates a network, unless a simultaneous deployment has: its labels name the stack.
+async fn create_network(engine: &EngineClient, network: &NetworkCreate) -> Result<()> {
+    let created: Result<NetworkCreated, Error> = engine.post(Route::new("/networks/create"), network).await;
+    let Err(error) = created else { return Ok(()) };
+    if matches!(error, Error::ErrorResponse { status: StatusCode::CONFLICT, .. }) {
+        let route = Route::new(format!("/networks/{}", client::percent_encode_path(&network.name)));
+        let existing = engine.get::<NetworkInspect>(route).await;
+        if existing.is_ok_and(|it| it.labels == network.labels && it.internal == network.internal) {
+            return Ok(());
+        }
+    }
+    Err(error.into())
+}
+
 /// Writes the networks, secrets and configs.
 async fn write_objects(context: &mut Context, plan: &DeploymentPlan, writer: &mut Writer) -> Result<()> {
     for network in &plan.networks {
         context.console.write_line(&format!("Creating network {}", network.name))?;
-        let _: NetworkCreated = context.engine.post(Route::new("/networks/create"), network).await?;
+        create_network(&context.engine, network).await?;
     }
     for (kind, spec) in &plan.versions.to_create {
         context.console.write_line(&format!("Creating {kind} {}", spec.name))?;

@@ -273,7 +273,9 @@ fn complete_spec(
         if !desired.has_replicas() && current.spec.mode.replicated.is_some() {
             spec.mode.clone_from(&current.spec.mode);
         }
-        Risk::accepted_in(&current.spec.labels).iter().for_each(|risk| risk.accept_in(&mut spec.labels));
+        if !spec.labels.contains_key(label::ACCEPT_RISKS.name) {
+            Risk::copy_acceptances(&current.spec.labels, &mut spec.labels);
+        }
         keep_autoscaled_replicas(&mut spec, &current.spec);
     }
     Ok(spec)

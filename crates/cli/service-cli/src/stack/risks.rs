@@ -28,7 +28,7 @@ pub(super) async fn assess(
     plan.risks = options.assess(context, request, &plan.risks).await?;
     for change in &mut plan.services {
         for risk in plan.risks.acceptances(&change.spec.name) {
-            risk.accept_in(&mut change.spec.labels);
+            risk.accept_by_flag(&mut change.spec.labels);
             change.differences = diff_service(change.current.as_ref(), change.spec.clone())?.differences;
         }
     }

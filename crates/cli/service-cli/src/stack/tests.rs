@@ -126,6 +126,34 @@ async fn refused_risk_writes_nothing_and_an_accepted_one_is_stored() {
 }
 
 #[tokio::test]
+async fn list_of_accepted_risks_replaces_the_stored_one() {
+    for (deploy, expected) in [("{}", None), ("{accept_risks: []}", Some("none"))] {
+        let file = SHOP.replace("image: nginx", &format!("image: nginx, deploy: {deploy}"));
+        let mut fake_responses = deployed().await;
+        let services = &mut fake_responses.get_mut("GET /services").unwrap().1;
+        services[0]["Spec"]["Labels"][label::ACCEPT_RISKS.name] = json!("two-writers");
+
+        let outcome = run(DEPLOY, &file, fake_responses).await;
+
+        let written = write_requests(&outcome);
+        let text = written.iter().find_map(|(_, body)| body["Labels"][label::ACCEPT_RISKS.name].as_str());
+        assert_eq!(text, expected, "{}", outcome.err);
+    }
+}
+
+#[tokio::test]
+async fn network_of_a_simultaneous_deployment_is_no_error() {
+    for (stack, code) in [("shop", 0), ("other", 1)] {
+        let mut fake_responses = manager();
+        let network = json!({"Labels": {"com.docker.stack.namespace": stack}});
+        fake_responses.insert("POST /networks/create".into(), (409, json!({"message": "exists"})));
+        fake_responses.insert("GET /networks/shop_default".into(), (200, network));
+
+        assert_eq!(run(DEPLOY, SHOP, fake_responses).await.code, code, "{stack}");
+    }
+}
+
+#[tokio::test]
 async fn env_file_that_changes_a_running_value_is_a_risk() {
     let variables = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&variables, "CUT=x #y\nEDITED='new'\n").unwrap();

@@ -7,19 +7,19 @@ use model::{ScalingDecision, Service};
 use super::route_table::Routes;
 use crate::Access;
 use crate::permission::{Content, Permission};
-use crate::request::{App, Name, RouteResult};
+use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Shared), "/drover/services/{id}/why", why)
 }
 
-async fn why(app: App, Name(id): Name) -> RouteResult {
+async fn why(app: App, Name(id): Name, query: Query) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let service = find::service(&view, &id)?;
     let diagnosis::explanation::Explanation { running, desired, findings } =
         diagnosis::explanation::explain(&view, service, json::Time::now().into());
-    let list = app.backend.problems().list().of_service(service.id);
+    let list = super::problem::requested_list(&app, &query).of_service(service.id);
     Ok(respond::ok(&json::Explanation {
         id: service.id.to_string(),
         name: service.spec.name.clone(),

@@ -3,6 +3,7 @@
 use axum::body::Body;
 use control::find;
 use http::StatusCode;
+use problem::ProblemList;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -19,11 +20,17 @@ pub(super) fn routes() -> Routes {
 
 /// Needs no quorum: the list says how current it is.
 async fn list(app: App, query: Query) -> RouteResult {
-    let (view, list) = (app.control()?.view(), app.backend.problems().list());
+    let (view, list) = (app.control()?.view(), requested_list(&app, &query));
     Ok(match query.text("service") {
-        "" => respond::ok(&*list),
+        "" => respond::ok(&list),
         name => respond::ok(&list.of_service(find::service(&view, name)?.id)),
     })
+}
+
+/// Returns the problems, with risks only on request: a client that does not know them takes them for failures.
+pub(super) fn requested_list(app: &App, query: &Query) -> ProblemList {
+    let list = app.backend.problems().list();
+    if query.flag("risks") { ProblemList::clone(&list) } else { list.without_risks() }
 }
 
 async fn report(app: App) -> RouteResult {

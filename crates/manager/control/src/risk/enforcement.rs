@@ -25,6 +25,10 @@ impl Control {
         view: &View,
         spec: &mut ServiceSpec,
     ) -> Result<Vec<RecordedRisk>, Error> {
+        let once = Risk::accepted_once_in(&spec.labels);
+        if !once.is_empty() {
+            spec.labels.edit(Risk::remove_accepted_once);
+        }
         let service = view.service_by_name(&spec.name);
         // An import has checked its own risks, and has already stopped the service in Swarm.
         let is_import = service.is_none() && spec.labels.contains_key(label::IMPORT_ID.name);
@@ -42,7 +46,10 @@ impl Control {
         recorded.retain(|it| applies(it, spec) || service.is_some_and(|service| applies(it, &service.spec)));
         let mut refused = Vec::new();
         for OpenRisk { finding, is_new } in risks(view, spec, &self.risk_facts) {
-            if self.accepted_risks.contains(&finding.risk) {
+            let is_accepted = self.accepted_risks.contains(&finding.risk);
+            if once.contains(&finding.risk) || (is_accepted && finding.risk.is_of_change()) {
+                recorded.retain(|it| it.finding != finding);
+            } else if is_accepted {
                 spec.labels.edit(|labels| finding.risk.accept_in(labels));
             } else if is_new && refuses {
                 refused.push(finding.warning(&spec.name));

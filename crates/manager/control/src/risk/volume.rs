@@ -27,6 +27,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
             found.extend(change.older_copy(volume));
         }
         found.extend(change.separate_copies(volume));
+        found.extend(change.global_copies(volume));
         found.extend(change.missing_external(volume));
         let options = change.ineffective_options(volume);
         found.extend(
@@ -39,7 +40,13 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
                 .abandoned_copies()
                 .map(|text| RiskFinding::new(Risk::AbandonedData, text, "remove that label")),
         );
-        let remedy = "restore the former mounts, constraints and --anonymous-volumes";
+        let anonymous = &spec.labels.extensions().task.anonymous_volumes;
+        let remedy = if current.is_some_and(|it| it.labels.extensions().task.anonymous_volumes != *anonymous)
+        {
+            "restore the former mounts, constraints and --anonymous-volumes"
+        } else {
+            "restore the former mounts and constraints"
+        };
         found.extend(
             change
                 .unreachable_copies()
@@ -84,7 +91,22 @@ impl SpecChange<'_> {
                 "each node on which replicas first start gets its own copy of volume {name}, and each replica stays \
                  with its copy"
             );
-            RiskFinding::new(Risk::SeparateCopies, text, "keep one replica, or use a name with {{.Task.Slot}}")
+            RiskFinding::new(Risk::SeparateCopies, text, format!("keep one replica, or use {}", slot_advice(volume)))
+        })
+    }
+
+    /// Reports a project volume of a global service, whose tasks do not follow the copy of other services.
+    fn global_copies(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
+        let name = &volume.mount.source;
+        let is_split = !self.spec.mode.has_slots()
+            && volume.mount.project_source().is_some()
+            && !self.spec.labels.extensions().has_volumes_per_node
+            && allows_several_nodes(self.view, self.spec);
+        is_split.then(|| {
+            let text =
+                format!("each node has its own copy of volume {name}, without the writes on other nodes");
+            let remedy = "use one replica instead of the global mode, or a volume on a network file system";
+            RiskFinding::new(Risk::SeparateCopies, text, remedy)
         })
     }
 
@@ -121,7 +143,8 @@ impl SpecChange<'_> {
         is_shared.then(|| {
             let text =
                 format!("several replicas write to one copy of volume {name}, which corrupts a database");
-            let remedy = "keep one replica, or use --replicas-max-per-node 1 or a name with {{.Task.Slot}}";
+            let remedy =
+                format!("keep one replica, or use --replicas-max-per-node 1 or {}", slot_advice(volume));
             RiskFinding::new(Risk::TwoWriters, text, remedy)
         })
     }
@@ -259,6 +282,7 @@ impl SpecChange<'_> {
             !binding.copies.contains_key(&node.id)
                 && !binding.obsolete.contains_key(&node.id)
                 && matches_constraints(self.spec, node)
+                && !has_unbound_user(self.view, node, name)
         });
         let nodes = short_list(others.map(|node| node.name()).collect())?;
         let text = format!(
@@ -327,6 +351,23 @@ impl SpecChange<'_> {
             (Some(_), _) => None,
         }
     }
+}
+
+/// Names what gives each replica its own volume. The name of a project volume is generated.
+fn slot_advice(volume: VolumeName<'_>) -> &'static str {
+    match volume.mount.project_source() {
+        Some(_) => "a named volume with {{.Task.Slot}} instead of the relative path",
+        None => "a name with {{.Task.Slot}}",
+    }
+}
+
+/// Returns `true` if a service without bindings, such as a global one, uses the copy of a volume on this node.
+fn has_unbound_user(view: &View, node: &Node, name: &str) -> bool {
+    view.services().map(|service| &service.spec).any(|spec| {
+        !spec.binds_volumes()
+            && VolumeName::all(view, spec).any(|volume| volume.matches(node, name))
+            && matches_constraints(spec, node)
+    })
 }
 
 /// Returns `true` if no node has the volume, and no replica is bound to it.

@@ -85,6 +85,11 @@ fn data_that_replicas_may_not_get_is_a_risk() {
         ("bound /d a:?=db.1 b:?=app.1 | db DIR | app DIR", "db DIR", "split-directory"),
         ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
         ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
+        (
+            "node c volume=data | bound data a:x=db.1 | db volume=data | g global volume=data",
+            "db volume=data",
+            "",
+        ),
         (slot, "db", "abandoned-data"),
         ("node c volume=data | bound data a:x=db.1 | db volume=data", "db volume=data", "older-copy"),
     ] {
@@ -108,4 +113,101 @@ fn anonymous_volume_is_new_only_if_the_former_image_lacks_it() {
     let found = control::risks(&testkit::notation::parse("db"), &spec("db image=other"), &facts);
 
     assert_eq!(found.iter().map(|open| open.is_new).collect::<Vec<_>>(), [false, true]);
+}
+
+#[tokio::test]
+async fn flag_accepts_the_risk_of_one_change_only() {
+    let cluster = Cluster::new().await;
+    let flagged = |words: &str| {
+        let mut spec = spec(words);
+        spec.labels.edit(|labels| Risk::MissingVolume.accept_by_flag(labels));
+        accepting(spec, Risk::HostPath)
+    };
+    cluster.control.create_service(flagged("db volume=new stack=shop")).await.unwrap();
+    assert!(open(&cluster).is_empty());
+
+    update(&cluster, spec("db volume=typo stack=shop")).await.unwrap();
+    assert_eq!(open(&cluster), [Risk::MissingVolume]);
+
+    let version = cluster.service("db").spec_version;
+    update(&cluster, flagged("db volume=typo stack=shop")).await.unwrap();
+    assert!(open(&cluster).is_empty());
+    assert_eq!(cluster.service("db").spec_version, version);
+}
+
+/// Returns a spec whose volumes are filled from the project archive `archive`.
+fn with_project_volumes(words: &str) -> ServiceSpec {
+    let mut spec = spec(words);
+    for mount in &mut spec.task.container.mounts {
+        if let model::MountKind::Volume(options) = &mut mount.kind {
+            options.labels.insert(label::PROJECT_SOURCE.name.into(), "archive".into());
+        }
+    }
+    spec
+}
+
+#[test]
+fn risks_of_project_volumes_have_remedies_that_apply() {
+    for (state, words, expected, remedy) in [
+        ("node a", "db global volume=data", "", ""),
+        ("node a | node b", "db global volume=data", "separate-copies", "network file system"),
+        ("node a | node b", "db global volume-ro=data", "separate-copies", "network file system"),
+        ("node a | node b", "db x2 volume=data", "separate-copies", "relative path"),
+        ("node a", "db x2 volume=data", "two-writers", "relative path"),
+        ("node a | bound data a:x=db.1 | db volume=data", "db", "abandoned-data", "mounts and constraints"),
+    ] {
+        let view = testkit::notation::parse(state);
+
+        let found = control::risks(&view, &with_project_volumes(words), &RiskFacts::default());
+
+        assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{state}: {words}");
+        assert!(found.iter().all(|open| open.finding.remedy.ends_with(remedy)), "{found:?}");
+    }
+}
+
+#[test]
+fn archive_is_needed_until_all_its_volumes_exist() {
+    let view = testkit::notation::parse("node a volume=data");
+    for (words, expected) in [
+        ("db", false),
+        ("db volume=data", true),
+        ("db volume=data volume=new", false),
+        ("db volume=data image=archive", false),
+    ] {
+        assert_eq!(
+            view.has_filled_volumes(&with_project_volumes(words).task, "archive"),
+            expected,
+            "{words}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn reported_risks_are_bounded() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec("db")).await.unwrap();
+    let finding = |bytes: usize| model::RiskFinding::new(Risk::ChangedEnvironment, "a".repeat(bytes), "");
+    let many: Vec<_> = (2000..=2048).map(finding).collect();
+
+    cluster.control.report_risks("db", &[finding(2049)], &[]).await.unwrap_err();
+    cluster.control.report_risks("db", &many, &[]).await.unwrap();
+
+    assert_eq!(cluster.service("db").recorded_risks.len(), 32);
+}
+
+#[tokio::test]
+async fn host_directory_blocks_node_removal_only_if_the_cluster_refuses_risks() {
+    for refuses in [false, true] {
+        let cluster = Cluster::new().await;
+        cluster
+            .propose_notation("node a down | bound /d a:?=db.1 | db bind=/d drover.host_directories=/d")
+            .await;
+        let mut settings = model::Cluster::clone(cluster.view().cluster().unwrap());
+        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
+        cluster.put(vec![Change::Put(settings.into())]).await;
+
+        let removed = cluster.control.remove_node("a", false).await;
+
+        assert_eq!(removed.ok().map(|warnings| warnings.len()), (!refuses).then_some(1));
+    }
 }

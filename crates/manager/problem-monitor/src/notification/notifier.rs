@@ -84,7 +84,7 @@ impl Sender {
         let open: Vec<_> = list
             .problems
             .iter()
-            .filter(|problem| ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind))
+            .filter(|problem| !problem.is_risk() && ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind))
             .collect();
         let mut outbox = self.problems.outbox();
         outbox.observe(&open, completeness(&list), now);

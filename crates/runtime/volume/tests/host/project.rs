@@ -53,9 +53,13 @@ fn first_writer_owns_its_path_and_others_can_write() {
         volumes.prepare_project_path("data", Path::new(path), Some(uid)).unwrap();
     }
 
-    for (path, uid, mode) in
-        [("", 472, 0o777), ("conf/a", 472, 0o644), ("db", 0, 0o777), ("db/16", 999, 0o777)]
-    {
+    for (path, uid, mode) in [
+        ("", 472, 0o777),
+        ("conf/a", 472, 0o644),
+        ("conf", 472, 0o777),
+        ("db", 472, 0o777),
+        ("db/16", 999, 0o777),
+    ] {
         let metadata = fs::metadata(volume.mount_point.join(path)).unwrap();
         assert_eq!((metadata.uid(), metadata.mode() & 0o7777), (uid, mode), "{path}");
     }
