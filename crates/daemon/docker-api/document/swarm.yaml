@@ -54,6 +54,11 @@ paths:
           x-drover-extension: true
           schema: {type: boolean}
           description: Lets all nodes replace the keys of their tunnels.
+        - name: replaceLabels
+          in: query
+          x-drover-extension: true
+          schema: {type: boolean}
+          description: Removes all labels if `Labels` is empty. By default, that keeps them.
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/SwarmSpec'}}}}
       responses:
         '200': {description: The change is stored.}

@@ -74,7 +74,9 @@ impl Command {
                 names.clone()
             }
         };
-        let update = Route::new("/swarm/update").with("version", version.index.to_string());
+        let update = Route::new("/swarm/update")
+            .with("version", version.index.to_string())
+            .with("replaceLabels", "true");
         context.engine.post_raw(update, &spec).await?;
         let labels = ClusterLabels::from(spec.labels);
         for name in &names {

@@ -77,7 +77,10 @@ pub(super) async fn store(
             None => context.engine.get(Route::new("/swarm")).await?,
         };
         edit(&mut swarm.spec);
-        context.engine.post_raw(route(swarm.version.index), &swarm.spec).await?;
+        context
+            .engine
+            .post_raw(route(swarm.version.index).with("replaceLabels", "true"), &swarm.spec)
+            .await?;
         Ok(swarm.spec)
     })
     .await

@@ -135,7 +135,11 @@ async fn update(app: App, query: Query, Json(mut spec): Json<json::SwarmSpec>) -
         is_rotated.then(|| app.backend.new_join_token(&cluster.root_ca.certificate_pem)).transpose()
     };
     let root_ca = spec.ca_config.take_root()?;
-    let spec = spec.apply_to(cluster.spec.clone())?;
+    let mut base = cluster.spec.clone();
+    if query.strict_flag("replaceLabels")? {
+        base.labels.edit(|labels| labels.clear());
+    }
+    let spec = spec.apply_to(base)?;
     let needs_key = spec.autolock && (unlock_key || !cluster.spec.autolock);
     let rotate = Rotation {
         worker: token(worker)?,
