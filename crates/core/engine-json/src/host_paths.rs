@@ -51,11 +51,17 @@ pub struct NodePaths {
 }
 
 /// What a node has at a path, after following symbolic links.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PathStatus {
     pub kind: PathKind,
     pub storage: PathStorage,
+    /// Set for a file that is not empty, and for a directory with anything but directories in it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_content: bool,
+    /// The digest of the content, unless that is large or unreadable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
 }
 
 /// The type of a file.
@@ -89,7 +95,8 @@ mod tests {
 
     #[test]
     fn paths_of_a_node_are_encoded() {
-        let status = PathStatus { kind: PathKind::Directory, storage: PathStorage::Local };
+        let status =
+            PathStatus { kind: PathKind::Directory, storage: PathStorage::Local, ..PathStatus::default() };
         let node = NodePaths { paths: [("/a".to_owned(), status)].into(), ..NodePaths::default() };
 
         assert_eq!(

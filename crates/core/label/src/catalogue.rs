@@ -73,6 +73,17 @@ catalogue! {
         example: "/srv/shop/data",
         summary: "directories of bind mounts that [bind](../storage.md#host-directories) a single replica to its node",
     };
+    PROJECT_PATHS = Label {
+        name: "drover.project_paths",
+        object: Object::Service,
+        value: Type::Text("HOST_PATH=SOURCE between commas, with `%2C` for a comma and `%25` for `%`"),
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "/srv/shop/data=./data",
+        summary: "set by `stack deploy`: the [relative sources](../compose.md#files-of-the-project) of host paths",
+    };
     ANONYMOUS_VOLUMES = Label {
         name: "drover.anonymous_volumes",
         object: Object::Service,

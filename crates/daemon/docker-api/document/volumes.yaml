@@ -223,6 +223,8 @@ components:
         properties:
           Kind: {type: string, enum: [unknown, missing, file, directory, other]}
           Storage: {type: string, enum: [unknown, local, network]}
+          HasContent: {type: boolean, description: Set unless the file is empty or the directory has only directories.}
+          Digest: {type: string, description: The digest of the content. Absent if that is large or unreadable.}
 
     VolumeCopyList:
       type: object

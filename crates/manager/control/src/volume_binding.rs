@@ -71,7 +71,12 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
             "volume {name} has mount options, so replicas are not bound to a copy of it"
         )));
     }
-    if view.volume_binding(name).is_none() && view.nodes().all(|node| node.volume(name).is_none()) {
+    // Nodes do not report host directories. The first binding of one leaves nothing behind.
+    let is_first = is_new && model::is_host_directory(name) && view.format() >= model::FormatVersion::V5;
+    if !is_first
+        && view.volume_binding(name).is_none()
+        && view.nodes().all(|node| node.volume(name).is_none())
+    {
         return Err(Error::new(ErrorKind::NotFound, format!("get {name}: no such volume")));
     }
     let mut binding =
@@ -85,7 +90,7 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
     let losses = losses(view, &binding, source, target);
     let others = other_copies(view, &binding, target);
     let warnings: Vec<String> = losses.iter().cloned().chain(others).collect();
-    if !losses.is_empty() && !request.force {
+    if !losses.is_empty() && !request.force && !is_first {
         let (target, warnings) = (target.name(), warnings.join("; "));
         return Err(refusal(format!("binding volume {name} to node {target} needs --force: {warnings}")));
     }

@@ -1,10 +1,12 @@
 //! The files of a project that its services mount.
 //!
-//! `facts` asks the cluster, `decision` chooses what each mount becomes, and `conversion` changes the specs. Nothing is
-//! sent before [`ProjectFiles::upload`].
+//! `facts` asks the cluster, `decision` chooses what each mount becomes, `check` finds the risks of that, and
+//! `conversion` changes the specs. Nothing is sent before [`ProjectFiles::upload`].
 
+mod check;
 mod conversion;
 mod decision;
+mod earlier;
 mod facts;
 mod host_directories;
 mod missing_paths;
@@ -17,15 +19,15 @@ use std::io::Cursor;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use client::{Context, Route};
+use client::{Context, Route, percent_encode};
 use compose::{Problems, Stack};
 use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile, ServiceSpec};
 use image_reference::ProjectArchive;
 use model::FormatVersion;
 use serde_json::{Value, json};
 
+use self::check::MountRisk;
 use self::conversion::Converter;
-use self::report::MountRisk;
 use super::files::warn;
 use super::state::StackState;
 use crate::risk::RiskReport;
@@ -39,6 +41,8 @@ pub(super) struct ProjectFiles {
     mounts: Vec<PlannedMount>,
     /// With the names of their services.
     risks: Vec<(String, MountRisk)>,
+    /// The ids of the nodes with the data of host paths that are not bound yet.
+    bindings: BTreeMap<String, String>,
 }
 
 struct LocalArchive {
@@ -70,13 +74,12 @@ impl ProjectFiles {
         missing_paths::report(context, stack, info).await;
         let project = stack.project_mounts.clone();
         let Some(first) = project.mounts.first() else { return Ok(Self::default()) };
-        if !is_supported(context, info).await? {
+        let Some(facts) = gather_if_supported(context, stack, current, info).await? else {
             let text = "files of the project are not shipped before the active format of the cluster is 5, and a task \
                         fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
             warn(context, &[first.at.problem(text)]);
             return Ok(Self::default());
-        }
-        let facts = facts::gather(context, stack, current).await?;
+        };
         let decisions = decision::decide(&facts);
         let mut converter = Converter::new(&context.engine, &facts, &project.allowed);
         let mut errors = BTreeSet::new();
@@ -90,16 +93,24 @@ impl ProjectFiles {
             return Err(Problems(errors.into_iter().collect()).into());
         }
         let (files, mut warnings) = converter.finish();
+        let data = host_directories::data_paths(&facts, &decisions);
         for service in &mut stack.services {
             let running = current.service(&service.spec.name).map(|running| &running.spec);
-            host_directories::add_label(&mut service.spec, running, &facts, &decisions);
+            host_directories::add_label(&mut service.spec, running, &facts, &data);
+            if let Some(record) = host_directories::record(&facts, &decisions, &service.spec.name) {
+                service.spec.labels.insert(label::PROJECT_PATHS.name.to_owned(), record);
+            }
         }
         warnings.extend(report::warnings(&facts, &decisions));
         warnings.sort();
         let mut seen = BTreeSet::new();
         warnings.retain(|warning| seen.insert(warning.what.clone()));
         warn(context, &warnings);
-        Ok(Self { risks: report::risks(&facts, &decisions), ..files })
+        Ok(Self {
+            risks: check::risks(&facts, &decisions, &data),
+            bindings: host_directories::first_bindings(&data),
+            ..files
+        })
     }
 
     /// Adds the risks of the mounts of a service to a report.
@@ -113,12 +124,21 @@ impl ProjectFiles {
         }
     }
 
-    /// Prints what is mounted, and uploads the archives that the cluster lacks.
+    /// Prints what is mounted, binds host paths to the nodes with their data, and uploads the archives that the cluster lacks.
     pub(super) async fn upload(&self, context: &mut Context) -> Result<()> {
         let sources: BTreeSet<_> =
             self.mounts.iter().map(|mount| (&mount.source, &mount.description)).collect();
         for (source, description) in sources {
             context.console.write_line(&format!("Mounting {source}: {description}"))?;
+        }
+        for (path, node) in &self.bindings {
+            let name = percent_encode(path);
+            let route = Route::new(format!("/drover/volumes/{name}/bind")).with("node", node.as_str());
+            context
+                .engine
+                .post_empty(route)
+                .await
+                .with_context(|| format!("bind {path} to the node with its data"))?;
         }
         if self.archives.is_empty() {
             return Ok(());
@@ -165,6 +185,23 @@ pub(super) fn step_lines(step: &Value) -> String {
         }
     }
     out
+}
+
+async fn gather_if_supported(
+    context: &Context,
+    stack: &Stack,
+    current: &StackState,
+    info: &Info,
+) -> Result<Option<facts::Facts>> {
+    if !is_supported(context, info).await? {
+        return Ok(None);
+    }
+    match facts::gather(context, stack, current).await {
+        Err(error) if error.downcast_ref::<client::Error>().is_some_and(client::Error::is_not_found) => {
+            Ok(None)
+        }
+        facts => facts.map(Some),
+    }
 }
 
 async fn is_supported(context: &Context, info: &Info) -> Result<bool> {

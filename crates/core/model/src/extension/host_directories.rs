@@ -30,11 +30,14 @@ impl HostDirectories {
         &self.0
     }
 
-    /// Returns the directories that contain the source of one of the bind mounts, in alphabetical order.
+    /// Returns the directories that contain the source of one of the bind mounts or are in it, in alphabetical order.
     pub fn mounted_by(&self, mounts: &[Mount]) -> Vec<String> {
         let is_mounted = |directory: &&String| {
             let mut binds = mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Bind(_)));
-            binds.any(|mount| Path::new(&mount.source).starts_with(directory))
+            binds.any(|mount| {
+                Path::new(&mount.source).starts_with(directory)
+                    || Path::new(directory).starts_with(&mount.source)
+            })
         };
         self.0.iter().filter(is_mounted).cloned().collect()
     }

@@ -42,6 +42,8 @@ impl Extensions for ServiceExtensions {
     const OBJECT: label::Object = label::Object::Service;
 
     fn read(reader: &mut Reader<'_>) -> Self {
+        // Only clients use the value.
+        let _paths = reader.value(&label::PROJECT_PATHS, HostDirectories::parse);
         Self {
             ports: port::read(reader),
             host_ips: port::read_host_ips(reader),

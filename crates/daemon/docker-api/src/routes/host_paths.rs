@@ -93,7 +93,7 @@ fn eligible_nodes<'a>(view: &'a View, query: &HostPathQuery) -> Vec<&'a Node> {
 
 fn result(view: &View, query: &HostPathQuery, answers: &Answers) -> Vec<NodePaths> {
     let describe = |node: &Node| {
-        let status = |path: &str| answers.get(&node.id)?.get(path).copied();
+        let status = |path: &str| answers.get(&node.id)?.get(path).cloned();
         NodePaths {
             node: node.name(),
             node_id: node.id.to_string(),
@@ -119,7 +119,7 @@ mod tests {
         let nodes = result(&view, &query, &Answers::new());
 
         assert_eq!(
-            (nodes.len(), nodes[0].available, nodes[0].paths["/data"]),
+            (nodes.len(), nodes[0].available, nodes[0].paths["/data"].clone()),
             (1, false, PathStatus::default())
         );
         assert!(paths_by_node(&view, &[query]).is_empty());

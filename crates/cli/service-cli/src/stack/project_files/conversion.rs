@@ -9,11 +9,14 @@ use compose::{NAMESPACE_LABEL, Problem, Stack};
 use engine_json::{ImageOptions, Mount, PathKind, ProjectArchives, ProjectFile, VolumeOptions};
 use image_reference::ProjectArchive;
 use model::EMPTY_PROJECT_SOURCE;
-use project_archive::Packed;
+use project_archive::{Packed, Tree};
 
-use super::decision::Decision;
+use super::decision::{Decision, has_shipped_files};
 use super::facts::{Facts, Running, Source};
 use super::{LocalArchive, PlannedMount, ProjectFiles, report, tree};
+
+/// The name of the file in the project volume of a file.
+const FILE_NAME: &str = "file";
 
 /// The converter of one deployment. It reads each source once, so that all services get the same files.
 pub(super) struct Converter<'a> {
@@ -21,8 +24,8 @@ pub(super) struct Converter<'a> {
     facts: &'a Facts,
     allowed: &'a [PathBuf],
     packed: BTreeMap<PathBuf, ProjectArchive>,
-    /// The values of the source labels, by the directories of the volumes.
-    volume_sources: BTreeMap<PathBuf, String>,
+    /// The values of the source labels, by the names of the volumes.
+    volume_sources: BTreeMap<String, String>,
     /// The archives that are mounted as images.
     shipped: Vec<ProjectArchive>,
     files: ProjectFiles,
@@ -51,7 +54,7 @@ impl<'a> Converter<'a> {
         (self.files, self.warnings)
     }
 
-    /// Replaces the bind mount of a source in the spec of its service.
+    /// Replaces the bind mount of a source in the spec of its service, or adds a nested mount.
     pub(super) async fn convert(
         &mut self,
         stack: &mut Stack,
@@ -67,8 +70,10 @@ impl<'a> Converter<'a> {
                 format!("host path {}", mount.source)
             }
             Decision::Shipped => {
-                let archive = self.pack(&source.mount.source)?;
-                if let Some(Running::Shipped(old)) = &source.running {
+                let is_empty = source.kind == PathKind::Missing && !has_shipped_files(self.facts, source);
+                let path = &source.mount.source;
+                let archive = if is_empty { self.pack_tree(path, &tree::empty())? } else { self.pack(path)? };
+                if let Some(Running::Shipped(old)) = self.facts.running(source) {
                     changes = self.changes(&name, old, &archive).await;
                 }
                 *mount = Mount {
@@ -83,8 +88,20 @@ impl<'a> Converter<'a> {
                 "shipped read-only".to_owned()
             }
             Decision::Volume(root) => {
-                *mount = self.volume_mount(source, root).await?;
-                format!("volume {}, filled once from {}", mount.source, self.facts.names.relative(root))
+                let subpath = source.mount.source.strip_prefix(root)?;
+                *mount = self.volume_mount(source, root, self.facts.names.volume(root), subpath).await?;
+                if tree::kind(root) == PathKind::Missing {
+                    format!("volume {}, a directory that is not on this computer", mount.source)
+                } else {
+                    format!("volume {}, filled once from {}", mount.source, self.facts.names.relative(root))
+                }
+            }
+            Decision::FileVolume => {
+                let path = &source.mount.source;
+                *mount = self
+                    .volume_mount(source, path, self.facts.names.file_volume(path), Path::new(FILE_NAME))
+                    .await?;
+                format!("volume {}, filled once from {name}", mount.source)
             }
         };
         let (service, target) = (source.mount.service.clone(), source.mount.target.clone());
@@ -92,22 +109,28 @@ impl<'a> Converter<'a> {
         Ok(())
     }
 
-    async fn volume_mount(&mut self, source: &Source, root: &Path) -> Result<Mount> {
-        let value = match self.volume_sources.get(root).cloned() {
+    async fn volume_mount(
+        &mut self,
+        source: &Source,
+        root: &Path,
+        volume: String,
+        subpath: &Path,
+    ) -> Result<Mount> {
+        let value = match self.volume_sources.get(&volume).cloned() {
             Some(value) => value,
-            None => self.volume_source(source, root).await?,
+            None => self.volume_source(source, root, volume.clone()).await?,
         };
-        self.volume_sources.insert(root.to_owned(), value.clone());
+        self.volume_sources.insert(volume.clone(), value.clone());
         let labels = [(NAMESPACE_LABEL, self.files.stack.clone()), (label::PROJECT_SOURCE.name, value)];
         Ok(Mount {
             kind: "volume".into(),
-            source: self.facts.names.volume(root),
+            source: volume,
             target: source.mount.target.clone(),
             read_only: source.mount.is_read_only,
             volume_options: Some(VolumeOptions {
                 no_copy: true,
                 labels: labels.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
-                subpath: source.mount.source.strip_prefix(root)?.display().to_string(),
+                subpath: subpath.display().to_string(),
                 driver_config: None,
             }),
             ..Mount::default()
@@ -116,9 +139,9 @@ impl<'a> Converter<'a> {
 
     /// Returns the value of a volume's source label. Once the volume exists, another value would only restart tasks,
     /// unless the archive is lost.
-    async fn volume_source(&mut self, source: &Source, root: &Path) -> Result<String> {
+    async fn volume_source(&mut self, source: &Source, root: &Path, volume: String) -> Result<String> {
         let facts = self.facts;
-        let (name, volume) = (facts.names.relative(root), facts.names.volume(root));
+        let name = facts.names.relative(root);
         let kept = facts.mounted_volumes.get(&volume).cloned();
         let local = self.pack_directory(root);
         let value = local.as_ref().ok().and_then(Option::as_ref).map(ToString::to_string);
@@ -139,6 +162,9 @@ impl<'a> Converter<'a> {
         }
         let detail = match (local, kept.as_deref().map(ProjectArchive::parse)) {
             (Ok(None), _) => Vec::new(),
+            (Ok(Some(new)), Some(Some(old))) if root.is_file() && new != old => {
+                vec![format!("changed {name}")]
+            }
             (Ok(Some(new)), Some(Some(old))) => self.changes(&name, &old, &new).await,
             (Ok(Some(_)), Some(None)) => vec!["it started empty".to_owned()],
             (Ok(Some(_)), None) => vec!["it is left of an earlier deployment".to_owned()],
@@ -146,8 +172,9 @@ impl<'a> Converter<'a> {
         };
         if !detail.is_empty() {
             self.warnings.push(source.mount.at.problem(format!(
-                "edits in {name} do not arrive, since the volume {volume} is filled only once ({}): mount what services \
-                 only read with `read_only: true` and `bind: {{x-ship: true}}`, or copy files with `drover cp`",
+                "edits in {name} do not arrive, since the volume {volume} is filled only once ({}): if services only \
+                 read it, add `:ro` and deploy with `--accept-risk abandoned-data`; otherwise use `drover cp` with a \
+                 container, on its node",
                 report::abridged(detail).join(", ")
             )));
         }
@@ -165,24 +192,35 @@ impl<'a> Converter<'a> {
         missing.is_ok_and(|missing| !missing.archives.is_empty())
     }
 
-    /// Returns `None` if the directory is missing or empty.
+    /// Returns `None` if the directory is missing or empty. A file is put in a directory.
     fn pack_directory(&mut self, path: &Path) -> Result<Option<ProjectArchive>> {
         let is_empty = path.read_dir().is_ok_and(|mut entries| entries.next().is_none());
         if is_empty || tree::kind(path) == PathKind::Missing {
             return Ok(None);
         }
-        self.pack(path).map(Some)
+        if path.is_dir() {
+            return self.pack(path).map(Some);
+        }
+        let mut directory = tree::empty();
+        directory
+            .extend(tree::read(path, self.allowed)?.into_values().map(|file| (FILE_NAME.to_owned(), file)));
+        self.pack_tree(path, &directory).map(Some)
     }
 
     fn pack(&mut self, path: &Path) -> Result<ProjectArchive> {
         if let Some(archive) = self.packed.get(path) {
             return Ok(archive.clone());
         }
-        let Packed { archive, tar, files } =
-            project_archive::pack(&self.files.stack, &tree::read(path, self.allowed)?)?;
+        let content = tree::read(path, self.allowed)?;
+        let archive = self.pack_tree(path, &content)?;
+        self.packed.insert(path.to_owned(), archive.clone());
+        Ok(archive)
+    }
+
+    fn pack_tree(&mut self, path: &Path, content: &Tree) -> Result<ProjectArchive> {
+        let Packed { archive, tar, files } = project_archive::pack(&self.files.stack, content)?;
         let local = LocalArchive { source: self.facts.names.relative(path), tar: tar.into(), files };
         self.files.archives.insert(archive.clone(), local);
-        self.packed.insert(path.to_owned(), archive.clone());
         Ok(archive)
     }
 
@@ -202,5 +240,9 @@ impl<'a> Converter<'a> {
 fn mount_of<'s>(stack: &'s mut Stack, source: &Source) -> Option<&'s mut Mount> {
     let service = stack.services.iter_mut().find(|service| service.spec.name == source.mount.service)?;
     let container = service.spec.task_template.container_spec.as_mut()?;
+    if container.mounts.iter().all(|mount| Path::new(&mount.target) != Path::new(&source.mount.target)) {
+        let (target, read_only) = (source.mount.target.clone(), source.mount.is_read_only);
+        container.mounts.push(Mount { kind: "bind".into(), target, read_only, ..Mount::default() });
+    }
     container.mounts.iter_mut().find(|mount| mount.kind == "bind" && mount.target == source.mount.target)
 }

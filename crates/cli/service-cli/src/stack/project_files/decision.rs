@@ -1,13 +1,14 @@
 //! The decision what a mount of the project becomes; pure.
 //!
-//! The first of these that applies decides: the choice of the file, the running service, an existing project volume, a
-//! writable directory that contains the source, the paths of the nodes, and the kind of the source.
+//! A written path has one location, which every mount that overlaps it gets. All other mounts follow the project.
 
 use std::path::{Path, PathBuf};
 
 use engine_json::PathKind;
 
-use super::facts::{Facts, Running, Source, has, lacks};
+use super::earlier::{self, rebase};
+use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps};
+use super::tree;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Decision {
@@ -17,124 +18,187 @@ pub(super) enum Decision {
     Shipped,
     /// The project volume of this directory, which is the source or contains it.
     Volume(PathBuf),
+    /// The project volume that has only the source, which is a file.
+    FileVolume,
 }
 
-pub(super) type Decided<'f> = (&'f Source, Decision);
-
-/// Returns the decisions for all mounts, each directory before the paths in it.
-pub(super) fn decide(facts: &Facts) -> Vec<Decided<'_>> {
-    let mut sources: Vec<&Source> = facts.sources.iter().collect();
-    // Among the mounts of one directory, the others follow the writer with the strongest reason.
-    sources.sort_by_cached_key(|it| {
-        let reasons = (it.mount.ship.is_none(), it.running.is_none(), !is_on_some_node(facts, it));
-        (it.mount.source.clone(), !it.is_writable_directory(), reasons)
-    });
-    let mut decided: Vec<Decided<'_>> = Vec::new();
-    for source in sources {
-        let writer = decided.iter().rfind(|(other, decision)| {
-            other.is_writable_directory()
-                && *decision != Decision::Shipped
-                && source.mount.source.starts_with(&other.mount.source)
-        });
-        let decision = decide_one(facts, source, writer);
-        decided.push((source, decision));
+impl Decision {
+    pub(super) fn volume(&self, facts: &Facts, source: &Source) -> Option<String> {
+        match self {
+            Self::Volume(root) => Some(facts.names.volume(root)),
+            Self::FileVolume => Some(facts.names.file_volume(&source.mount.source)),
+            Self::HostPath(_) | Self::Shipped => None,
+        }
     }
+}
+
+pub(super) type Decided = (Source, Decision);
+
+pub(super) fn writes((source, decision): &Decided) -> bool {
+    !source.mount.is_read_only && *decision != Decision::Shipped
+}
+
+/// Returns the location of a path of the project in a mount that contains it.
+pub(super) fn location_in((source, decision): &Decided, path: &Path) -> Option<Decision> {
+    if let Decision::HostPath(dir) = decision {
+        return rebase(path, &source.mount.source, dir).map(Decision::HostPath);
+    }
+    path.starts_with(&source.mount.source).then(|| decision.clone())
+}
+
+/// Returns the decisions for all mounts, each directory before the paths in it, and then the nested mounts to add.
+pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
+    let used = earlier::used_paths(facts);
+    let mut sources: Vec<&Source> = facts.sources.iter().collect();
+    // Among the mounts of one path, the others follow the writer with the strongest reason.
+    sources.sort_by_cached_key(|it| {
+        let reasons = (
+            it.mount.ship.is_none(),
+            facts.running(it).is_none(),
+            !is_on_some_node(facts, it),
+            !it.is_single,
+        );
+        (it.mount.source.clone(), it.mount.is_read_only, reasons)
+    });
+    let mut decided: Vec<Decided> = Vec::new();
+    for source in sources {
+        let writer =
+            decided.iter().rfind(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source));
+        let kept =
+            earlier::host_path(facts, &used, source).and_then(|path| kept_host_path(facts, source, path));
+        let decision = decide_one(facts, source, writer, kept);
+        decided.push((source.clone(), decision));
+    }
+    let nested: Vec<Decided> =
+        decided.iter().flat_map(|outer| nested_mounts(facts, outer, &decided)).collect();
+    decided.extend(nested);
     decided
 }
 
-/// `writer` is the innermost writable directory that contains the source.
-fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided<'_>>) -> Decision {
+/// `writer` is the innermost written path that contains the source.
+fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided>, kept: Option<PathBuf>) -> Decision {
     let path = &source.mount.source;
-    let volume = || volume_root(facts, source, writer).map(Decision::Volume);
-    let shared_path = || shared_host_path(source, writer?);
+    let is_running = kept.as_ref().is_some_and(|kept| facts.runs_with(source, kept));
+    let is_data = writer.is_some() || !source.mount.is_read_only || source.kind == PathKind::Missing;
+    let kept = kept.map(Decision::HostPath);
+    let shared = writer.and_then(|writer| location_in(writer, path));
+    let shared =
+        shared.filter(|it| source.mount.is_relative || !matches!(it, Decision::HostPath(dir) if dir != path));
+    let volume = existing_volume(facts, source, writer).filter(|_| is_data);
+    let is_mounted =
+        |it: &Decision| it.volume(facts, source).map(Running::Volume).as_ref() == facts.running(source);
+    let candidates = [
+        kept.clone().filter(|_| is_running),
+        shared.clone().filter(|_| writer.is_some_and(|it| it.0.mount.source == *path)),
+        volume.clone().filter(is_mounted),
+        (writer.is_none() && stays_shipped(facts, source)).then_some(Decision::Shipped),
+        kept.filter(|_| is_data),
+        volume,
+        shared,
+    ];
+    let mut candidates = candidates.into_iter().flatten();
     match source.mount.ship {
-        Some(true) if source.is_writable_directory() => {
-            volume().unwrap_or_else(|| Decision::Volume(path.clone()))
+        None => candidates.next().unwrap_or_else(|| first_decision(facts, source)),
+        Some(true) if source.mount.is_read_only => Decision::Shipped,
+        Some(true) => candidates.find(|it| it.volume(facts, source).is_some()).unwrap_or_else(|| {
+            if source.is_writable_directory() { Decision::Volume(path.clone()) } else { Decision::FileVolume }
+        }),
+        Some(false) => candidates
+            .find(|it| matches!(it, Decision::HostPath(_)))
+            .unwrap_or_else(|| Decision::HostPath(path.clone())),
+    }
+}
+
+/// Returns the mounts that show the written paths in a directory which have locations of their own.
+fn nested_mounts(facts: &Facts, outer: &Decided, decided: &[Decided]) -> Vec<Decided> {
+    let mount = &outer.0.mount;
+    let outer_target = Path::new(&mount.target);
+    let mut nested: Vec<Decided> = Vec::new();
+    for (inner, decision) in decided.iter().filter(|it| writes(it) && it.0.mount.source != mount.source) {
+        let path = &inner.mount.source;
+        let Some(target) = rebase(path, &mount.source, outer_target) else { continue };
+        let is_covered = target
+            .ancestors()
+            .take_while(|dir| *dir != outer_target)
+            .any(|dir| facts.targets.contains(&(mount.service.clone(), dir.to_owned())));
+        let shown = nested.iter().rev().chain([outer]).find_map(|it| location_in(it, path));
+        if is_covered
+            || shown.as_ref() == Some(decision)
+            || nested.iter().any(|it| it.0.mount.source == *path)
+        {
+            continue;
         }
-        Some(true) => Decision::Shipped,
-        Some(false) => Decision::HostPath(
-            kept_host_path(facts, source).or_else(shared_path).unwrap_or_else(|| path.clone()),
-        ),
-        None => kept_host_path(facts, source)
-            .map(Decision::HostPath)
-            .or_else(|| stays_shipped(source, writer).then_some(Decision::Shipped))
-            .or_else(volume)
-            .or_else(|| shared_path().map(Decision::HostPath))
-            .unwrap_or_else(|| first_decision(facts, source)),
+        let mut source = Source { kind: inner.kind, ..outer.0.clone() };
+        source.mount.source.clone_from(path);
+        source.mount.target = target.display().to_string();
+        source.mount.ship = inner.mount.ship;
+        nested.push((source, decision.clone()));
     }
+    nested
 }
 
-/// Returns the host path of a service that binds this source already, possibly in another checkout.
-fn kept_host_path(facts: &Facts, source: &Source) -> Option<PathBuf> {
-    let Some(Running::HostPath(running)) = &source.running else { return None };
-    let path = &source.mount.source;
-    if !source.mount.is_relative {
-        return Some(path.clone());
-    }
-    let is_nowhere = !facts.nodes.is_empty() && facts.nodes.iter().all(|node| lacks(node, running));
-    if is_nowhere && !source.mount.has_host_options || !running.ends_with(facts.names.suffix(path)) {
-        return None;
-    }
-    // What no service writes follows a new checkout on the nodes, as with a directory per release.
-    let is_written = |other: &Source| {
-        !other.mount.is_read_only
-            && (path.starts_with(&other.mount.source) || other.mount.source.starts_with(path))
-    };
-    let follows = is_on_every_node(facts, source) && !facts.sources.iter().any(is_written);
-    Some(if follows { path } else { running }.clone())
+/// Returns an earlier host path, unless no node has it. What no service writes follows a new checkout on the nodes, as
+/// with a directory per release.
+fn kept_host_path(facts: &Facts, source: &Source, earlier: &Path) -> Option<PathBuf> {
+    let mount = &source.mount;
+    let is_nowhere = !facts.nodes.is_empty() && facts.nodes.iter().all(|node| lacks(node, earlier));
+    let is_written =
+        facts.sources.iter().any(|it| !it.mount.is_read_only && overlaps(&it.mount.source, &mount.source));
+    let is_replaced = !is_written && earlier != mount.source && is_on_every_node(facts, source);
+    let is_unusable = is_nowhere && mount.is_relative && !mount.has_host_options;
+    (!is_replaced && !is_unusable).then(|| earlier.to_owned())
 }
 
-/// Shipped files stay shipped until a service writes to that very directory. If they are missing, the deployment fails.
-fn stays_shipped(source: &Source, writer: Option<&Decided<'_>>) -> bool {
-    let is_written = source.is_writable_directory()
-        || writer.is_some_and(|(writer, _)| writer.mount.source == source.mount.source);
-    matches!(source.running, Some(Running::Shipped(_))) && (!is_written || source.kind == PathKind::Missing)
+fn stays_shipped(facts: &Facts, source: &Source) -> bool {
+    if source.kind == PathKind::Missing {
+        return has_shipped_files(facts, source);
+    }
+    matches!(facts.running(source), Some(Running::Shipped(_))) && !source.is_writable_directory()
 }
 
-/// Returns the directory of the project volume that has the source already.
-fn volume_root(facts: &Facts, source: &Source, writer: Option<&Decided<'_>>) -> Option<PathBuf> {
+/// If so, a missing source fails the deployment instead of replacing them with an empty directory.
+pub(super) fn has_shipped_files(facts: &Facts, source: &Source) -> bool {
+    let Some(Running::Shipped(old)) = facts.running(source) else { return false };
+    project_archive::pack(&facts.names.stack, &tree::empty()).is_ok_and(|empty| empty.archive != *old)
+}
+
+/// Returns the project volume that has the source already: the mounted one, or the innermost one below `writer`.
+fn existing_volume(facts: &Facts, source: &Source, writer: Option<&Decided>) -> Option<Decision> {
     let path = source.mount.source.as_path();
-    let is_mounted = |dir: &&Path| source.running == Some(Running::Volume(facts.names.volume(dir)));
-    if let Some(dir) = path.ancestors().find(is_mounted) {
-        return Some(dir.to_owned());
+    if source.kind != PathKind::Directory && facts.has_volume(&facts.names.file_volume(path)) {
+        return Some(Decision::FileVolume);
     }
-    // A volume that is left of an outer directory does not hide files that could be shipped.
-    let may_be_data = writer.is_some() || source.is_writable_directory() || source.kind == PathKind::Missing;
-    for dir in path.ancestors().take_while(|dir| may_be_data || *dir == path) {
-        if let Some((_, decision)) = writer.filter(|(writer, _)| writer.mount.source == dir) {
-            let Decision::Volume(root) = decision else { return None };
-            return Some(root.clone());
-        }
-        let name = facts.names.volume(dir);
-        if facts.volumes.contains(&name) || facts.mounted_volumes.contains_key(&name) {
-            return Some(dir.to_owned());
-        }
-    }
-    None
-}
-
-fn shared_host_path(source: &Source, (writer, decision): &Decided<'_>) -> Option<PathBuf> {
-    let Decision::HostPath(dir) = decision else { return None };
-    let rest = source.mount.source.strip_prefix(&writer.mount.source).ok()?;
-    source.mount.is_relative.then(|| dir.components().chain(rest.components()).collect())
+    // The volume that was made for a missing file does not hide that file, nor does one that is left of its directory.
+    let is_file = source.kind == PathKind::File;
+    let is_mounted = |dir: &&Path| facts.running(source) == Some(&Running::Volume(facts.names.volume(dir)));
+    let mounted = path.ancestors().skip(usize::from(is_file)).find(is_mounted);
+    let mut inner =
+        path.ancestors().take_while(|dir| !is_file && writer.is_none_or(|it| it.0.mount.source != *dir));
+    let root = mounted.or_else(|| inner.find(|dir| facts.has_volume(&facts.names.volume(dir))))?;
+    Some(Decision::Volume(root.to_owned()))
 }
 
 fn first_decision(facts: &Facts, source: &Source) -> Decision {
     let mount = &source.mount;
-    let has_content = matches!(source.kind, PathKind::File | PathKind::Directory);
-    let is_of_project = mount.is_relative && mount.home.is_none();
-    // A writable directory that only some nodes have may hold data, which a copy would lack.
-    let is_replaceable = is_of_project && has_content && !source.is_writable_directory();
-    let is_on_nodes =
-        if is_replaceable { is_on_every_node(facts, source) } else { is_on_some_node(facts, source) };
-    let is_meant_for_nodes = if mount.is_relative {
-        mount.has_host_options && !(is_of_project && has_content)
+    let exists = matches!(source.kind, PathKind::File | PathKind::Directory);
+    let is_of_project = mount.is_relative && mount.home.is_none() && exists;
+    let may_be_data = source.is_writable_directory()
+        || !mount.is_read_only
+            && source.is_single
+            && facts.eligible(source).iter().any(|node| has_other_content(node, source));
+    let is_on_nodes = if is_of_project && !may_be_data {
+        is_on_every_node(facts, source)
     } else {
-        mount.has_host_options || !has_content
+        is_on_some_node(facts, source)
+    };
+    let is_meant_for_nodes = if mount.is_relative {
+        mount.has_host_options && !is_of_project
+    } else {
+        mount.has_host_options || !exists || matches!(facts.running(source), Some(Running::HostPath(_)))
     };
     if is_on_nodes || is_meant_for_nodes {
         Decision::HostPath(mount.source.clone())
-    } else if source.is_writable_directory() || source.kind == PathKind::Missing {
+    } else if source.is_writable_directory() {
         Decision::Volume(mount.source.clone())
     } else {
         Decision::Shipped
@@ -147,7 +211,7 @@ fn is_on_some_node(facts: &Facts, source: &Source) -> bool {
 
 fn is_on_every_node(facts: &Facts, source: &Source) -> bool {
     is_on_some_node(facts, source)
-        && facts.eligible(source).iter().all(|node| !node.available || has(node, &source.mount.source))
+        && facts.eligible(source).iter().all(|node| has(node, &source.mount.source))
 }
 
 #[cfg(test)]

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use client::{Context, Error, Route};
 use compose::{ProjectMount, Stack};
-use engine_json::container::VolumeCopyList;
+use engine_json::container::{VolumeCopy, VolumeCopyList};
 use engine_json::{
     HostPathQuery, HostPaths, HostPathsRequest, Mount, NodePaths, PathKind, PathStatus, ServiceSpec,
 };
 use http::StatusCode;
-use image_reference::ProjectArchive;
+use image_reference::{Digest, ProjectArchive};
 
 use super::names::Names;
 use super::tree;
@@ -30,14 +30,32 @@ pub(super) struct Facts {
     pub volumes: BTreeSet<String>,
     /// The project volumes that running services mount, with the values of their source labels.
     pub mounted_volumes: BTreeMap<String, String>,
+    /// The running services, by name.
+    pub services: BTreeMap<String, RunningService>,
+    /// The bindings of host paths.
+    pub bindings: Vec<VolumeCopy>,
+    /// The services and targets of all mounts of the files.
+    pub targets: BTreeSet<(String, PathBuf)>,
+}
+
+#[derive(Default)]
+pub(super) struct RunningService {
+    /// By target.
+    pub mounts: BTreeMap<PathBuf, Running>,
+    /// The value of [`label::PROJECT_PATHS`].
+    pub record: Option<String>,
 }
 
 /// The facts about one mount.
+#[derive(Clone)]
 pub(super) struct Source {
     pub mount: ProjectMount,
     /// What this computer has at the source.
     pub kind: PathKind,
-    pub running: Option<Running>,
+    /// The digest of a file that is mounted without `:ro`.
+    pub digest: Option<String>,
+    /// Set if the service is one that a host path can bind to a node.
+    pub is_single: bool,
     /// The ids of the nodes that match the placement of the service.
     pub eligible: BTreeSet<String>,
 }
@@ -58,6 +76,19 @@ impl Source {
 }
 
 impl Facts {
+    /// Returns what the running service mounts at the same target.
+    pub(super) fn running(&self, source: &Source) -> Option<&Running> {
+        self.services.get(&source.mount.service)?.mounts.get(Path::new(&source.mount.target))
+    }
+
+    pub(super) fn runs_with(&self, source: &Source, path: &Path) -> bool {
+        matches!(self.running(source), Some(Running::HostPath(old)) if old == path)
+    }
+
+    pub(super) fn has_volume(&self, name: &str) -> bool {
+        self.volumes.contains(name) || self.mounted_volumes.contains_key(name)
+    }
+
     /// Returns the nodes that match the placement of a service, or all nodes if none does yet.
     pub(super) fn eligible(&self, source: &Source) -> Vec<&NodePaths> {
         let is_eligible =
@@ -67,7 +98,7 @@ impl Facts {
 }
 
 pub(super) fn status(node: &NodePaths, path: &Path) -> PathStatus {
-    node.paths.get(&*path.to_string_lossy()).copied().unwrap_or_default()
+    node.paths.get(&*path.to_string_lossy()).cloned().unwrap_or_default()
 }
 
 /// Returns `true` if a node has answered that it has a path.
@@ -80,6 +111,16 @@ pub(super) fn lacks(node: &NodePaths, path: &Path) -> bool {
     status(node, path).kind == PathKind::Missing
 }
 
+/// Returns `true` if a node has content at a source that this computer does not have.
+pub(super) fn has_other_content(node: &NodePaths, source: &Source) -> bool {
+    let status = status(node, &source.mount.source);
+    status.has_content && (status.digest.is_none() || status.digest != source.digest)
+}
+
+pub(super) fn overlaps(a: &Path, b: &Path) -> bool {
+    a.starts_with(b) || b.starts_with(a)
+}
+
 fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     spec.task_template.container_spec.iter().flat_map(|container| &container.mounts)
 }
@@ -87,21 +128,16 @@ fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
 pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackState) -> Result<Facts> {
     let names = Names::new(&stack.name, &stack.project_mounts.dir, &stack.project_mounts.mounts);
     let copies: VolumeCopyList = context.engine.get(Route::new("/drover/volumes")).await?;
-    let (mut sources, mut paths, mut queries) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let (mut sources, mut queries) = (Vec::new(), Vec::new());
     for mount in &stack.project_mounts.mounts {
-        let running = running_mount(mount, &names, stack, current)
-            .map_or_else(|| bound_directory(mount, &names, &copies), classify);
-        if let Some(Running::HostPath(path)) = &running {
-            paths.insert(path.display().to_string());
-        }
-        paths.insert(mount.source.display().to_string());
         let service = stack.services.iter().find(|service| service.spec.name == mount.service);
         let placement = service.and_then(|service| service.spec.task_template.placement.clone());
         queries.push(HostPathQuery { placement, paths: Vec::new() });
         sources.push(Source {
             mount: mount.clone(),
             kind: tree::kind(&mount.source),
-            running,
+            digest: file_digest(mount),
+            is_single: service.is_some_and(|service| is_single(service, current)),
             eligible: BTreeSet::new(),
         });
     }
@@ -110,6 +146,33 @@ pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackStat
             source.eligible = nodes.into_iter().map(|node| node.node_id).collect();
         }
     }
+    let mounted = current.services.iter().flat_map(|service| mounts_of(&service.spec));
+    let labeled = |mount: &Mount| {
+        let value = model::Mount::try_from(mount.clone()).ok()?.project_source()?.to_owned();
+        Some((mount.source.clone(), value))
+    };
+    let targets = stack.services.iter().flat_map(|service| {
+        mounts_of(&service.spec).map(move |mount| (service.spec.name.clone(), PathBuf::from(&mount.target)))
+    });
+    let mut facts = Facts {
+        names,
+        sources,
+        nodes: Vec::new(),
+        volumes: copies.volumes.iter().map(|copy| copy.name.clone()).collect(),
+        mounted_volumes: mounted.filter_map(labeled).collect(),
+        services: current
+            .services
+            .iter()
+            .map(|it| (it.spec.name.clone(), running_service(&it.spec)))
+            .collect(),
+        bindings: copies.volumes.into_iter().filter(|copy| model::is_host_directory(&copy.name)).collect(),
+        targets: targets.collect(),
+    };
+    facts.nodes = ask_all_nodes(context, super::earlier::possible_paths(&facts)).await?;
+    Ok(facts)
+}
+
+async fn ask_all_nodes(context: &Context, paths: BTreeSet<String>) -> Result<Vec<NodePaths>> {
     let mut nodes: BTreeMap<String, NodePaths> = BTreeMap::new();
     for paths in Vec::from_iter(paths).chunks(BATCH_SIZE) {
         let everywhere = HostPathQuery { placement: None, paths: paths.to_vec() };
@@ -118,18 +181,7 @@ pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackStat
             nodes.entry(node.node_id.clone()).or_insert(node).paths.extend(paths);
         }
     }
-    let mounted = current.services.iter().flat_map(|service| mounts_of(&service.spec));
-    let labeled = |mount: &Mount| {
-        let value = model::Mount::try_from(mount.clone()).ok()?.project_source()?.to_owned();
-        Some((mount.source.clone(), value))
-    };
-    Ok(Facts {
-        names,
-        sources,
-        nodes: nodes.into_values().collect(),
-        volumes: copies.volumes.into_iter().map(|copy| copy.name).collect(),
-        mounted_volumes: mounted.filter_map(labeled).collect(),
-    })
+    Ok(nodes.into_values().collect())
 }
 
 pub(super) async fn query(context: &Context, queries: Vec<HostPathQuery>) -> Result<Vec<Vec<NodePaths>>> {
@@ -141,46 +193,29 @@ pub(super) async fn query(context: &Context, queries: Vec<HostPathQuery>) -> Res
     }
 }
 
-/// Returns the mount of the running service at the same target. After a change of the target or of the service's name,
-/// that is a bind mount of the same source that the files no longer have.
-fn running_mount<'c>(
-    mount: &ProjectMount,
-    names: &Names,
-    stack: &Stack,
-    current: &'c StackState,
-) -> Option<&'c Mount> {
-    let own = current.service(&mount.service).and_then(|service| mount_at(&service.spec, &mount.target));
-    let suffix = names.suffix(&mount.source);
-    own.or_else(|| {
-        current.services.iter().find_map(|service| {
-            let desired = stack.services.iter().find(|desired| desired.spec.name == service.spec.name);
-            let is_own = service.spec.name == mount.service && suffix.file_name().is_some();
-            mounts_of(&service.spec).find(|old| {
-                old.kind == "bind"
-                    && Path::new(&old.source).ends_with(suffix)
-                    && (is_own || old.target == mount.target)
-                    && desired.is_none_or(|desired| mount_at(&desired.spec, &old.target).is_none())
-            })
-        })
-    })
-}
-
-/// Returns the host directory to which a removed service is still bound, unless a project volume has replaced it.
-fn bound_directory(mount: &ProjectMount, names: &Names, copies: &VolumeCopyList) -> Option<Running> {
-    let (suffix, volume) = (names.suffix(&mount.source), names.volume(&mount.source));
-    if suffix.file_name().is_none() || copies.volumes.iter().any(|copy| copy.name == volume) {
+fn file_digest(mount: &ProjectMount) -> Option<String> {
+    let metadata = mount.source.metadata().ok()?;
+    if mount.is_read_only || !metadata.is_file() || metadata.len() > project_archive::BYTES_MAX {
         return None;
     }
-    let copy = copies.volumes.iter().find(|copy| {
-        model::is_host_directory(&copy.name)
-            && Path::new(&copy.name).ends_with(suffix)
-            && copy.replicas.iter().any(|replica| replica.split('.').next() == Some(mount.service.as_str()))
-    })?;
-    Some(Running::HostPath(PathBuf::from(&copy.name)))
+    Some(Digest::of(&std::fs::read(&mount.source).ok()?).to_string())
 }
 
-fn mount_at<'s>(spec: &'s ServiceSpec, target: &str) -> Option<&'s Mount> {
-    mounts_of(spec).find(|mount| Path::new(&mount.target) == Path::new(target))
+fn is_single(service: &compose::Service, current: &StackState) -> bool {
+    let spec = &service.spec;
+    let scaled = current.service(&spec.name).filter(|_| !service.has_replicas()).map_or(spec, |it| &it.spec);
+    spec.mode.global.is_none()
+        && spec.mode.global_job.is_none()
+        && scaled.mode.replicated.and_then(|mode| mode.replicas).is_none_or(|replicas| replicas <= 1)
+        && spec.autoscale_bounds().is_none_or(|bounds| bounds.max <= 1)
+        && !spec.labels.contains_key(label::VOLUMES.name)
+}
+
+fn running_service(spec: &ServiceSpec) -> RunningService {
+    RunningService {
+        mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
+        record: spec.labels.get(label::PROJECT_PATHS.name).cloned(),
+    }
 }
 
 fn classify(mount: &Mount) -> Option<Running> {

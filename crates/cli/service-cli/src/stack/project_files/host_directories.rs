@@ -1,53 +1,127 @@
-//! The label that binds a replica to the node of its writable host directories.
+//! The written host paths, the nodes that have their data, and the labels that bind replicas to these; pure.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use engine_json::{PathKind, PathStorage, ServiceSpec};
+use engine_json::{NodePaths, PathKind, PathStorage, ServiceSpec};
 use model::HostDirectories;
 
-use super::decision::{Decided, Decision};
-use super::facts::{Facts, Running, status};
+use super::decision::{Decided, Decision, writes};
+use super::earlier::record_item;
+use super::facts::{Facts, Source, overlaps, status};
 
-/// Lists the outermost writable relative directory of each host path of a service, unless its file has the label.
+/// A written host path on the local disks of nodes.
+pub(super) struct DataPath<'a> {
+    pub path: &'a Path,
+    /// The mounts that overlap it, with their host paths.
+    pub users: Vec<(&'a Source, &'a Path)>,
+    /// The nodes with content there; none if all have the same.
+    pub holders: Vec<&'a NodePaths>,
+    /// The ids of the nodes to which it is bound.
+    pub bound: BTreeSet<&'a str>,
+    /// Set if a service runs with it, and is therefore bound where it is.
+    pub is_in_use: bool,
+}
+
+impl DataPath<'_> {
+    /// Returns the id of the node to bind the path to before its first task.
+    fn first_node(&self) -> Option<&str> {
+        let [node] = self.holders.as_slice() else { return None };
+        let mut singles = self.users.iter().filter(|(user, _)| user.is_single).peekable();
+        let is_eligible = singles.peek().is_some()
+            && singles.all(|(user, _)| user.eligible.is_empty() || user.eligible.contains(&node.node_id));
+        (is_eligible && self.bound.is_empty() && !self.is_in_use).then_some(node.node_id.as_str())
+    }
+
+    /// Returns the ids of the nodes to which the path is bound after the deployment.
+    pub(super) fn nodes(&self) -> BTreeSet<&str> {
+        let mut nodes: BTreeSet<&str> = self.bound.clone();
+        nodes.extend(self.first_node());
+        nodes
+    }
+}
+
+fn host_mount((source, decision): &Decided) -> Option<(&Source, &Path)> {
+    let Decision::HostPath(path) = decision else { return None };
+    Some((source, path.as_path()))
+}
+
+pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<DataPath<'a>> {
+    let mut written: Vec<_> = decisions.iter().filter(|it| writes(it)).filter_map(host_mount).collect();
+    written.retain(|(source, path)| source.mount.is_relative && path.parent().is_some());
+    let mut found = BTreeMap::new();
+    for &(source, path) in &written {
+        let mut known: Vec<_> = facts.eligible(source).iter().map(|node| status(node, path)).collect();
+        known.retain(|it| it.kind != PathKind::Unknown);
+        let is_identical = known.first().is_some_and(|first| {
+            first.has_content && first.digest.is_some() && known.iter().all(|it| it.digest == first.digest)
+        });
+        let is_related = |other: &Path| overlaps(other, path) && written.iter().any(|it| it.1 == other);
+        let copies = facts.bindings.iter().filter(|copy| is_related(Path::new(&copy.name)));
+        let bound: BTreeSet<&str> = copies.map(|copy| copy.node_id.as_str()).collect();
+        // Most files without `:ro` are configuration, which must not prevent a failover.
+        let is_file = source.kind == PathKind::File || known.iter().any(|it| it.kind == PathKind::File);
+        let is_configuration = is_file && (!source.is_single || is_identical && bound.is_empty());
+        if is_configuration
+            || known.iter().any(|it| it.storage == PathStorage::Network || it.kind == PathKind::Other)
+        {
+            continue;
+        }
+        let users: Vec<_> =
+            decisions.iter().filter_map(host_mount).filter(|it| overlaps(it.1, path)).collect();
+        let is_in_use = users.iter().any(|(user, path)| user.is_single && facts.runs_with(user, path));
+        let mut holders: Vec<_> = facts.nodes.iter().filter(|node| status(node, path).has_content).collect();
+        // A constraint chooses among several.
+        if known.iter().any(|it| it.has_content) {
+            holders.retain(|node| source.eligible.is_empty() || source.eligible.contains(&node.node_id));
+        }
+        if is_identical && holders.len() > 1 {
+            holders.clear();
+        }
+        found.entry(path).or_insert(DataPath { path, users, holders, bound, is_in_use });
+    }
+    found.into_values().collect()
+}
+
+/// Returns the ids of the nodes to bind paths to.
+pub(super) fn first_bindings(data: &[DataPath<'_>]) -> BTreeMap<String, String> {
+    data.iter().filter_map(|it| Some((it.path.display().to_string(), it.first_node()?.to_owned()))).collect()
+}
+
+/// Returns the value of [`label::PROJECT_PATHS`]. It is not added to a service whose host paths stay the same.
+pub(super) fn record(facts: &Facts, decisions: &[Decided], service: &str) -> Option<String> {
+    let mut own: Vec<_> = decisions.iter().filter_map(host_mount).collect();
+    own.retain(|(source, _)| source.mount.service == service && source.mount.is_relative);
+    let old = facts.services.get(service).and_then(|it| it.record.as_ref());
+    let items: BTreeSet<String> = own.iter().map(|(source, path)| record_item(facts, source, path)).collect();
+    let is_needed = own.iter().any(|(source, path)| old.is_some() || !facts.runs_with(source, path));
+    is_needed.then(|| Vec::from_iter(items).join(","))
+}
+
+/// Lists the written paths that a service mounts, unless its file has the label.
 pub(super) fn add_label(
     spec: &mut ServiceSpec,
     running: Option<&ServiceSpec>,
     facts: &Facts,
-    decisions: &[Decided<'_>],
+    data: &[DataPath<'_>],
 ) {
-    let (mut directories, mut is_unchanged, mut is_known) = (Vec::<&str>::new(), true, true);
-    for (source, decision) in decisions.iter().filter(|(source, _)| source.mount.service == spec.name) {
-        let Decision::HostPath(path) = decision else { continue };
-        let Some(dir) = decisions.iter().filter_map(writable_directory).find(|dir| path.starts_with(dir))
-        else {
-            continue;
-        };
-        let statuses: Vec<_> = facts.nodes.iter().map(|node| status(node, dir)).collect();
-        if statuses.iter().any(|it| {
-            it.storage == PathStorage::Network || matches!(it.kind, PathKind::File | PathKind::Other)
-        }) {
-            continue;
+    let (mut paths, mut is_unchanged, mut is_known) = (Vec::<&str>::new(), true, !facts.nodes.is_empty());
+    for data in data {
+        for (source, path) in data.users.iter().filter(|(source, _)| source.mount.service == spec.name) {
+            is_unchanged &= facts.runs_with(source, path);
+            is_known &= facts.nodes.iter().all(|node| status(node, data.path).kind != PathKind::Unknown);
+            paths.extend(data.path.to_str());
         }
-        is_unchanged &= matches!(&source.running, Some(Running::HostPath(old)) if old == path);
-        is_known &= !statuses.is_empty() && statuses.iter().all(|it| it.kind != PathKind::Unknown);
-        directories.extend(dir.to_str());
-    }
-    if directories.is_empty() {
-        return;
     }
     let name = label::HOST_DIRECTORIES.name;
     let is_job = spec.mode.replicated_job.is_some() || spec.mode.global_job.is_some();
-    let runs_without_label =
-        is_unchanged && running.is_some_and(|running| !running.labels.contains_key(name));
-    // A new label would run an unchanged job again, and a node that has not answered may have a network file system.
-    if runs_without_label && (is_job || !is_known) {
-        return;
+    let text = match running {
+        _ if paths.is_empty() => None,
+        // Another value would run an unchanged job again, and a node that has not answered may have a network file system.
+        Some(running) if is_unchanged && (is_job || !is_known) => running.labels.get(name).cloned(),
+        _ => Some(HostDirectories::label_text(paths)),
+    };
+    if let Some(text) = text {
+        spec.labels.entry(name.to_owned()).or_insert(text);
     }
-    spec.labels.entry(name.to_owned()).or_insert_with(|| HostDirectories::label_text(directories));
-}
-
-fn writable_directory<'d>((source, decision): &'d Decided<'_>) -> Option<&'d Path> {
-    let Decision::HostPath(path) = decision else { return None };
-    (source.mount.is_relative && source.is_writable_directory() && path.parent().is_some())
-        .then_some(path.as_path())
 }

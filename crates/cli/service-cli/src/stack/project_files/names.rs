@@ -55,6 +55,11 @@ impl Names {
         format!("{}_{readable}{}", self.stack, &Digest::of(relative.as_bytes()).hex()[..8])
     }
 
+    /// Returns the name of the project volume of a file, which differs from that of a directory at its path.
+    pub(super) fn file_volume(&self, path: &Path) -> String {
+        format!("{}-file", self.volume(path))
+    }
+
     fn in_home<'p>(&self, path: &'p Path) -> Option<&'p Path> {
         path.strip_prefix(self.homes.get(path)?).ok()
     }

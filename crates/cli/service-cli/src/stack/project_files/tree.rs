@@ -31,6 +31,11 @@ pub(super) fn read(path: &Path, allowed: &[PathBuf]) -> Result<Tree> {
     Ok(reader.tree)
 }
 
+/// Returns an empty directory.
+pub(super) fn empty() -> Tree {
+    Tree::from([(String::new(), Entry::Directory)])
+}
+
 struct Reader<'a> {
     allowed: &'a [PathBuf],
     tree: Tree,

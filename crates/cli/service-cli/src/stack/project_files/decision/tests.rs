@@ -1,26 +1,32 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use compose::{Location, ProjectMount};
+use engine_json::container::VolumeCopy;
 use engine_json::{NodePaths, PathStatus};
 use image_reference::{Digest, ProjectArchive};
 
 use super::*;
+use crate::stack::project_files::check::{MountRisk, risks};
+use crate::stack::project_files::facts::RunningService;
+use crate::stack::project_files::host_directories::{data_paths, first_bindings, record};
 use crate::stack::project_files::names::Names;
 use crate::stack::project_files::report;
 
+mod sequences;
+
 /// Parses a path in `/p`, followed by its properties. By default, it is a writable directory of a new service.
-fn source(text: &str, names: &Names) -> Source {
+fn source(text: &str, names: &Names) -> (Source, Option<Running>) {
     let words: Vec<&str> = text.split(' ').collect();
     let is = |word: &str| words.contains(&word);
     let value = |key: &str| words.iter().find_map(|word| word.strip_prefix(key)).map(PathBuf::from);
     let kinds = [("file", PathKind::File), ("missing", PathKind::Missing), ("socket", PathKind::Other)];
     let shipped = is("shipped").then(|| Running::Shipped(ProjectArchive::new("s", Digest::of(b""))));
     let volume = value("volume=").map(|dir| Running::Volume(names.volume(&dir)));
-    Source {
+    let source = Source {
         mount: ProjectMount {
-            service: text.into(),
+            service: if is("db") { "db" } else { text }.into(),
             source: names.dir.join(words[0]),
-            target: "/t".into(),
+            target: format!("/t{}", words[0].replace('/', "-")),
             is_read_only: is("ro"),
             is_relative: !is("absolute"),
             home: is("home").then(|| names.dir.clone()),
@@ -29,28 +35,57 @@ fn source(text: &str, names: &Names) -> Source {
             at: Location::start_of(&"compose.yaml".into()),
         },
         kind: kinds.into_iter().find(|(word, _)| is(word)).map_or(PathKind::Directory, |(_, kind)| kind),
-        running: value("binds=").map(Running::HostPath).or(shipped).or(volume),
+        digest: Some("local".into()),
+        is_single: !is("global"),
         eligible: is("on-a").then(|| "a".to_owned()).into_iter().collect(),
-    }
+    };
+    (source, value("binds=").map(Running::HostPath).or(shipped).or(volume))
 }
 
-/// `cluster` has the words `NODE:PATH` and `NODE:down` for the nodes `a` and `b`, and `volume:PATH`.
+/// `cluster` has the words `NODE:PATH`, `NODE:PATH=CONTENT` and `NODE:down` for the nodes `a` and `b`, `volume:PATH`,
+/// and `bound:PATH` for a binding of the service `db` to `a`.
 fn facts(mounts: &str, cluster: &str) -> Facts {
     let names = Names::new("s", Path::new("/p"), &[]);
     let words: BTreeSet<&str> = cluster.split(' ').collect();
     let node = |name: &str| {
         let is = |word: &str| words.contains(format!("{name}:{word}").as_str());
         let status = |path: &str| {
-            let kind = if is(path) { PathKind::Directory } else { PathKind::Missing };
-            (path.to_owned(), PathStatus { kind, ..PathStatus::default() })
+            let prefix = format!("{name}:{path}=");
+            let digest = words.iter().find_map(|word| word.strip_prefix(&prefix)).map(str::to_owned);
+            let has_content = digest.is_some();
+            let kind = if is(path) || has_content { PathKind::Directory } else { PathKind::Missing };
+            (path.to_owned(), PathStatus { kind, has_content, digest, ..PathStatus::default() })
         };
-        let paths =
-            if is("down") { BTreeMap::new() } else { ["/p/d", "/p/d/x", "/old/d"].map(status).into() };
+        let paths = if is("down") {
+            BTreeMap::new()
+        } else {
+            ["/p/d", "/p/d/x", "/p/x", "/old/d", "/old/d/x", "/old/x"].map(status).into()
+        };
         NodePaths { node: name.into(), node_id: name.into(), available: !is("down"), paths }
     };
     let volumes = words.iter().filter_map(|word| word.strip_prefix("volume:"));
+    let (mut sources, mut services) = (Vec::new(), BTreeMap::<String, RunningService>::new());
+    for (source, running) in mounts.split(" | ").map(|text| source(text, &names)) {
+        if let Some(running) = running {
+            services
+                .entry(source.mount.service.clone())
+                .or_default()
+                .mounts
+                .insert(PathBuf::from(&source.mount.target), running);
+        }
+        sources.push(source);
+    }
     Facts {
-        sources: mounts.split(" | ").map(|text| source(text, &names)).collect(),
+        targets: sources
+            .iter()
+            .map(|it| (it.mount.service.clone(), PathBuf::from(&it.mount.target)))
+            .collect(),
+        bindings: words
+            .iter()
+            .filter_map(|word| Some(binding(word.strip_prefix("bound:")?, "a", "db")))
+            .collect(),
+        sources,
+        services,
         nodes: vec![node("a"), node("b")],
         volumes: volumes.map(|dir| names.volume(Path::new(dir))).collect(),
         mounted_volumes: BTreeMap::new(),
@@ -58,11 +93,27 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
     }
 }
 
+fn binding(path: &str, node: &str, service: &str) -> VolumeCopy {
+    VolumeCopy {
+        name: path.into(),
+        node_id: node.into(),
+        replicas: vec![format!("{service}.1")],
+        ..VolumeCopy::default()
+    }
+}
+
+fn open_risks(facts: &Facts, decisions: &[Decided]) -> Vec<(String, MountRisk)> {
+    let mut found = risks(facts, decisions, &data_paths(facts, decisions));
+    found.retain(|it| !matches!(it.1, MountRisk::RuledOut(_)));
+    found
+}
+
 fn check(cases: &[(&str, &str, &str)]) {
     for (mounts, cluster, expected) in cases {
         let facts = facts(mounts, cluster);
         let texts = decide(&facts).into_iter().map(|(_, decision)| match decision {
             Decision::HostPath(path) => format!("host {}", path.display()),
+            Decision::FileVolume => "file volume".to_owned(),
             Decision::Shipped => "shipped".to_owned(),
             Decision::Volume(root) => format!("volume {}", root.display()),
         });
@@ -78,7 +129,13 @@ fn new_mount_depends_on_its_kind_and_on_the_nodes() {
         ("d ro", "a:/p/d b:/p/d", "host /p/d"),
         ("d ro on-a", "a:/p/d", "host /p/d"),
         ("d", "", "volume /p/d"),
-        ("d missing ro", "", "volume /p/d"),
+        ("d missing ro", "", "shipped"),
+        ("d ro", "a:/p/d b:down", "shipped"),
+        ("d file ship", "", "file volume"),
+        ("d file", "b:/p/d=rows", "host /p/d"),
+        ("d file", "b:/p/d=local", "shipped"),
+        ("d file volume=/p/d", "volume:/p/d", "shipped"),
+        ("d ro volume=/p/d", "volume:/p/d", "shipped"),
         ("d missing create", "", "host /p/d"),
         ("d", "b:/p/d", "host /p/d"),
         ("d missing ro", "b:/p/d", "host /p/d"),
@@ -96,6 +153,7 @@ fn new_mount_depends_on_its_kind_and_on_the_nodes() {
 fn paths_in_a_writable_directory_share_it() {
     check(&[
         ("d/x file | d ro | d", "", "volume /p/d | volume /p/d | volume /p/d"),
+        ("d ro | d/x", "", "shipped | volume /p/d/x | volume /p/d/x"),
         ("d | dx ro", "", "volume /p/d | shipped"),
         ("d on-a | d", "b:/p/d", "host /p/d | host /p/d"),
         ("d | d binds=/old/d | d/x ro", "a:/old/d", "host /old/d | host /old/d | host /old/d/x"),
@@ -112,6 +170,40 @@ fn path_in_the_home_directory_has_the_same_name_in_every_checkout() {
 }
 
 #[test]
+fn path_with_the_same_end_is_another_source() {
+    check(&[
+        ("d/x db | x db", "a:/p/d/x a:/p/x bound:/p/d/x bound:/p/x", "host /p/d/x | host /p/x"),
+        ("d/x db | x db", "a:/old/d/x a:/old/x bound:/old/d/x bound:/old/x", "host /old/d/x | host /old/x"),
+        ("d/x db binds=/p/d/x | x db", "a:/p/d/x a:/p/x bound:/p/d/x", "host /p/d/x | host /p/x"),
+        ("x binds=/p/d/x", "a:/p/d/x a:/p/x", "host /p/x"),
+    ]);
+}
+
+#[test]
+fn path_is_bound_to_the_only_node_with_content() {
+    for (mounts, cluster, count, node) in [
+        ("d", "a:/p/d b:/p/d=rows", 1, Some("b")),
+        ("d file", "b:/p/d=rows", 1, Some("b")),
+        ("d file", "a:/p/d b:/p/d", 1, None),
+        ("d", "a:/p/d=same b:/p/d=same", 1, None),
+        ("d file", "a:/p/d=same b:/p/d=same", 0, None),
+        ("d file global", "a:/p/d=1 b:/p/d=2", 0, None),
+    ] {
+        let facts = facts(mounts, cluster);
+        let decisions = decide(&facts);
+
+        let data = data_paths(&facts, &decisions);
+
+        assert_eq!(
+            (data.len(), first_bindings(&data).get("/p/d").map(String::as_str)),
+            (count, node),
+            "{mounts}"
+        );
+        assert!(open_risks(&facts, &decisions).is_empty(), "{mounts} with {cluster}");
+    }
+}
+
+#[test]
 fn earlier_decision_stays() {
     check(&[
         ("d binds=/old/d", "a:/old/d a:/p/d b:/p/d", "host /old/d"),
@@ -119,11 +211,10 @@ fn earlier_decision_stays() {
         ("d ro binds=/old/d", "a:/old/d", "host /old/d"),
         ("d ro shipped", "a:/p/d b:/p/d volume:/p/d", "shipped"),
         ("d missing shipped", "", "shipped"),
-        ("d | d/x file shipped", "", "volume /p/d | shipped"),
         ("d", "volume:/p/d a:/p/d b:/p/d", "volume /p/d"),
-        ("d | d/x", "volume:/p/d/x", "volume /p/d | volume /p/d/x"),
+        ("d | d/x", "volume:/p/d/x", "volume /p/d | volume /p/d/x | volume /p/d/x"),
         ("d/x", "volume:/p/d", "volume /p/d"),
-        ("d/x ro volume=/p/d", "", "volume /p/d"),
+        ("d/x ro missing volume=/p/d", "", "volume /p/d"),
     ]);
 }
 
@@ -145,7 +236,6 @@ fn data_that_a_service_does_not_get_is_reported() {
     for (mounts, cluster, expected) in [
         ("d", "a:/p/d", "is missing on b"),
         ("e volume=/p/d", "", "no longer mounts the volume s_d-"),
-        ("d ro | d/x", "", "does not show what services write to ./d/x"),
         ("d ro binds=/old/d", "a:/old/d", "stays the host path /old/d"),
         ("d missing ro", "", "does not exist"),
         ("d file", "", "add `:ro`"),
@@ -165,12 +255,19 @@ fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
         ("d binds=/p/d", "a:/p/d", "Present("),
         ("d", "a:/p/d b:/p/d", "RuledOut("),
         ("d", "b:down", "may have data at /p/d: b"),
-        ("d on-a", "b:/p/d", "may have data at /p/d: b"),
+        ("d on-a", "b:/p/d=rows", "may have data at /p/d: b"),
+        ("d", "a:/p/d=1 b:/p/d=2", "may have at /p/d: a, b"),
+        ("d", "a:/p/d b:down", "may have at /p/d: b"),
+        ("d db", "a:/p/d b:/p/d=1 bound:/p/d", "on which it is empty"),
+        ("d db | x db", "a:/p/d=1 b:/p/x=1", "on different nodes"),
+        ("d ship | d no-ship", "", "does not get what"),
+        ("/shared missing", "", "other stacks"),
         ("e binds=/p/d", "a:/p/d", "no longer mounts the host path /p/d"),
     ] {
         let facts = facts(mounts, cluster);
 
-        let risks = format!("{:?}", report::risks(&facts, &decide(&facts)));
+        let decisions = decide(&facts);
+        let risks = format!("{:?}", risks(&facts, &decisions, &data_paths(&facts, &decisions)));
 
         assert!(risks.contains(expected), "{mounts}: {risks}");
     }

@@ -1,0 +1,199 @@
+//! The check that each service gets the data of its written paths; pure. Every exception is a risk.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use engine_json::{NodePaths, PathKind, Risk, RiskFinding};
+
+use super::decision::{Decided, Decision, location_in, writes};
+use super::earlier::{UsedPath, used_paths};
+use super::facts::{Facts, Running, Source, has, has_other_content, lacks, status};
+use super::host_directories::DataPath;
+use super::report::node_names;
+
+/// The result of checking a mount for a risk.
+#[derive(Debug, PartialEq)]
+pub(super) enum MountRisk {
+    New(RiskFinding),
+    /// The running service has it too.
+    Present(RiskFinding),
+    RuledOut(RiskFinding),
+}
+
+/// Returns the risks, with the names of their services.
+pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>]) -> Vec<(String, MountRisk)> {
+    let mut risks = Vec::new();
+    let mut add = |service: &str, risk: MountRisk| {
+        let item = (service.to_owned(), risk);
+        if !risks.contains(&item) {
+            risks.push(item);
+        }
+    };
+    for (source, decision) in decisions {
+        let is_kept = is_running(facts, source, decision);
+        let mut found = vec![second_location(facts, source, decision, decisions)];
+        match outside(facts, source, decision) {
+            Some(finding) if source.mount.ship.is_some() => {
+                add(&source.mount.service, MountRisk::RuledOut(finding))
+            }
+            finding => found.push(finding),
+        }
+        if let Decision::HostPath(path) = decision {
+            let own: Vec<_> = data
+                .iter()
+                .filter(|it| it.users.iter().any(|(user, _)| user.mount.service == source.mount.service))
+                .collect();
+            found.extend(
+                own.iter()
+                    .filter(|it| it.users.iter().any(|(user, _)| user.mount == source.mount))
+                    .map(|it| other_node(facts, source, it, &own)),
+            );
+            let nodes = facts.eligible(source);
+            let is_bound =
+                source.is_single && own.iter().any(|it| it.path == path.as_path() && !it.nodes().is_empty());
+            if is_bound || nodes.iter().all(|node| has(node, path)) {
+                add(&source.mount.service, MountRisk::RuledOut(missing_directory(path)));
+            } else if nodes.iter().any(|node| has(node, path)) && nodes.iter().any(|node| lacks(node, path)) {
+                found.push(source.is_writable_directory().then(|| missing_directory(path)));
+            }
+        } else if !is_kept {
+            found.push(unused_content(facts, source));
+        }
+        for finding in found.into_iter().flatten() {
+            add(
+                &source.mount.service,
+                if is_kept { MountRisk::Present(finding) } else { MountRisk::New(finding) },
+            );
+        }
+    }
+    for used in used_paths(facts) {
+        if let Some(finding) = replaced_host_path(facts, &used, decisions) {
+            add(used.service, MountRisk::New(finding));
+        }
+    }
+    risks
+}
+
+fn is_running(facts: &Facts, source: &Source, decision: &Decision) -> bool {
+    facts.running(source).is_some_and(|running| match running {
+        Running::HostPath(path) => *decision == Decision::HostPath(path.clone()),
+        Running::Shipped(_) => *decision == Decision::Shipped,
+        Running::Volume(name) => decision.volume(facts, source).as_ref() == Some(name),
+    })
+}
+
+fn second_location(
+    facts: &Facts,
+    source: &Source,
+    decision: &Decision,
+    decisions: &[Decided],
+) -> Option<RiskFinding> {
+    let path = &source.mount.source;
+    let writers = || decisions.iter().filter(|it| writes(it) && path.starts_with(&it.0.mount.source));
+    let innermost = writers()
+        .map(|it| &it.0.mount.source)
+        .max()
+        .filter(|dir| *dir == path || source.mount.ship.is_none())?;
+    let (writer, _) = writers()
+        .find(|it| it.0.mount.source == *innermost && location_in(it, path).as_ref() != Some(decision))?;
+    let text =
+        format!("it does not get what {} writes to {}", writer.mount.service, facts.names.relative(path));
+    Some(RiskFinding::new(
+        Risk::MissingDirectory,
+        text,
+        "give both mounts the same absolute path, or the same `x-ship`",
+    ))
+}
+
+fn outside(facts: &Facts, source: &Source, decision: &Decision) -> Option<RiskFinding> {
+    let (name, volume) = (facts.names.relative(&source.mount.source), decision.volume(facts, source)?);
+    (name.starts_with("../") && !source.mount.is_read_only).then(|| {
+        let text =
+            format!("{name} is the volume {volume}, which other stacks that mount this path do not get");
+        RiskFinding::new(
+            Risk::MissingDirectory,
+            text,
+            "share a volume with a `name`, or confirm it with `bind: {x-ship: true}`",
+        )
+    })
+}
+
+/// Reports that a task may run on another node than the data. `own` are all written paths of its service.
+fn other_node(
+    facts: &Facts,
+    source: &Source,
+    data: &DataPath<'_>,
+    own: &[&DataPath<'_>],
+) -> Option<RiskFinding> {
+    let (path, nodes, eligible) = (data.path.display(), data.nodes(), facts.eligible(source));
+    let holders = || data.holders.iter().copied();
+    let text = if !source.is_single {
+        let has_bound_writer = data.users.iter().any(|(user, _)| user.is_single && !user.mount.is_read_only);
+        (has_bound_writer && eligible.len() > 1)
+            .then(|| format!("only its tasks on one node get what another service writes to {path}"))?
+    } else if nodes.is_empty() {
+        let unknown = eligible
+            .iter()
+            .copied()
+            .filter(|node| eligible.len() > 1 && status(node, data.path).kind == PathKind::Unknown);
+        let names = node_names(holders().chain(unknown)).filter(|_| !data.is_in_use)?;
+        format!("it may start without the data that these nodes may have at {path}: {names}")
+    } else if nodes.len() == 1 && own.iter().flat_map(|it| it.nodes()).collect::<BTreeSet<_>>().len() > 1 {
+        format!("the data of {path} and that of its other host paths are on different nodes")
+    } else {
+        let is_empty = |node: &NodePaths| {
+            let status = status(node, data.path);
+            nodes.contains(node.node_id.as_str()) && status.kind != PathKind::Unknown && !status.has_content
+        };
+        let names = node_names(holders()).filter(|_| facts.nodes.iter().any(is_empty))?;
+        format!(
+            "{path} is bound to a node on which it is empty, although these nodes have data there: {names}"
+        )
+    };
+    let remedy = format!(
+        "add a constraint for the node with the data or, for a single replica, run `drover volume bind {path} NODE`"
+    );
+    Some(RiskFinding::new(Risk::MissingDirectory, text, remedy))
+}
+
+/// The text names no nodes, so that a later deployment can end the record. The warning has them.
+fn missing_directory(path: &Path) -> RiskFinding {
+    let text = format!(
+        "only some nodes have the directory {}, and a task on another one fails or starts without its data",
+        path.display()
+    );
+    RiskFinding::new(Risk::MissingDirectory, text, "add a constraint for the node with the data")
+}
+
+fn replaced_host_path(facts: &Facts, used: &UsedPath<'_>, decisions: &[Decided]) -> Option<RiskFinding> {
+    let is_replaced = decisions.iter().any(|(source, _)| {
+        let mount = &source.mount;
+        mount.service == used.service
+            && !mount.is_read_only
+            && used.target.is_none_or(|it| it == Path::new(&mount.target))
+    });
+    let is_mounted =
+        decisions.iter().any(|it| matches!(&it.1, Decision::HostPath(dir) if used.path.starts_with(dir)));
+    (is_replaced && !is_mounted && facts.nodes.iter().any(|node| !lacks(node, used.path))).then(|| {
+        let text = format!(
+            "it no longer mounts the host path {}, whose data is neither copied nor deleted",
+            used.path.display()
+        );
+        RiskFinding::new(Risk::AbandonedData, text, "mount that absolute path")
+    })
+}
+
+fn unused_content(facts: &Facts, source: &Source) -> Option<RiskFinding> {
+    let path = &source.mount.source;
+    let may_have_data =
+        |node: &&NodePaths| status(node, path).kind == PathKind::Unknown || has_other_content(node, source);
+    let nodes = node_names(facts.nodes.iter().filter(may_have_data))?;
+    let is_written = source.is_writable_directory() || !source.mount.is_read_only && source.is_single;
+    (is_written && source.mount.ship.is_none()).then(|| {
+        let (name, path) = (facts.names.relative(path), path.display());
+        let text =
+            format!("{name} is not a host path, although these nodes may have data at {path}: {nodes}");
+        let remedy = "to use that data, set `bind: {x-ship: false}` and a placement constraint";
+        RiskFinding::new(Risk::AbandonedData, text, remedy)
+    })
+}
