@@ -2,6 +2,7 @@
 
 mod directory;
 mod enforcement;
+mod placement;
 mod report;
 mod volume;
 
@@ -75,6 +76,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
+    found.extend(placement::risks(view, spec));
     if spec.may_lose_anonymous_data() {
         let targets = spec.anonymous_targets(anonymous_data);
         found.extend(

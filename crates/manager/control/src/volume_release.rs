@@ -69,7 +69,11 @@ fn fallback(view: &View, name: &str, node: &Node) -> String {
         }
     }
     let others = nodes_with_files(view, name).filter(|other| other.id != node.id);
+    let is_filled = |mount: &model::Mount| mount.source == name && mount.initial_archive().is_some();
     match others.map(|other| other.name()).collect::<Vec<_>>().as_slice() {
+        [] if view.services().any(|service| service.spec.mounts().any(is_filled)) => {
+            "would then start on a new volume with the project files of its first deployment".to_owned()
+        }
         [] => "would then start on an empty volume".to_owned(),
         [other] => format!("would then start on the copy on node {other}"),
         several => {

@@ -36,7 +36,7 @@ use store::View;
 pub use ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use capacity::{PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning};
 pub use disk_space::disk_pressure_warning;
-pub(crate) use failure::advice;
+pub(crate) use failure::{advice, service_advice};
 pub use finding::{Finding, NodeFinding};
 pub use global::no_eligible_node_warning;
 pub(crate) use image::incomplete_architecture;

@@ -1,7 +1,9 @@
 //! The risks for the data in named volumes.
 
+use std::path::Path;
+
 use model::{
-    Availability, Constraint, FailureAction, Mode, Node, NodeState, Risk, RiskFinding, STACK_LABEL,
+    Availability, Constraint, FailureAction, Mode, Mount, Node, NodeState, Risk, RiskFinding, STACK_LABEL,
     ServiceSpec, UpdateOrder, VolumeContent,
 };
 use store::View;
@@ -173,11 +175,16 @@ impl SpecChange<'_> {
                 };
                 let target = &before.mount.target;
                 let is_at_target =
-                    |volume: VolumeName<'_>| volume.mount.target == *target && volume.matches(node, name);
+                    |volume: VolumeName<'_>| covers(volume.mount, before.mount) && volume.matches(node, name);
                 if find(self.spec).is_none() {
                     problems.push(format!("the data of volume {name} on node {node_name} is left behind"));
                 } else if !VolumeName::all(self.view, self.spec).any(is_at_target) {
-                    problems.push(format!("the data of volume {name} is no longer at {target}"));
+                    let keeps_part = VolumeName::all(self.view, self.spec)
+                        .any(|volume| covers(before.mount, volume.mount) && volume.matches(node, name));
+                    problems.push(match keeps_part {
+                        true => format!("only the mounted parts of volume {name} remain in {target}"),
+                        false => format!("the data of volume {name} is no longer at {target}"),
+                    });
                 } else if matches_constraints(current, node) && !matches_constraints(self.spec, node) {
                     problems.push(format!(
                         "volume {name} stays on node {node_name}, which the constraints exclude, so that its replicas \
@@ -353,6 +360,14 @@ impl SpecChange<'_> {
     }
 }
 
+/// Returns `true` if a mount shows all files of another mount of the same volume, at the same paths.
+fn covers(outer: &Mount, inner: &Mount) -> bool {
+    let subpath =
+        |mount: &Mount| Path::new("/").join(mount.named_volume().map_or("", |it| it.subpath.as_str()));
+    let rest = Path::new(&inner.target).strip_prefix(&outer.target);
+    rest.is_ok_and(|rest| subpath(outer).join(rest) == subpath(inner))
+}
+
 /// Names what gives each replica its own volume. The name of a project volume is generated.
 fn slot_advice(volume: VolumeName<'_>) -> &'static str {
     match volume.mount.project_source() {
@@ -395,7 +410,7 @@ fn has_bound_replicas(spec: &ServiceSpec) -> bool {
     matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !spec.labels.extensions().has_volumes_per_node
 }
 
-fn replica_count(spec: &ServiceSpec) -> u64 {
+pub(super) fn replica_count(spec: &ServiceSpec) -> u64 {
     if let Mode::Replicated { replicas } = spec.mode { replicas } else { 0 }
 }
 
@@ -405,7 +420,7 @@ fn is_eligible(spec: &ServiceSpec, node: &Node) -> bool {
         && matches_constraints(spec, node)
 }
 
-fn matches_constraints(spec: &ServiceSpec, node: &Node) -> bool {
+pub(super) fn matches_constraints(spec: &ServiceSpec, node: &Node) -> bool {
     let mut texts = spec.task.placement.iter().flat_map(|placement| &placement.constraints);
     texts.all(|text| text.parse::<Constraint>().is_ok_and(|constraint| constraint.matches(node)))
 }

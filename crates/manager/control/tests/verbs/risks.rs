@@ -90,6 +90,10 @@ fn data_that_replicas_may_not_get_is_a_risk() {
             "db volume=data",
             "",
         ),
+        ("bound /d a:?=app.1 | app DIR", "db DIR where=node.hostname==b", "split-directory"),
+        ("bound data a:x=app.1", "db volume=data where=node.hostname==b", "split-directory"),
+        ("bound data a:x=app.1 | bound log b:y=web.1", "db volume=data volume=log", "split-directory"),
+        ("bound data a:x=app.1 | bound log a:y=web.1", "db volume=data volume=log", ""),
         (slot, "db", "abandoned-data"),
         ("node c volume=data | bound data a:x=db.1 | db volume=data", "db volume=data", "older-copy"),
     ] {
@@ -153,6 +157,7 @@ fn risks_of_project_volumes_have_remedies_that_apply() {
         ("node a | node b", "db global volume=data", "separate-copies", "network file system"),
         ("node a | node b", "db global volume-ro=data", "separate-copies", "network file system"),
         ("node a | node b", "db x2 volume=data", "separate-copies", "relative path"),
+        ("node a | node b | db x2", "db x2 volume-ro=data", "split-directory", "network file system"),
         ("node a", "db x2 volume=data", "two-writers", "relative path"),
         ("node a | bound data a:x=db.1 | db volume=data", "db", "abandoned-data", "mounts and constraints"),
     ] {
@@ -209,5 +214,28 @@ async fn host_directory_blocks_node_removal_only_if_the_cluster_refuses_risks() 
         let removed = cluster.control.remove_node("a", false).await;
 
         assert_eq!(removed.ok().map(|warnings| warnings.len()), (!refuses).then_some(1));
+    }
+}
+
+#[tokio::test]
+async fn data_is_abandoned_unless_its_subpath_stays_at_its_path() {
+    let mounting = |subpath: &str, target: &str| {
+        let mut spec = spec("db volume=data");
+        let mount = &mut spec.task.container.mounts[0];
+        mount.target = target.into();
+        if let model::MountKind::Volume(options) = &mut mount.kind {
+            options.subpath = subpath.into();
+        }
+        spec
+    };
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(mounting("a", "/d/a")).await.unwrap();
+    cluster.propose_notation("node a volume=data:x | bound data a:x=db.1").await;
+    for (subpath, target, expected) in
+        [("", "/d", ""), ("aa", "/d/a", "abandoned-data"), ("a/b", "/d/a/b", "abandoned-data")]
+    {
+        let found = control::risks(&cluster.view(), &mounting(subpath, target), &RiskFacts::default());
+
+        assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{subpath}");
     }
 }

@@ -1,6 +1,22 @@
 //! The next step after the end of a task.
 
-use model::EndCause;
+use model::{EndCause, KeptImageId, ProjectArchive, Service};
+use store::View;
+
+/// Like [`advice`], but knows that the unavailable image may be a project archive that no node holds.
+pub(crate) fn service_advice(view: &View, cause: EndCause, service: &Service, node: &str) -> String {
+    let spec = &service.spec.task;
+    let is_lost_archive = |name: &str| {
+        let kept = KeptImageId::of_image(name).and_then(|id| view.kept_image_by_id(id));
+        ProjectArchive::parse(name).is_some()
+            && !view.has_filled_volumes(spec, name)
+            && kept.is_some_and(|image| !image.holders().any(|holder| view.is_node_up(holder)))
+    };
+    if cause == EndCause::ImageUnavailable && spec.images().any(is_lost_archive) {
+        return "run `drover stack deploy` again, which uploads the missing project files".to_owned();
+    }
+    advice(cause, &service.spec.name, node)
+}
 
 /// Returns the next step for a task of this service that has ended on this node.
 pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {

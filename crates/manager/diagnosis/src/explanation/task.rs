@@ -13,7 +13,7 @@ use orchestrator::DelayedStart;
 use store::View;
 
 use crate::explanation::capacity::Deferrals;
-use crate::explanation::{Finding, NodeFinding, advice, finding, waiting};
+use crate::explanation::{Finding, NodeFinding, finding, service_advice, waiting};
 
 /// The time for which failures are reported after the task runs again. It equals the time for which they affect the
 /// scheduling.
@@ -189,7 +189,7 @@ impl<'a> TaskInspector<'a> {
         let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
         let cause = if last.status.err.is_empty() { &last.status.message } else { &last.status.err };
         let (state, help) =
-            (last.status.state.as_str(), advice(last.end_cause()?, &self.service.spec.name, &node));
+            (last.status.state.as_str(), service_advice(self.view, last.end_cause()?, self.service, &node));
         let next = match self.delayed_starts.get(&last.id) {
             Some(DelayedStart::At(next)) if *next > self.now => {
                 format!("; the next try is in {} s", next.duration_since(self.now).as_secs() + 1)

@@ -1,6 +1,6 @@
 //! The cause, evidence and remedy for a task that has failed.
 
-use crate::explanation::advice;
+use crate::explanation::service_advice;
 use model::{EndCause, Task, TaskSpec, TaskState};
 use problem::node_report::Reports;
 use problem::node_report::task::{FailedCheck, LastOutput};
@@ -70,7 +70,7 @@ impl<'a> Failure<'a> {
         if let Some(wait) = replicas.wait_for_update(self.task) {
             return wait;
         }
-        let advice = advice(self.cause, replicas.name(), &node);
+        let advice = service_advice(replicas.view, self.cause, replicas.service, &node);
         if self.cause == EndCause::OutOfMemory {
             return self.memory_remedy();
         }

@@ -177,9 +177,13 @@ fn source_flag(view: &View, volume: &VolumeRequirement) -> String {
 fn substitute(view: &View, name: &str, node: &Node) -> String {
     let copy = view.volume_binding(name).and_then(|binding| binding.copies.get(&node.id));
     let user = copy.filter(|copy| !copy.is_lost(name, node)).and_then(|copy| copy.replica_names().next());
+    let is_filled = |mount: &model::Mount| mount.source == name && mount.initial_archive().is_some();
     match (user, node.volume(name).map(|volume| volume.content)) {
         (Some(user), _) => format!("the copy of {user}, as a second writer"),
         (None, Some(VolumeContent::Files | VolumeContent::Mounted)) => "the files that it has now".to_owned(),
+        (None, None) if view.services().any(|service| service.spec.mounts().any(is_filled)) => {
+            "a new volume with the project files of its first deployment".to_owned()
+        }
         (None, Some(VolumeContent::Empty) | None) => "an empty volume".to_owned(),
     }
 }

@@ -92,7 +92,10 @@ impl Query<'_> {
         let nodes: BTreeSet<NodeId> = match own {
             Some(own) => [own].into(),
             None if is_displaced => return Location::Apart(binding.copies.keys().copied().collect()),
-            None if of_service().next().is_none() => self.copies_to_join(binding),
+            None if of_service().next().is_none() => match self.locate_foreign_directory(binding) {
+                Some(location) => return location,
+                None => self.copies_to_join(binding),
+            },
             None if self.is_sole_user => of_service().map(|(node, _)| *node).collect(),
             None => return self.locate_beside_siblings(binding, replica),
         };
@@ -106,6 +109,22 @@ impl Query<'_> {
             Some(_) | None if is_spread => Location::Copies(present),
             Some(_) | None => self.choose(present),
         }
+    }
+
+    /// Locates a host directory to which only other services are bound. The replica joins one of them if its constraints
+    /// allow that, and otherwise uses the directory of its own node.
+    fn locate_foreign_directory(&self, binding: &VolumeBinding) -> Option<Location> {
+        let is_taken = |(node, copy): (&NodeId, &BoundCopy)| {
+            !copy.replicas.is_empty() && self.view.node(*node).is_some()
+        };
+        if !model::is_host_directory(self.name) || !binding.copies.iter().all(is_taken) {
+            return None;
+        }
+        let eligible = self.eligible(&self.copies_to_join(binding));
+        if eligible.is_empty() {
+            return Some(Location::New);
+        }
+        binding.copies.values().any(|copy| self.is_in_use(copy)).then_some(Location::Copies(eligible))
     }
 
     /// Returns the nodes for a replica without a copy, whose service has copies for other replicas.

@@ -421,3 +421,20 @@ fn replica_waits_after_the_node_of_its_host_directory_is_removed() {
 
     assert!(cluster.view.tasks().all(|task| task.node.is_none()));
 }
+
+#[test]
+fn only_its_own_host_directory_keeps_a_replica_pending() {
+    for (copies, constraint, is_placed) in
+        [("a:?=app.1", "==b", true), ("a:?=app.1 b:?=web.1", "!=c", true), ("a:?=app.1+db.1", "==b", false)]
+    {
+        let mut cluster = TestCluster::parse(&format!(
+            "node a | node b | bound /data {copies} | app {DIRECTORY} | web {DIRECTORY} | \
+             db {DIRECTORY} where=node.hostname{constraint} : 1 pending"
+        ));
+
+        cluster.run_stage(plan);
+
+        let bound = cluster.view.volume_binding("/data").unwrap().node_of("db", 1).unwrap();
+        assert_eq!(cluster.view.tasks().next().unwrap().node, is_placed.then_some(bound), "{copies}");
+    }
+}
