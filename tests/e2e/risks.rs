@@ -41,8 +41,13 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     drover.wait_for_output(60, "why", "No problems.");
     deploy("--refuse-risks").prints(&["Keeping service shop_db"]);
 
-    drover.run("swarm update --refuse-risks").success();
     let create = "service create -d --no-resolve-image --replicas 0 --update-order start-first --mount source=a,target=/a";
+    drover.run(&format!("{create} --name reverted drover/whoami")).success();
+    drover.run("service update -d --update-order stop-first reverted").success();
+    drover.run("swarm update --refuse-risks").success();
     docker.run(&format!("{create} drover/whoami")).fails_with(&["risk two-writers", "refuses risks"]);
     docker.run(&format!("{create} --label drover.accept_risks=two-writers drover/whoami")).success();
+
+    drover.run("service rollback -d reverted").fails_with(&["risk two-writers", "refuses risks"]);
+    drover.run("service rollback -d --accept-risk two-writers reverted").success();
 }

@@ -25,7 +25,7 @@ pub(crate) struct RiskOptions {
     pub refuse_risks: bool,
 }
 
-fn parser() -> impl TypedValueParser<Value = Risk> {
+pub(crate) fn parser() -> impl TypedValueParser<Value = Risk> {
     PossibleValuesParser::new(Risk::ALL.map(Risk::as_str)).try_map(|name| name.parse::<Risk>())
 }
 

@@ -127,13 +127,13 @@ async fn fetch_existing(context: &Context, name: &str) -> Result<Service> {
 
 /// The kind of update that a spec is submitted for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum UpdateKind {
+enum UpdateKind<'a> {
     /// The spec is the new desired state.
     Change,
     /// Like `Change`, with credentials for the image's registry.
     ChangeWithAuth,
-    /// The service returns to the spec before the last update.
-    Rollback,
+    /// The service returns to the spec before the last update, and accepts these risks.
+    Rollback(&'a [engine_json::Risk]),
 }
 
 /// Whether the daemon may give a forced update a rebuilt image.
@@ -148,7 +148,7 @@ async fn submit_update(
     context: &mut Context,
     service: &Service,
     spec: &ServiceSpec,
-    kind: UpdateKind,
+    kind: UpdateKind<'_>,
     resolution: TagResolution,
 ) -> Result<()> {
     let route = Route::new(format!("/services/{}/update", service.id))
@@ -158,7 +158,14 @@ async fn submit_update(
         UpdateKind::ChangeWithAuth => {
             route.with_registry_auth(credentials::auth_header(image::image_of(spec)))
         }
-        UpdateKind::Rollback => route.with("registryAuthFrom", "previous-spec").with("rollback", "previous"),
+        UpdateKind::Rollback(accepted) => {
+            let route = route.with("registryAuthFrom", "previous-spec").with("rollback", "previous");
+            if accepted.is_empty() {
+                route
+            } else {
+                route.with("acceptRisks", engine_json::Risk::join(accepted))
+            }
+        }
     };
     let route =
         if resolution == TagResolution::Suppressed { route.with("resolveImage", "false") } else { route };

@@ -16,6 +16,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: to, in: query, schema: {type: integer}, required: true, description: The number of the revision.}
+        - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
       responses:
         '200':
           description: The plan.
@@ -26,6 +27,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: to, in: query, schema: {type: integer}, required: true, description: The number of the revision.}
+        - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}
       responses:
         '200': {description: The rollback has started.}

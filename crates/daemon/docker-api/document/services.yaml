@@ -55,6 +55,7 @@ paths:
           in: query
           schema: {type: string}
           description: '`previous` restores the previous spec instead. `none` is an alias of `resolveImage=true`.'
+        - {name: acceptRisks, in: query, schema: {type: string}, description: An extension of Drover. Comma-separated names of risks that a rollback accepts.}
         - name: resolveImage
           in: query
           schema: {type: boolean}

@@ -142,6 +142,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
         _ if method == Method::DELETE => (first, "remove"),
         // `docker cp` transfers an archive.
         (_, Some("archive")) => (first, if method == Method::PUT { "copy" } else { "copy out" }),
+        ("stacks", None) if method == Method::PUT => (first, "upload"),
         (_, Some("terminal")) => (first, "exec"),
         (_, Some("get")) => (first, "save"),
         (_, Some("json") | None) => (first, "read"),
@@ -356,6 +357,7 @@ mod tests {
             ("POST /images/localhost:5000/shop/push", "image push: localhost:5000/shop"),
             ("POST /images/create?fromImage=shop&tag=2", "image create: shop 2"),
             ("GET /images/shop/get", "image save: shop"),
+            ("PUT /drover/stacks/shop/archives/a", "stack upload: shop/archives/a"),
             ("POST /swarm/init", "swarm init: "),
             ("GET /swarm/unlockkey", "swarm unlockkey: "),
             ("POST /build?t=shop", "image build: shop"),

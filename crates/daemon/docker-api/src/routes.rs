@@ -24,6 +24,7 @@ mod explanation;
 mod host_paths;
 mod image;
 mod image_list;
+mod image_volume_cache;
 mod metrics;
 mod network;
 mod network_list;
@@ -76,6 +77,7 @@ use crate::ApiError;
 use crate::ignored_input;
 use crate::request::App;
 
+pub(crate) use image_volume_cache::ImageVolumeCache;
 use route_table::Routes;
 pub(crate) use route_table::{MatchedRoute, RouteTable};
 pub(crate) use service_logs::DeletedTasks;

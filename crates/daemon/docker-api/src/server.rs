@@ -80,6 +80,7 @@ pub async fn serve(
         backend: backend.clone(),
         nodes,
         deleted_tasks: Arc::default(),
+        image_volumes: Arc::default(),
         access,
         principal: None,
     };

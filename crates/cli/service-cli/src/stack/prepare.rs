@@ -276,9 +276,17 @@ fn complete_spec(
         if !spec.labels.contains_key(label::ACCEPT_RISKS.name) {
             Risk::copy_acceptances(&current.spec.labels, &mut spec.labels);
         }
+        keep_slot_volumes(&mut spec, &current.spec);
         keep_autoscaled_replicas(&mut spec, &current.spec);
     }
     Ok(spec)
+}
+
+/// Keeps `--anonymous-volumes slot` unless the file has a value: without it, replicas start without their data.
+fn keep_slot_volumes(spec: &mut ServiceSpec, current: &ServiceSpec) {
+    if let Some(value @ "slot") = label::ANONYMOUS_VOLUMES.text_in(&current.labels) {
+        spec.labels.entry(label::ANONYMOUS_VOLUMES.name.to_owned()).or_insert_with(|| value.to_owned());
+    }
 }
 
 /// Keeps the pause of a schedule that a command has set, with a warning.

@@ -142,6 +142,22 @@ async fn list_of_accepted_risks_replaces_the_stored_one() {
 }
 
 #[tokio::test]
+async fn slot_volumes_stay_unless_the_file_has_a_value() {
+    let name = label::ANONYMOUS_VOLUMES.name;
+    for (deploy, expected) in [("{replicas: 1}", "slot"), ("{anonymous_volumes: disposable}", "disposable")] {
+        let file = SHOP.replace("image: nginx", &format!("image: nginx, deploy: {deploy}"));
+        let mut fake_responses = deployed().await;
+        fake_responses.get_mut("GET /services").unwrap().1[0]["Spec"]["Labels"][name] = json!("slot");
+
+        let outcome = run(DEPLOY, &file, fake_responses).await;
+
+        let written = write_requests(&outcome);
+        let text = written.iter().find_map(|(_, body)| body["Labels"][name].as_str());
+        assert_eq!(text, Some(expected), "{}", outcome.err);
+    }
+}
+
+#[tokio::test]
 async fn network_of_a_simultaneous_deployment_is_no_error() {
     for (stack, code) in [("shop", 0), ("other", 1)] {
         let mut fake_responses = manager();

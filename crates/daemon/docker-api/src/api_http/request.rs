@@ -37,13 +37,14 @@ pub struct App {
     /// The Engine APIs of other nodes.
     pub nodes: NodeClient,
     pub deleted_tasks: Arc<crate::routes::DeletedTasks>,
+    pub image_volumes: Arc<crate::routes::ImageVolumeCache>,
     /// The access of the listener.
     pub access: Access,
     /// Absent for a client with full access.
     pub principal: Option<Principal>,
 }
 
-thread_safe::declare!(App { engine, backend, nodes, deleted_tasks, access, principal });
+thread_safe::declare!(App { engine, backend, nodes, deleted_tasks, image_volumes, access, principal });
 
 /// The result of a route.
 pub type RouteResult = Result<Response, ApiError>;

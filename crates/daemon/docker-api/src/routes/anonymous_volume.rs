@@ -1,5 +1,7 @@
 //! The anonymous volumes of a spec, as evidence for their risk.
 
+use std::time::Instant;
+
 use engine_json::RegistryAuth;
 use model::ServiceSpec;
 use store::View;
@@ -67,5 +69,11 @@ async fn of_remote_image(
     let own = auth.filter(|auth| !auth.is_anonymous()).cloned();
     let own = own.or_else(|| stored_auth(view, view.service_by_name(&spec.name)?, image)).unwrap_or_default();
     let auth = credentials(app, image, &own).ok()?.into_iter().next().unwrap_or_default();
-    tokio::time::timeout(WARNING_TIMEOUT, app.backend.remote_image_volumes(image, auth)).await.ok()?.ok()
+    let lookup = async {
+        tokio::time::timeout(WARNING_TIMEOUT, app.backend.remote_image_volumes(image, auth.clone()))
+            .await
+            .ok()?
+            .ok()
+    };
+    app.image_volumes.get_or_look_up(image, &auth, Instant::now(), lookup).await
 }

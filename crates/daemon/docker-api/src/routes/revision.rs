@@ -79,7 +79,8 @@ fn service_target(name: String, query: &Query) -> Result<RollbackTarget, ApiErro
 }
 
 async fn plan_for_service(app: App, Name(name): Name, query: Query) -> RouteResult {
-    plan(app.control()?, service_target(name, &query)?).await
+    let control = app.control()?.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
+    plan(control, service_target(name, &query)?).await
 }
 
 async fn plan_for_stack(app: App, Name(name): Name, query: Query) -> RouteResult {
@@ -88,7 +89,8 @@ async fn plan_for_stack(app: App, Name(name): Name, query: Query) -> RouteResult
 }
 
 async fn roll_back_service(control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
-    roll_back(control.0, service_target(name, &query)?, query).await
+    let control = control.0.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
+    roll_back(control, service_target(name, &query)?, query).await
 }
 
 async fn roll_back_stack(control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {

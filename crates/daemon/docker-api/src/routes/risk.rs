@@ -2,12 +2,16 @@
 
 use control::{OpenRisk, RiskFacts};
 use engine_json as json;
-use model::{Risk, RiskFinding, ServiceSpec};
-use store::View;
+use futures_util::{StreamExt, stream};
+use model::{Risk, RiskFinding, Service, ServiceSpec};
+use store::{Change, Key, View};
 
 use super::{anonymous_volume, network, service, service_image};
 use crate::request::{App, Json, Name, RouteResult, Version};
 use crate::respond;
+
+/// The number of services whose images one request looks up at a time.
+const CONCURRENT_LOOKUPS: usize = 16;
 
 /// Collects what is known about a spec outside of the cluster state.
 pub(super) async fn facts(
@@ -44,22 +48,79 @@ pub(super) async fn assess(
     for body in request.networks {
         let _ = trial.create_network(network::spec(body)?);
     }
-    let mut risks = Vec::new();
+    let mut steps = Vec::new();
     for spec in request.services {
         let spec: ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         let before = trial.view().clone();
         let is_allowed = trial.put_service(spec.clone()).is_ok();
-        let facts = if is_allowed { facts(&app, &before, &spec, None).await } else { RiskFacts::default() };
-        for OpenRisk { finding, is_new } in control::risks(&before, &spec, &facts) {
-            risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&spec.name, &finding) });
+        steps.push(Step { before, spec, is_allowed });
+    }
+    let lookups: Vec<_> = steps.iter().map(|step| step.risks(&app)).collect();
+    let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
+    let mut view = trial.into_view();
+    for step in &steps {
+        step.apply_pending(&mut view);
+    }
+    let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
+    let mut risks = Vec::new();
+    for (step, mut open) in steps.iter().zip(found) {
+        if let Some(mut writers) = step.two_writers(&view) {
+            // A cluster that refuses risks checks each write, even if a later one ends the risk.
+            open.retain(|it| it.finding.risk != Risk::TwoWriters || (refuses_risks && it.is_new));
+            writers.retain(|writer| open.iter().all(|it| it.finding != writer.finding));
+            open.extend(writers);
+            open.sort_by_key(|it| it.finding.risk);
+        }
+        for OpenRisk { finding, is_new } in open {
+            risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&step.spec.name, &finding) });
         }
     }
-    let view = trial.view();
-    Ok(respond::ok(&json::RiskAssessment {
-        risks,
-        refuses_risks: view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks),
-        stores_acceptance: view.format() >= model::FormatVersion::V5,
-    }))
+    let stores_acceptance = view.format() >= model::FormatVersion::V5;
+    Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance }))
+}
+
+/// The write of one service in a dry run.
+struct Step {
+    before: View,
+    spec: ServiceSpec,
+    is_allowed: bool,
+}
+
+impl Step {
+    async fn risks(&self, app: &App) -> Vec<OpenRisk> {
+        let Self { before, spec, is_allowed } = self;
+        let facts = if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() };
+        control::risks(before, spec, &facts)
+    }
+
+    /// Makes a pending spec of the service its current one.
+    fn apply_pending(&self, view: &mut View) {
+        let Some(service) = view.service_by_name(&self.spec.name).filter(|it| it.pending.is_some()) else {
+            return;
+        };
+        let next =
+            Service { spec: service.requested_spec().clone(), pending: None, ..Service::clone(service) };
+        apply(view, Change::Put(next.into()));
+    }
+
+    /// Returns the risks `two-writers` as if this were the last write, or `None` if it cannot be.
+    fn two_writers(&self, result: &View) -> Option<Vec<OpenRisk>> {
+        let new = Service::clone(result.service_by_name(&self.spec.name)?);
+        let undo = match self.before.service_by_name(&self.spec.name) {
+            Some(old) => {
+                Change::Put(Service { spec: old.spec.clone(), pending: old.pending.clone(), ..new }.into())
+            }
+            None => Change::Delete(Key::Service(new.id), new.meta.version),
+        };
+        let mut view = result.clone();
+        apply(&mut view, undo)?;
+        let all = control::risks(&view, &self.spec, &RiskFacts::default());
+        Some(all.into_iter().filter(|it| it.finding.risk == Risk::TwoWriters).collect())
+    }
+}
+
+fn apply(view: &mut View, change: Change) -> Option<()> {
+    view.apply(view.index() + 1, json::Time::now().into(), [change]).ok()
 }
 
 pub(super) async fn report(

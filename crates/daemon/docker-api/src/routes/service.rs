@@ -192,6 +192,8 @@ async fn update(
             warnings
         }
         "previous" => {
+            let control =
+                control.clone().with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
             control.rollback_service(id, based_on).await?;
             service
                 .previous_spec()

@@ -15,6 +15,7 @@ mod logs;
 mod monitoring;
 mod networks;
 mod protocol;
+mod risks;
 mod secrets;
 mod services;
 mod support;
