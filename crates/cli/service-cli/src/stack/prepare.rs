@@ -130,7 +130,15 @@ impl DeployOptions {
         mut images: ImageResolver,
     ) -> Result<DeploymentPlan> {
         let current_state = StackState::fetch(context, &self.stack).await?;
-        let files = ProjectFiles::plan(context, &mut stack, &current_state, info).await?;
+        let is_wanted =
+            |service: &&Service| stack.services.iter().any(|desired| desired.spec.name == service.spec.name);
+        let removed: Vec<Service> = current_state
+            .services
+            .iter()
+            .filter(|service| self.prune && !is_wanted(service))
+            .cloned()
+            .collect();
+        let files = ProjectFiles::plan(context, &mut stack, &current_state, &removed, info).await?;
         let networks = networks(context, &stack, &current_state).await?;
         let versions = SecretVersions::resolve(context, &stack, &current_state).await?;
         let mut services = Vec::new();
@@ -146,14 +154,6 @@ impl DeployOptions {
         }
         port_transfer::find(&mut services);
         retry::find(context, &self.stack, &mut services).await?;
-        let is_wanted =
-            |service: &&Service| stack.services.iter().any(|desired| desired.spec.name == service.spec.name);
-        let removed = current_state
-            .services
-            .iter()
-            .filter(|service| self.prune && !is_wanted(service))
-            .cloned()
-            .collect();
         let fingerprint = fingerprint(&current_state);
         let orphans = if self.prune {
             prune::orphans(&stack, &current_state, &revision::recorded(context, &self.stack).await?)

@@ -9,9 +9,11 @@ mod decision;
 mod earlier;
 mod facts;
 mod host_directories;
+mod inventory;
 mod missing_paths;
 mod names;
 mod report;
+mod staying;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +23,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use client::{Context, Route, percent_encode};
 use compose::{Problems, Stack};
-use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile, ServiceSpec};
+use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile, Service, ServiceSpec};
 use image_reference::ProjectArchive;
 use model::FormatVersion;
 use serde_json::{Value, json};
@@ -69,12 +71,13 @@ impl ProjectFiles {
         context: &mut Context,
         stack: &mut Stack,
         current: &StackState,
+        removed: &[Service],
         info: &Info,
     ) -> Result<Self> {
         missing_paths::report(context, stack, info).await;
         let project = stack.project_mounts.clone();
         let Some(first) = project.mounts.first() else { return Ok(Self::default()) };
-        let Some(facts) = gather_if_supported(context, stack, current, info).await? else {
+        let Some(facts) = gather_if_supported(context, stack, current, removed, info).await? else {
             let text = "files of the project are not shipped before the active format of the cluster is 5, and a task \
                         fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
             warn(context, &[first.at.problem(text)]);
@@ -92,7 +95,7 @@ impl ProjectFiles {
         if !errors.is_empty() {
             return Err(Problems(errors.into_iter().collect()).into());
         }
-        let (files, mut warnings) = converter.finish();
+        let (mut files, mut warnings) = converter.finish();
         let data = host_directories::data_paths(&facts, &decisions);
         for service in &mut stack.services {
             let running = current.service(&service.spec.name).map(|running| &running.spec);
@@ -106,11 +109,8 @@ impl ProjectFiles {
         let mut seen = BTreeSet::new();
         warnings.retain(|warning| seen.insert(warning.what.clone()));
         warn(context, &warnings);
-        Ok(Self {
-            risks: check::risks(&facts, &decisions, &data),
-            bindings: host_directories::first_bindings(&data),
-            ..files
-        })
+        files.risks.extend(check::risks(&facts, &decisions, &data));
+        Ok(Self { bindings: host_directories::first_bindings(&data), ..files })
     }
 
     /// Adds the risks of the mounts of a service to a report.
@@ -191,12 +191,13 @@ async fn gather_if_supported(
     context: &Context,
     stack: &Stack,
     current: &StackState,
+    removed: &[Service],
     info: &Info,
 ) -> Result<Option<facts::Facts>> {
     if !is_supported(context, info).await? {
         return Ok(None);
     }
-    match facts::gather(context, stack, current).await {
+    match facts::gather(context, stack, current, removed).await {
         Err(error) if error.downcast_ref::<client::Error>().is_some_and(client::Error::is_not_found) => {
             Ok(None)
         }

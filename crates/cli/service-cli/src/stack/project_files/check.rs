@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use engine_json::{NodePaths, PathKind, Risk, RiskFinding};
+use engine_json::{NodePaths, PathKind, PathStorage, Risk, RiskFinding};
 
 use super::decision::{Decided, Decision, location_in, writes};
-use super::earlier::{UsedPath, used_paths};
+use super::earlier::rebase;
 use super::facts::{Facts, Running, Source, has, has_other_content, lacks, status};
 use super::host_directories::DataPath;
 use super::report::node_names;
+use super::{inventory, staying};
 
 /// The result of checking a mount for a risk.
 #[derive(Debug, PartialEq)]
@@ -29,9 +30,14 @@ pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>])
             risks.push(item);
         }
     };
-    for (source, decision) in decisions {
+    let all: Vec<Decided> = decisions.iter().cloned().chain(staying::writers(facts)).collect();
+    for decided in decisions {
+        let (source, decision) = decided;
+        for risk in inner_paths(facts, decided, &all).into_iter().chain(unbound_file(facts, decided, data)) {
+            add(&source.mount.service, risk);
+        }
         let is_kept = is_running(facts, source, decision);
-        let mut found = vec![second_location(facts, source, decision, decisions)];
+        let mut found = vec![second_location(facts, source, decision, &all)];
         match outside(facts, source, decision) {
             Some(finding) if source.mount.ship.is_some() => {
                 add(&source.mount.service, MountRisk::RuledOut(finding))
@@ -66,15 +72,71 @@ pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>])
             );
         }
     }
-    for used in used_paths(facts) {
-        if let Some(finding) = replaced_host_path(facts, &used, decisions) {
-            add(used.service, MountRisk::New(finding));
-        }
+    for (service, finding) in inventory::abandoned(facts, decisions) {
+        add(service, MountRisk::New(finding));
     }
     risks
 }
 
-fn is_running(facts: &Facts, source: &Source, decision: &Decision) -> bool {
+/// Checks that a mount shows the data of the paths in it, unless its service mounts something else there.
+fn inner_paths(facts: &Facts, outer: &Decided, all: &[Decided]) -> Vec<MountRisk> {
+    let mount = &outer.0.mount;
+    let outer_target = Path::new(&mount.target);
+    let paths: BTreeSet<&Path> = all.iter().map(|it| it.0.mount.source.as_path()).collect();
+    let mut risks = Vec::new();
+    for path in paths.into_iter().filter(|path| *path != mount.source.as_path()) {
+        let Some(target) = rebase(path, &mount.source, outer_target) else { continue };
+        let is_covered = target
+            .ancestors()
+            .take_while(|dir| *dir != outer_target)
+            .any(|dir| facts.targets.contains(&(mount.service.clone(), dir.to_owned())));
+        let hidden = all.iter().find(|it| {
+            it.0.mount.source == path
+                && (writes(it) || it.1 == Decision::Volume(path.to_owned()))
+                && location_in(outer, path).as_ref() != Some(&it.1)
+        });
+        let (name, target) = (facts.names.relative(path), target.display());
+        let mode = if mount.is_read_only { ":ro" } else { "" };
+        let finding = RiskFinding::new(
+            Risk::MissingDirectory,
+            format!("{target} does not show the data of {name}, which has a location of its own"),
+            format!("add `{name}:{target}{mode}` to its volumes"),
+        );
+        risks.push(match hidden.filter(|_| !is_covered) {
+            None => MountRisk::RuledOut(finding),
+            Some(inner) if [inner, outer].iter().all(|it| is_running(facts, &it.0, &it.1)) => {
+                MountRisk::Present(finding)
+            }
+            Some(_) => MountRisk::New(finding),
+        });
+    }
+    risks
+}
+
+/// Checks that a single replica cannot leave the node on which it has written a file.
+fn unbound_file(facts: &Facts, (source, decision): &Decided, data: &[DataPath<'_>]) -> Option<MountRisk> {
+    let Decision::HostPath(path) = decision else { return None };
+    let (mount, nodes) = (&source.mount, facts.eligible(source));
+    if source.kind != PathKind::File && nodes.iter().all(|node| status(node, path).kind != PathKind::File) {
+        return None;
+    }
+    let is_bound = data.iter().flat_map(|it| &it.users).any(|it| it.0.mount.service == mount.service);
+    let is_local = nodes.iter().all(|node| status(node, path).storage != PathStorage::Network);
+    let can_move = source.is_single && nodes.len() > 1 && !is_bound;
+    let finding = RiskFinding::new(
+        Risk::MissingDirectory,
+        format!("a task on another node does not get what it writes to the file {}", path.display()),
+        "add `:ro`, or a constraint for one node",
+    );
+    let is_at_risk = can_move && is_local && mount.is_relative && !mount.is_read_only;
+    Some(match (is_at_risk, facts.runs_with(source, path)) {
+        (false, _) => MountRisk::RuledOut(finding),
+        (true, true) => MountRisk::Present(finding),
+        (true, false) => MountRisk::New(finding),
+    })
+}
+
+pub(super) fn is_running(facts: &Facts, source: &Source, decision: &Decision) -> bool {
     facts.running(source).is_some_and(|running| match running {
         Running::HostPath(path) => *decision == Decision::HostPath(path.clone()),
         Running::Shipped(_) => *decision == Decision::Shipped,
@@ -93,7 +155,7 @@ fn second_location(
     let innermost = writers()
         .map(|it| &it.0.mount.source)
         .max()
-        .filter(|dir| *dir == path || source.mount.ship.is_none())?;
+        .filter(|dir| *dir == path || source.mount.ship.is_none() && *decision != Decision::Shipped)?;
     let (writer, _) = writers()
         .find(|it| it.0.mount.source == *innermost && location_in(it, path).as_ref() != Some(decision))?;
     let text =
@@ -163,24 +225,6 @@ fn missing_directory(path: &Path) -> RiskFinding {
         path.display()
     );
     RiskFinding::new(Risk::MissingDirectory, text, "add a constraint for the node with the data")
-}
-
-fn replaced_host_path(facts: &Facts, used: &UsedPath<'_>, decisions: &[Decided]) -> Option<RiskFinding> {
-    let is_replaced = decisions.iter().any(|(source, _)| {
-        let mount = &source.mount;
-        mount.service == used.service
-            && !mount.is_read_only
-            && used.target.is_none_or(|it| it == Path::new(&mount.target))
-    });
-    let is_mounted =
-        decisions.iter().any(|it| matches!(&it.1, Decision::HostPath(dir) if used.path.starts_with(dir)));
-    (is_replaced && !is_mounted && facts.nodes.iter().any(|node| !lacks(node, used.path))).then(|| {
-        let text = format!(
-            "it no longer mounts the host path {}, whose data is neither copied nor deleted",
-            used.path.display()
-        );
-        RiskFinding::new(Risk::AbandonedData, text, "mount that absolute path")
-    })
 }
 
 fn unused_content(facts: &Facts, source: &Source) -> Option<RiskFinding> {

@@ -6,17 +6,18 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use client::{EngineClient, Route};
 use compose::{NAMESPACE_LABEL, Problem, Stack};
-use engine_json::{ImageOptions, Mount, PathKind, ProjectArchives, ProjectFile, VolumeOptions};
+use engine_json::{
+    ImageOptions, Mount, PathKind, ProjectArchives, ProjectFile, Risk, RiskFinding, VolumeOptions,
+};
 use image_reference::ProjectArchive;
 use model::EMPTY_PROJECT_SOURCE;
 use project_archive::{Packed, Tree};
 
+use super::check::{MountRisk, is_running};
 use super::decision::{Decision, has_shipped_files};
 use super::facts::{Facts, Running, Source};
+use super::names::FILE_NAME;
 use super::{LocalArchive, PlannedMount, ProjectFiles, report, tree};
-
-/// The name of the file in the project volume of a file.
-const FILE_NAME: &str = "file";
 
 /// The converter of one deployment. It reads each source once, so that all services get the same files.
 pub(super) struct Converter<'a> {
@@ -54,7 +55,7 @@ impl<'a> Converter<'a> {
         (self.files, self.warnings)
     }
 
-    /// Replaces the bind mount of a source in the spec of its service, or adds a nested mount.
+    /// Replaces the bind mount of a source in the spec of its service.
     pub(super) async fn convert(
         &mut self,
         stack: &mut Stack,
@@ -104,9 +105,54 @@ impl<'a> Converter<'a> {
                 format!("volume {}, filled once from {name}", mount.source)
             }
         };
+        if source.mount.is_read_only {
+            self.check_reader(source, decision).await;
+        }
         let (service, target) = (source.mount.service.clone(), source.mount.target.clone());
         self.files.mounts.push(PlannedMount { service, source: name, target, description, changes });
         Ok(())
+    }
+
+    /// Checks that a read-only path in a project volume has the files of this computer.
+    async fn check_reader(&mut self, source: &Source, decision: &Decision) {
+        let name = self.facts.names.relative(&source.mount.source);
+        let finding = RiskFinding::new(
+            Risk::MissingDirectory,
+            format!("{name} is in a volume that is filled already, and may lack the files of this computer"),
+            "set `bind: {x-ship: true}` on this mount",
+        );
+        let risk = if !self.is_outdated(&source.mount.source, decision).await {
+            MountRisk::RuledOut(finding)
+        } else if is_running(self.facts, source, decision) {
+            MountRisk::Present(finding)
+        } else {
+            MountRisk::New(finding)
+        };
+        self.files.risks.push((source.mount.service.clone(), risk));
+    }
+
+    /// Returns `true` if this computer has content at a path in an existing volume, and that is not known to be among
+    /// its initial files.
+    async fn is_outdated(&self, path: &Path, decision: &Decision) -> bool {
+        let Decision::Volume(root) = decision else { return false };
+        let (facts, volume) = (self.facts, self.facts.names.volume(root));
+        let is_written = path == root.as_path()
+            || facts.sources.iter().any(|it| !it.mount.is_read_only && it.mount.source == path);
+        let has_content = path.is_file() || path.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+        if is_written || !has_content || !facts.volumes.contains(&volume) {
+            return false;
+        }
+        let old = facts.mounted_volumes.get(&volume).map(String::as_str).and_then(ProjectArchive::parse);
+        let (Some(old), Some(new)) = (old, self.packed.get(root)) else { return true };
+        if old == *new {
+            return false;
+        }
+        let old = self.engine.get::<Vec<ProjectFile>>(self.files.route(&old)).await;
+        let (Ok(old), Some(new)) = (old, self.files.archives.get(new)) else { return true };
+        let part = |files: &[ProjectFile]| -> Vec<ProjectFile> {
+            files.iter().filter(|it| root.join(&it.path).starts_with(path)).cloned().collect()
+        };
+        !report::changes("", &part(&old), &part(&new.files)).is_empty()
     }
 
     async fn volume_mount(
@@ -240,9 +286,5 @@ impl<'a> Converter<'a> {
 fn mount_of<'s>(stack: &'s mut Stack, source: &Source) -> Option<&'s mut Mount> {
     let service = stack.services.iter_mut().find(|service| service.spec.name == source.mount.service)?;
     let container = service.spec.task_template.container_spec.as_mut()?;
-    if container.mounts.iter().all(|mount| Path::new(&mount.target) != Path::new(&source.mount.target)) {
-        let (target, read_only) = (source.mount.target.clone(), source.mount.is_read_only);
-        container.mounts.push(Mount { kind: "bind".into(), target, read_only, ..Mount::default() });
-    }
     container.mounts.iter_mut().find(|mount| mount.kind == "bind" && mount.target == source.mount.target)
 }

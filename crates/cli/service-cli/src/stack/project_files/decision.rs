@@ -1,6 +1,6 @@
 //! The decision what a mount of the project becomes; pure.
 //!
-//! A written path has one location, which every mount that overlaps it gets. All other mounts follow the project.
+//! A written path has one location, which every mount of it or of a path in it gets. All other mounts follow the project.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use engine_json::PathKind;
 
 use super::earlier::{self, rebase};
 use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps};
-use super::tree;
+use super::{staying, tree};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Decision {
@@ -46,7 +46,7 @@ pub(super) fn location_in((source, decision): &Decided, path: &Path) -> Option<D
     path.starts_with(&source.mount.source).then(|| decision.clone())
 }
 
-/// Returns the decisions for all mounts, each directory before the paths in it, and then the nested mounts to add.
+/// Returns the decisions for all mounts, each directory before the paths in it.
 pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
     let used = earlier::used_paths(facts);
     let mut sources: Vec<&Source> = facts.sources.iter().collect();
@@ -60,18 +60,19 @@ pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
         );
         (it.mount.source.clone(), it.mount.is_read_only, reasons)
     });
+    let staying = staying::writers(facts);
     let mut decided: Vec<Decided> = Vec::new();
     for source in sources {
-        let writer =
-            decided.iter().rfind(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source));
+        let writer = staying
+            .iter()
+            .chain(&decided)
+            .filter(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source))
+            .max_by_key(|it| it.0.mount.source.components().count());
         let kept =
             earlier::host_path(facts, &used, source).and_then(|path| kept_host_path(facts, source, path));
         let decision = decide_one(facts, source, writer, kept);
         decided.push((source.clone(), decision));
     }
-    let nested: Vec<Decided> =
-        decided.iter().flat_map(|outer| nested_mounts(facts, outer, &decided)).collect();
-    decided.extend(nested);
     decided
 }
 
@@ -87,11 +88,12 @@ fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided>, kept: Op
     let volume = existing_volume(facts, source, writer).filter(|_| is_data);
     let is_mounted =
         |it: &Decision| it.volume(facts, source).map(Running::Volume).as_ref() == facts.running(source);
+    let may_ship = writer.is_none_or(|it| source.mount.is_read_only && matches!(it.1, Decision::Volume(_)));
     let candidates = [
         kept.clone().filter(|_| is_running),
         shared.clone().filter(|_| writer.is_some_and(|it| it.0.mount.source == *path)),
         volume.clone().filter(is_mounted),
-        (writer.is_none() && stays_shipped(facts, source)).then_some(Decision::Shipped),
+        (may_ship && stays_shipped(facts, source)).then_some(Decision::Shipped),
         kept.filter(|_| is_data),
         volume,
         shared,
@@ -107,34 +109,6 @@ fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided>, kept: Op
             .find(|it| matches!(it, Decision::HostPath(_)))
             .unwrap_or_else(|| Decision::HostPath(path.clone())),
     }
-}
-
-/// Returns the mounts that show the written paths in a directory which have locations of their own.
-fn nested_mounts(facts: &Facts, outer: &Decided, decided: &[Decided]) -> Vec<Decided> {
-    let mount = &outer.0.mount;
-    let outer_target = Path::new(&mount.target);
-    let mut nested: Vec<Decided> = Vec::new();
-    for (inner, decision) in decided.iter().filter(|it| writes(it) && it.0.mount.source != mount.source) {
-        let path = &inner.mount.source;
-        let Some(target) = rebase(path, &mount.source, outer_target) else { continue };
-        let is_covered = target
-            .ancestors()
-            .take_while(|dir| *dir != outer_target)
-            .any(|dir| facts.targets.contains(&(mount.service.clone(), dir.to_owned())));
-        let shown = nested.iter().rev().chain([outer]).find_map(|it| location_in(it, path));
-        if is_covered
-            || shown.as_ref() == Some(decision)
-            || nested.iter().any(|it| it.0.mount.source == *path)
-        {
-            continue;
-        }
-        let mut source = Source { kind: inner.kind, ..outer.0.clone() };
-        source.mount.source.clone_from(path);
-        source.mount.target = target.display().to_string();
-        source.mount.ship = inner.mount.ship;
-        nested.push((source, decision.clone()));
-    }
-    nested
 }
 
 /// Returns an earlier host path, unless no node has it. What no service writes follows a new checkout on the nodes, as

@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 
 use model::HostDirectories;
 
+use super::decision::Decision;
 use super::facts::{Facts, Running, Source};
+use super::{inventory, staying};
 
 /// A host path of a service.
 #[derive(Clone, Copy)]
@@ -52,6 +54,13 @@ pub(super) fn possible_paths(facts: &Facts) -> BTreeSet<String> {
     let used = used_paths(facts);
     let mut paths: Vec<PathBuf> =
         used.iter().filter(|it| it.target.is_none()).map(|it| it.path.to_owned()).collect();
+    paths.extend(inventory::items(facts));
+    for (writer, decision) in staying::writers(facts) {
+        let Decision::HostPath(dir) = decision else { continue };
+        paths.extend(
+            facts.sources.iter().filter_map(|it| rebase(&it.mount.source, &writer.mount.source, &dir)),
+        );
+    }
     for source in &facts.sources {
         paths.push(source.mount.source.clone());
         if let Some(Running::HostPath(path)) = facts.running(source) {

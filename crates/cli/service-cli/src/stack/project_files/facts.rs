@@ -8,7 +8,7 @@ use client::{Context, Error, Route};
 use compose::{ProjectMount, Stack};
 use engine_json::container::{VolumeCopy, VolumeCopyList};
 use engine_json::{
-    HostPathQuery, HostPaths, HostPathsRequest, Mount, NodePaths, PathKind, PathStatus, ServiceSpec,
+    HostPathQuery, HostPaths, HostPathsRequest, Mount, NodePaths, PathKind, PathStatus, Service, ServiceSpec,
 };
 use http::StatusCode;
 use image_reference::{Digest, ProjectArchive};
@@ -28,6 +28,12 @@ pub(super) struct Facts {
     pub nodes: Vec<NodePaths>,
     /// The names of the volumes that nodes have.
     pub volumes: BTreeSet<String>,
+    /// Those of them whose copies are all known to be empty.
+    pub empty_volumes: BTreeSet<String>,
+    /// The running services that are neither in the files nor pruned.
+    pub staying: BTreeSet<String>,
+    /// The host paths and volumes that the files mount besides the sources.
+    pub other_locations: Vec<PathBuf>,
     /// The project volumes that running services mount, with the values of their source labels.
     pub mounted_volumes: BTreeMap<String, String>,
     /// The running services, by name.
@@ -44,6 +50,23 @@ pub(super) struct RunningService {
     pub mounts: BTreeMap<PathBuf, Running>,
     /// The value of [`label::PROJECT_PATHS`].
     pub record: Option<String>,
+    /// The subpaths of volumes, by target.
+    pub subpaths: BTreeMap<PathBuf, PathBuf>,
+    /// The targets of the read-only mounts.
+    pub read_only: BTreeSet<PathBuf>,
+}
+
+impl RunningService {
+    /// Returns the host path at a target, or the name of the volume followed by the subpath.
+    pub(super) fn location(&self, target: &Path) -> Option<PathBuf> {
+        match self.mounts.get(target)? {
+            Running::HostPath(path) => Some(path.clone()),
+            Running::Shipped(_) => None,
+            Running::Volume(name) => Some(
+                self.subpaths.get(target).map_or_else(|| PathBuf::from(name), |it| Path::new(name).join(it)),
+            ),
+        }
+    }
 }
 
 /// The facts about one mount.
@@ -125,7 +148,12 @@ fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     spec.task_template.container_spec.iter().flat_map(|container| &container.mounts)
 }
 
-pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackState) -> Result<Facts> {
+pub(super) async fn gather(
+    context: &Context,
+    stack: &Stack,
+    current: &StackState,
+    removed: &[Service],
+) -> Result<Facts> {
     let names = Names::new(&stack.name, &stack.project_mounts.dir, &stack.project_mounts.mounts);
     let copies: VolumeCopyList = context.engine.get(Route::new("/drover/volumes")).await?;
     let (mut sources, mut queries) = (Vec::new(), Vec::new());
@@ -154,7 +182,13 @@ pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackStat
     let targets = stack.services.iter().flat_map(|service| {
         mounts_of(&service.spec).map(move |mount| (service.spec.name.clone(), PathBuf::from(&mount.target)))
     });
+    let mut staying: BTreeSet<String> = current.services.iter().map(|it| it.spec.name.clone()).collect();
+    staying.retain(|name| stack.services.iter().all(|it| it.spec.name != *name));
+    staying.retain(|name| removed.iter().all(|it| it.spec.name != *name));
     let mut facts = Facts {
+        staying,
+        empty_volumes: empty_volumes(&copies.volumes),
+        other_locations: other_locations(stack),
         names,
         sources,
         nodes: Vec::new(),
@@ -170,6 +204,26 @@ pub(super) async fn gather(context: &Context, stack: &Stack, current: &StackStat
     };
     facts.nodes = ask_all_nodes(context, super::earlier::possible_paths(&facts)).await?;
     Ok(facts)
+}
+
+fn empty_volumes(copies: &[VolumeCopy]) -> BTreeSet<String> {
+    let mut names: BTreeSet<String> = copies.iter().map(|copy| copy.name.clone()).collect();
+    for copy in copies.iter().filter(|copy| copy.status != "empty") {
+        names.remove(&copy.name);
+    }
+    names
+}
+
+fn other_locations(stack: &Stack) -> Vec<PathBuf> {
+    let mut locations = Vec::new();
+    for service in &stack.services {
+        let mut own = running_service(&service.spec);
+        for mount in stack.project_mounts.mounts.iter().filter(|it| it.service == service.spec.name) {
+            own.mounts.remove(Path::new(&mount.target));
+        }
+        locations.extend(own.mounts.keys().filter_map(|target| own.location(target)));
+    }
+    locations
 }
 
 async fn ask_all_nodes(context: &Context, paths: BTreeSet<String>) -> Result<Vec<NodePaths>> {
@@ -212,7 +266,13 @@ fn is_single(service: &compose::Service, current: &StackState) -> bool {
 }
 
 fn running_service(spec: &ServiceSpec) -> RunningService {
+    let subpath = |mount: &Mount| {
+        let options = mount.volume_options.as_ref().filter(|it| !it.subpath.is_empty())?;
+        Some((PathBuf::from(&mount.target), PathBuf::from(&options.subpath)))
+    };
     RunningService {
+        subpaths: mounts_of(spec).filter_map(subpath).collect(),
+        read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
         record: spec.labels.get(label::PROJECT_PATHS.name).cloned(),
     }

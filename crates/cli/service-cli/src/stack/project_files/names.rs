@@ -9,6 +9,9 @@ use image_reference::Digest;
 /// The maximum length of the part of a volume's name that repeats its path.
 const PATH_CHARACTERS_MAX: usize = 40;
 
+/// The name of the file in the project volume of a file.
+pub(super) const FILE_NAME: &str = "file";
+
 pub(super) struct Names {
     pub stack: String,
     /// The directory of the first compose file.
@@ -58,6 +61,27 @@ impl Names {
     /// Returns the name of the project volume of a file, which differs from that of a directory at its path.
     pub(super) fn file_volume(&self, path: &Path) -> String {
         format!("{}-file", self.volume(path))
+    }
+
+    /// Returns `true` if a name has the form of a project volume of this stack.
+    pub(super) fn is_volume(&self, name: &str) -> bool {
+        self.readable_part(name.strip_suffix("-file").unwrap_or(name)).is_some()
+    }
+
+    /// Returns the directory of a project volume, if its name is sufficient for that.
+    pub(super) fn path_of(&self, name: &str) -> Option<PathBuf> {
+        let words = self.readable_part(name)?;
+        let paths = ["/", "-", "_"].map(|separator| self.dir.join(words.replace('-', separator)));
+        paths.into_iter().find(|path| self.volume(path) == name)
+    }
+
+    fn readable_part<'n>(&self, name: &'n str) -> Option<&'n str> {
+        let rest = name.strip_prefix(self.stack.as_str())?.strip_prefix('_')?;
+        let (words, hash) = rest.split_at_checked(rest.len().checked_sub(8)?)?;
+        let is_valid = hash.chars().all(|c| c.is_ascii_hexdigit())
+            && words.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+            && (words.is_empty() || words.ends_with('-') || words.len() == PATH_CHARACTERS_MAX);
+        is_valid.then(|| words.trim_end_matches('-'))
     }
 
     fn in_home<'p>(&self, path: &'p Path) -> Option<&'p Path> {

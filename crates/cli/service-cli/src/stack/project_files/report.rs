@@ -7,7 +7,7 @@ use compose::Problem;
 use engine_json::{NodePaths, PathKind, ProjectFile};
 
 use super::decision::{Decided, Decision, writes};
-use super::facts::{Facts, Running, Source, lacks};
+use super::facts::{Facts, Source, lacks};
 
 /// The maximum number of files or nodes in a message.
 const LISTED_MAX: usize = 10;
@@ -22,11 +22,8 @@ pub(super) fn warnings(facts: &Facts, decisions: &[Decided]) -> Vec<Problem> {
             Decision::Shipped => of_shipped(source, decisions).map(str::to_owned),
             Decision::Volume(_) | Decision::FileVolume => None,
         };
-        let texts = [own, of_replaced_volume(facts, source, decision)];
         let name = facts.names.relative(&source.mount.source);
-        warnings.extend(
-            texts.into_iter().flatten().map(|text| source.mount.at.problem(format!("{name} {text}"))),
-        );
+        warnings.extend(own.map(|text| source.mount.at.problem(format!("{name} {text}"))));
     }
     warnings
 }
@@ -53,17 +50,16 @@ fn of_shipped(source: &Source, decisions: &[Decided]) -> Option<&'static str> {
         return (!has_writer)
             .then_some("does not exist, so an empty directory is mounted: create it, and deploy again");
     }
+    let is_written =
+        decisions.iter().any(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source));
+    if is_written && source.mount.ship.is_none() {
+        return Some(
+            "stays shipped, and does not show what services write there: confirm it with `bind: {x-ship: true}`",
+        );
+    }
     (!source.mount.is_read_only).then_some(
         "is shipped read-only: add `:ro` or, if the service writes to it, set `bind: {x-ship: true}` to keep it in a volume",
     )
-}
-
-/// Only a manager knows whether the volume has data, and reports that risk.
-fn of_replaced_volume(facts: &Facts, source: &Source, decision: &Decision) -> Option<String> {
-    let Some(Running::Volume(name)) = facts.running(source) else { return None };
-    let is_kept = decision.volume(facts, source).as_ref() == Some(name);
-    let service = &source.mount.service;
-    (!is_kept).then(|| format!("replaces a mount: {service} no longer mounts the volume {name}, whose data is neither copied nor deleted"))
 }
 
 pub(super) fn node_names<'n>(nodes: impl Iterator<Item = &'n NodePaths>) -> Option<String> {

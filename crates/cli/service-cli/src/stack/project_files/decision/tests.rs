@@ -24,7 +24,7 @@ fn source(text: &str, names: &Names) -> (Source, Option<Running>) {
     let volume = value("volume=").map(|dir| Running::Volume(names.volume(&dir)));
     let source = Source {
         mount: ProjectMount {
-            service: if is("db") { "db" } else { text }.into(),
+            service: format!("s_{}", if is("db") { "db" } else { text }),
             source: names.dir.join(words[0]),
             target: format!("/t{}", words[0].replace('/', "-")),
             is_read_only: is("ro"),
@@ -82,12 +82,15 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
             .collect(),
         bindings: words
             .iter()
-            .filter_map(|word| Some(binding(word.strip_prefix("bound:")?, "a", "db")))
+            .filter_map(|word| Some(binding(word.strip_prefix("bound:")?, "a", "s_db")))
             .collect(),
         sources,
         services,
         nodes: vec![node("a"), node("b")],
         volumes: volumes.map(|dir| names.volume(Path::new(dir))).collect(),
+        empty_volumes: BTreeSet::new(),
+        staying: BTreeSet::new(),
+        other_locations: Vec::new(),
         mounted_volumes: BTreeMap::new(),
         names,
     }
@@ -153,7 +156,7 @@ fn new_mount_depends_on_its_kind_and_on_the_nodes() {
 fn paths_in_a_writable_directory_share_it() {
     check(&[
         ("d/x file | d ro | d", "", "volume /p/d | volume /p/d | volume /p/d"),
-        ("d ro | d/x", "", "shipped | volume /p/d/x | volume /p/d/x"),
+        ("d ro | d/x", "", "shipped | volume /p/d/x"),
         ("d | dx ro", "", "volume /p/d | shipped"),
         ("d on-a | d", "b:/p/d", "host /p/d | host /p/d"),
         ("d | d binds=/old/d | d/x ro", "a:/old/d", "host /old/d | host /old/d | host /old/d/x"),
@@ -186,7 +189,6 @@ fn path_is_bound_to_the_only_node_with_content() {
         ("d file", "b:/p/d=rows", 1, Some("b")),
         ("d file", "a:/p/d b:/p/d", 1, None),
         ("d", "a:/p/d=same b:/p/d=same", 1, None),
-        ("d file", "a:/p/d=same b:/p/d=same", 0, None),
         ("d file global", "a:/p/d=1 b:/p/d=2", 0, None),
     ] {
         let facts = facts(mounts, cluster);
@@ -210,9 +212,10 @@ fn earlier_decision_stays() {
         ("d binds=/old/d", "a:down", "host /old/d"),
         ("d ro binds=/old/d", "a:/old/d", "host /old/d"),
         ("d ro shipped", "a:/p/d b:/p/d volume:/p/d", "shipped"),
+        ("d | d/x ro shipped", "", "volume /p/d | shipped"),
         ("d missing shipped", "", "shipped"),
         ("d", "volume:/p/d a:/p/d b:/p/d", "volume /p/d"),
-        ("d | d/x", "volume:/p/d/x", "volume /p/d | volume /p/d/x | volume /p/d/x"),
+        ("d | d/x", "volume:/p/d/x", "volume /p/d | volume /p/d/x"),
         ("d/x", "volume:/p/d", "volume /p/d"),
         ("d/x ro missing volume=/p/d", "", "volume /p/d"),
     ]);
@@ -235,7 +238,6 @@ fn host_path_changes_if_it_has_no_data_or_the_file_says_so() {
 fn data_that_a_service_does_not_get_is_reported() {
     for (mounts, cluster, expected) in [
         ("d", "a:/p/d", "is missing on b"),
-        ("e volume=/p/d", "", "no longer mounts the volume s_d-"),
         ("d ro binds=/old/d", "a:/old/d", "stays the host path /old/d"),
         ("d missing ro", "", "does not exist"),
         ("d file", "", "add `:ro`"),
@@ -261,6 +263,9 @@ fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
         ("d db", "a:/p/d b:/p/d=1 bound:/p/d", "on which it is empty"),
         ("d db | x db", "a:/p/d=1 b:/p/x=1", "on different nodes"),
         ("d ship | d no-ship", "", "does not get what"),
+        ("e volume=/p/d", "volume:/p/d", "no longer mounts the volume s_d-"),
+        ("d", "volume:/p/d/x", "mount ./d/x without"),
+        ("d", "a:/old/d bound:/old/d", "no longer mounts the host path /old/d"),
         ("/shared missing", "", "other stacks"),
         ("e binds=/p/d", "a:/p/d", "no longer mounts the host path /p/d"),
     ] {
@@ -271,4 +276,35 @@ fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
 
         assert!(risks.contains(expected), "{mounts}: {risks}");
     }
+}
+
+#[test]
+fn unbound_written_file_is_a_risk() {
+    for (mounts, count) in [("d file", 1), ("d file ro", 0), ("d file on-a", 0)] {
+        let facts = facts(mounts, "a:/p/d=same b:/p/d=same");
+
+        assert_eq!(open_risks(&facts, &decide(&facts)).len(), count, "{mounts}");
+    }
+}
+
+#[test]
+fn inner_written_path_is_a_risk_until_it_is_mounted() {
+    let mut facts = facts("d ro db | d/x", "");
+    assert!(format!("{:?}", open_risks(&facts, &decide(&facts))).contains("`./d/x:/td/x:ro`"));
+
+    let mut inner = source("d/x ro db", &facts.names).0;
+    inner.mount.target = "/td/x".into();
+    facts.sources.push(inner);
+    facts.targets.insert(("s_db".into(), "/td/x".into()));
+
+    assert!(open_risks(&facts, &decide(&facts)).is_empty());
+}
+
+#[test]
+fn reader_gets_the_volume_of_a_writer_that_is_not_in_the_files() {
+    let mut facts = facts("d db volume=/p/d | d ro", "volume:/p/d");
+    let writer = facts.sources.remove(0);
+    facts.staying.insert(writer.mount.service);
+
+    assert_eq!(decide(&facts)[0].1, Decision::Volume("/p/d".into()));
 }

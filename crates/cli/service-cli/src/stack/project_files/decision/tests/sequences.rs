@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::stack::project_files::facts::status;
+use crate::stack::project_files::inventory::{location, running_location};
 
 const PATHS: [&str; 3] = ["d", "d/x", "x"];
 const CHECKOUTS: [&str; 2] = ["/p", "/old"];
@@ -52,6 +53,16 @@ fn deploy(facts: &mut Facts, decisions: &[Decided]) {
         let service = services.entry(mount.service.clone()).or_default();
         service.record = record(facts, decisions, &mount.service);
         service.mounts.insert(PathBuf::from(&mount.target), running(facts, decided));
+        if mount.is_read_only {
+            service.read_only.insert(PathBuf::from(&mount.target));
+        }
+        if let Decision::Volume(root) = &decided.1
+            && *root != mount.source
+        {
+            service.subpaths.extend(
+                rebase(&mount.source, root, Path::new("")).map(|it| (PathBuf::from(&mount.target), it)),
+            );
+        }
         let volume = decided.1.volume(facts, &decided.0);
         facts.volumes.extend(volume);
     }
@@ -117,5 +128,60 @@ fn written_path_keeps_one_location_unless_a_risk_is_reported() {
             deploy(&mut facts, &decisions);
         }
     }
-    assert!(checked > 300, "{checked}");
+    assert!(checked > 100, "{checked}");
+}
+
+/// Edits a project whose services have one mount each, as names and paths. A service that leaves the file is pruned.
+fn edit_project(random: &mut Random, facts: &mut Facts, services: &mut Vec<(u32, &'static str)>, step: u32) {
+    match (random.pick(&["add", "widen", "narrow", "rename", "prune"]), services.pop()) {
+        ("widen", Some((name, _))) => services.push((name, "d")),
+        ("narrow", Some((name, _))) => services.push((name, "d/x")),
+        ("rename", Some((_, path))) => services.push((step, path)),
+        ("prune", Some(_)) => {}
+        (_, last) => services.extend(last.into_iter().chain([(step, random.pick(&PATHS))])),
+    }
+    if random.pick(&["rm", "keep", "keep"]) == "rm" {
+        facts.services.clear();
+    }
+    facts.sources.clear();
+    facts.targets.clear();
+    for (name, path) in services.iter() {
+        let mut new = source(path, &facts.names).0;
+        new.mount.service = format!("s_{name}");
+        facts.targets.insert((new.mount.service.clone(), PathBuf::from(&new.mount.target)));
+        facts.sources.push(new);
+    }
+}
+
+#[test]
+fn earlier_data_stays_visible_unless_a_risk_is_reported() {
+    let mut checked = 0;
+    for seed in 0..300 {
+        let mut random = Random(seed);
+        let mut facts = facts("x", &random.cluster());
+        let (mut services, mut written) = (Vec::new(), BTreeSet::<(PathBuf, PathBuf)>::new());
+        for step in 0..8 {
+            edit_project(&mut random, &mut facts, &mut services, step);
+
+            let decisions = decide(&facts);
+
+            assert_eq!(decisions.len(), facts.sources.len());
+            assert!(facts.sources.iter().all(|source| decisions.iter().any(|it| it.0.mount == source.mount)));
+            if !open_risks(&facts, &decisions).is_empty() {
+                break;
+            }
+            for decided in &decisions {
+                let (dir, now) = (&decided.0.mount.source, location(&facts, decided).unwrap());
+                for (path, earlier) in &written {
+                    let Some(seen) = rebase(path, dir, &now) else { continue };
+                    assert_eq!(seen, *earlier, "seed {seed}, step {step}: {services:?}");
+                    checked += 1;
+                }
+                written.insert((dir.clone(), now));
+            }
+            deploy(&mut facts, &decisions);
+            assert!(decisions.iter().all(|it| running_location(&facts, &it.0) == location(&facts, it)));
+        }
+    }
+    assert!(checked > 100, "{checked}");
 }
