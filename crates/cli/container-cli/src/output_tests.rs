@@ -512,7 +512,7 @@ async fn cp_sends_files_silently_without_a_terminal() {
 
     assert_eq!((outcome.code, outcome.err.as_str()), (0, ""));
     assert_eq!(
-        outcome.requests[1].0,
+        outcome.requests.last().unwrap().0,
         "PUT /containers/web/archive?path=%2Fusr%2Fhtml&noOverwriteDirNonDir=true"
     );
 }
@@ -540,7 +540,7 @@ async fn cp_fetches_a_file_under_another_name() {
 
     assert_eq!((outcome.err.as_str(), outcome.code), ("", 0));
     assert_eq!(std::fs::read_to_string(dir.path().join("y")).unwrap(), "hello");
-    assert_eq!(outcome.requests[0].0, "GET /containers/web/archive?path=%2Fdir%2Fx");
+    assert_eq!(outcome.requests.last().unwrap().0, "GET /containers/web/archive?path=%2Fdir%2Fx");
 }
 
 #[tokio::test]

@@ -88,7 +88,7 @@ fn data_that_replicas_may_not_get_is_a_risk() {
         (
             "node c volume=data | bound data a:x=db.1 | db volume=data | g global volume=data",
             "db volume=data",
-            "",
+            "two-writers",
         ),
         ("bound /d a:?=app.1 | app DIR", "db DIR where=node.hostname==b", "split-directory"),
         ("bound data a:x=app.1", "db volume=data where=node.hostname==b", "split-directory"),

@@ -59,22 +59,8 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     let bind = format!("`drover volume bind {name} {here}{from} --force`");
     let substitute = substitute(view, name, node);
     match &volume.location {
-        Location::Copies(nodes)
-            if model::is_host_directory(name) && nodes.iter().all(|id| view.node(*id).is_none()) =>
-        {
-            Reason::new(
-                format!("lacks the data of directory {name}, whose node was removed"),
-                format!("restore the directory on {here}, and run {bind}"),
-            )
-        }
         Location::Copies(nodes) if model::is_host_directory(name) => {
-            let owners = names(view, nodes);
-            Reason::new(
-                format!("lacks the data of directory {name}, which is on {owners}"),
-                format!(
-                    "keep the replica on {owners}, or stop it, copy the directory to {here}, and run {bind}"
-                ),
-            )
+            explain_directory(view, name, nodes, node, &bind)
         }
         Location::Lost(lost) if *lost == node.id => Reason::new(
             format!("no longer has the copy of volume {name} that the replica used"),
@@ -125,6 +111,20 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
         ),
         Location::New => Reason::no_description(),
     }
+}
+
+fn explain_directory(view: &View, path: &str, bound: &BTreeSet<NodeId>, node: &Node, bind: &str) -> Reason {
+    let (here, owners) = (node.name(), names(view, bound));
+    if bound.iter().all(|id| view.node(*id).is_none()) {
+        return Reason::new(
+            format!("lacks the data of directory {path}, whose node was removed"),
+            format!("restore the directory on {here}, and run {bind}"),
+        );
+    }
+    Reason::new(
+        format!("lacks the data of directory {path}, which is on {owners}"),
+        format!("keep the replica on {owners}, or stop it, copy the directory to {here}, and run {bind}"),
+    )
 }
 
 fn explain_one_of_several(view: &View, name: &str, node: &Node) -> Reason {
