@@ -32,21 +32,27 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
     });
 
     old.remove();
-    for (flag, expected) in
-        [("--anonymous-volumes slot", "start\nend\nstart\n"), ("--force", "start\nend\nstart\nend\nstart\n")]
-    {
+    for (change, predecessors) in [
+        ("update --anonymous-volumes slot", 1),
+        ("rollback", 0),
+        ("update --anonymous-volumes slot", 2),
+        ("update --force", 3),
+    ] {
         db.wait_until_running(1);
-        drover(&format!("service update --detach {flag} db")).success();
-        eventually(60, "the new task continues the log", || {
-            let text = fs::read_to_string(&log).unwrap_or_default();
+        drover(&format!("service {change} --detach db")).success();
+        let expected = "start\nend\n".repeat(predecessors) + "start";
+        eventually(60, &format!("the new task has its log after {change}"), || {
+            let text = drover("exec db cat /data/log").into_result()?;
             if text == expected { Ok(()) } else { Err(text) }
         });
     }
+    assert_eq!(fs::read_to_string(log).unwrap().matches("start").count(), 4);
     db.remove();
 
-    assert!(wait_for_rows("volume ls --quiet", 2).contains("db.1.anonymous"));
+    assert!(wait_for_rows("volume ls --quiet", 3).contains("db.1.anonymous"));
     drover("volume prune --force").success();
-    drover("volume ls --retained").prints(&["old.1", "/data"]);
-    let name = wait_for_rows("volume ls --retained --quiet", 1);
-    drover(&format!("run --rm --volume {}:/data busybox cat /data/log", name.trim())).prints(&["start"]);
+    drover("volume ls --retained").prints(&["old.1", "db.1", "/data"]);
+    for name in wait_for_rows("volume ls --retained --quiet", 2).lines() {
+        drover(&format!("run --rm --volume {name}:/data busybox cat /data/log")).prints(&["start"]);
+    }
 }

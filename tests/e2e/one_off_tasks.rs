@@ -1,6 +1,9 @@
 //! `service run SERVICE -- COMMAND`
 
-use crate::support::{Client, Lab, eventually};
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+use crate::support::{Client, CommandOutput, Lab, eventually};
 
 #[test]
 fn one_off_task_has_the_settings_and_data_of_its_service() {
@@ -23,6 +26,15 @@ fn one_off_task_has_the_settings_and_data_of_its_service() {
     assert_eq!(lab.drover("m1", "service run db -- missing").code, Some(127));
     assert_eq!(lab.drover("m1", "service run --slot 2 db -- true").code, Some(125));
     lab.drover("w1", "exec db true").fails_with(&["No such container: db", "on a manager"]);
+
+    let mut client = lab.client(&lab.socket("m1"));
+    client.args(["service", "run", "db", "--", "sh", "-c", "echo started; sleep 999"]);
+    let mut run = client.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(run.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "started");
+    CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -INT {}", run.id())])).success();
+    assert_eq!(run.wait().unwrap().code(), Some(130));
+    // The limit is shorter than the time after which a task expires.
     eventually(30, "the containers are removed", || {
         let left = lab.drover("w1", "container ls --all --quiet").into_result()?;
         if left.is_empty() { Ok(()) } else { Err(left) }

@@ -11,14 +11,18 @@ services:
     volumes: ['data:/data']
     deploy: {replicas: 0, update_config: {order: start-first}}
 volumes: {data: {}}";
+const SAFE: &str = "services: {db: {deploy: {update_config: {order: stop-first}}}}";
 const BUILD: &str = "services: {app: {build: ., image: localhost/app}}";
 
 #[test]
 fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     let dir = tempfile::tempdir().unwrap();
-    for (name, text) in
-        [("compose.yaml", STACK), ("build.yaml", BUILD), ("Dockerfile", "FROM scratch\nCOPY build.yaml /")]
-    {
+    for (name, text) in [
+        ("compose.yaml", STACK),
+        ("safe.yaml", SAFE),
+        ("build.yaml", BUILD),
+        ("Dockerfile", "FROM scratch\nCOPY build.yaml /"),
+    ] {
         fs::write(dir.path().join(name), text).unwrap();
     }
     let lab = Lab::start_hiding("risks", 1, 0, &[dir.path()]);
@@ -36,6 +40,9 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     let output = deploy("2>&1").prints(&["Creating service shop_db", "risk two-writers"]);
     assert!(output.trim_end().ends_with("--accept-risk two-writers"), "{output}");
     drover.wait_for_output(60, "why", "risk two-writers");
+    let curl = format!("curl -sSf --unix-socket {} http://localhost/metrics", lab.socket("m1").display());
+    let metrics = lab.sh("m1", &curl).prints(&["drover_problems_complete"]);
+    assert!(!metrics.contains("kind=\"risk\""), "{metrics}");
 
     deploy("--accept-risk two-writers").success();
     drover.wait_for_output(60, "why", "No problems.");
@@ -44,10 +51,15 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     let create = "service create -d --no-resolve-image --replicas 0 --update-order start-first --mount source=a,target=/a";
     drover.run(&format!("{create} --name reverted drover/whoami")).success();
     drover.run("service update -d --update-order stop-first reverted").success();
+    let old = "drover stack deploy -d --resolve-image never -c compose.yaml old";
+    lab.workstation("m1", dir.path(), old).success();
+    lab.workstation("m1", dir.path(), &format!("{old} -c safe.yaml")).success();
     drover.run("swarm update --refuse-risks").success();
     docker.run(&format!("{create} drover/whoami")).fails_with(&["risk two-writers", "refuses risks"]);
     docker.run(&format!("{create} --label drover.accept_risks=two-writers drover/whoami")).success();
 
     drover.run("service rollback -d reverted").fails_with(&["risk two-writers", "refuses risks"]);
     drover.run("service rollback -d --accept-risk two-writers reverted").success();
+    drover.run("stack rollback -d --to 1 old").fails_with(&["risk two-writers", "refuses risks"]);
+    drover.run("stack rollback -d --to 1 --accept-risk two-writers old").prints(&["update service old_db"]);
 }

@@ -3,7 +3,7 @@
 use control::OneOffCommand;
 use model::{NodeId, NodeState, OneOff, ServiceId, Task, TaskId, TaskState};
 use store::{Change, View};
-use testkit::{TestCluster, notation};
+use testkit::{TestCluster, apply_event, notation};
 
 use crate::events::change_node;
 use crate::plan_as_new_leader;
@@ -72,5 +72,27 @@ fn one_off_task_is_removed_and_not_replaced() {
         plan_as_new_leader(&mut cluster, &View::default());
 
         assert_eq!((one_off(&cluster).desired_state, cluster.view.tasks().count()), (TaskState::Remove, 1));
+    }
+}
+
+#[test]
+fn failed_command_is_not_restarted_and_only_a_graceful_drain_waits_for_a_running_one() {
+    for (state, event, desired) in [
+        (TaskState::Failed, "pass 30s", TaskState::Complete),
+        (TaskState::Running, "node a drain graceful", TaskState::Complete),
+        (TaskState::Running, "node a drain", TaskState::Remove),
+    ] {
+        let mut cluster = with_one_off("node a | db x0", None).unwrap();
+        cluster.change_tasks(
+            |_| true,
+            |task| (task.desired_state, task.status.state) = (TaskState::Complete, state),
+        );
+
+        apply_event(&mut cluster, event);
+        plan_as_new_leader(&mut cluster, &View::default());
+
+        let task = one_off(&cluster);
+        assert_eq!((task.status.state, task.desired_state), (state, desired), "{event}");
+        assert_eq!(cluster.view.tasks().count(), 1, "{event}");
     }
 }

@@ -225,6 +225,7 @@ fn removal_of_the_option_cancels_its_moves() {
 fn tasks_with_bound_volumes_or_a_single_writer_stay() {
     for (service, spread) in [
         ("volume=data", [4, 0]),
+        ("drover.anonymous_volumes=slot", [4, 0]),
         ("fencing=30s", [4, 0]),
         ("per-node volume=data{{.Task.Slot}}", [4, 0]),
         ("per-node volume=data{{.Task.Slot}} order=start-first", [2, 2]),

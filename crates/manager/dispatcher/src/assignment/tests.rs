@@ -500,3 +500,23 @@ fn credentials_of_dns_providers_reach_no_node() {
         );
     }
 }
+
+#[test]
+fn one_off_task_does_not_serve_and_has_no_name() {
+    let mut view = notation::parse("node a | net back subnet=10.0.1.0/24 vni=4097 | db job : 1→a running");
+    let mut task = Task::clone(view.tasks().next().unwrap());
+    let mut template = model::TaskTemplate::clone(view.template(task.template_id()).unwrap());
+    let address = TaskAddress { network: network_id("back"), address: "10.0.1.5".parse().unwrap() };
+    task.addresses = [address].into();
+    template.task.container.hostname = "host".into();
+    template.one_off =
+        Some(model::OneOff { service: task.service, may_start: true, expires_at: Timestamp(0) });
+    view.apply(view.index() + 1, Timestamp(0), [Change::Put(template.into()), Change::Put(task.into())])
+        .unwrap();
+
+    let items = complete(AssignmentInput { view: &view, managers: &ManagerAddresses::new() }, node_id("a"));
+
+    let item = items.values().find(|item| matches!(item, AssignmentItem::Endpoint(_)));
+    let Some(AssignmentItem::Endpoint(endpoint)) = item else { panic!("the task has no endpoint") };
+    assert_eq!((endpoint.serving, &*endpoint.name, &*endpoint.hostname), (false, "", ""));
+}

@@ -7,7 +7,7 @@ use crate::ProblemState;
 use crate::outbox::{Completeness, Notification, Outbox};
 use consensus::{Proposer, Status};
 use model::ClusterId;
-use problem::{ProblemList, QUORUM_LOST, milliseconds};
+use problem::{Problem, ProblemList, QUORUM_LOST, milliseconds};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -81,11 +81,7 @@ impl Sender {
     /// Returns `false` if notifications have to be retried.
     async fn notify_as_leader(&mut self, webhook: &Webhook) -> bool {
         let (list, now) = (self.problems.list(), milliseconds(self.proposer.now()));
-        let open: Vec<_> = list
-            .problems
-            .iter()
-            .filter(|problem| !problem.is_risk() && ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind))
-            .collect();
+        let open: Vec<_> = list.problems.iter().filter(|problem| is_sent_by_leader(problem)).collect();
         let mut outbox = self.problems.outbox();
         outbox.observe(&open, completeness(&list), now);
         outbox.address_to(&webhook.url, &open);
@@ -146,6 +142,10 @@ impl Sender {
     }
 }
 
+fn is_sent_by_leader(problem: &Problem) -> bool {
+    !problem.is_risk() && ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind)
+}
+
 fn completeness(list: &ProblemList) -> Completeness {
     if list.is_complete() { Completeness::Complete } else { Completeness::Partial }
 }
@@ -156,4 +156,20 @@ fn is_first_reachable(list: &ProblemList, status: &Status) -> bool {
         return false;
     };
     !list.managers.iter().any(|manager| manager.is_reachable && manager.id < own.node_id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn risks_are_not_notified() {
+        for (kind, is_sent) in [("node-down", true), (problem::RISK, false)] {
+            assert_eq!(
+                is_sent_by_leader(&Problem { kind: kind.into(), ..Problem::default() }),
+                is_sent,
+                "{kind}"
+            );
+        }
+    }
 }
