@@ -428,13 +428,15 @@ fn only_its_own_host_directory_keeps_a_replica_pending() {
         [("a:?=app.1", "==b", true), ("a:?=app.1 b:?=web.1", "!=c", true), ("a:?=app.1+db.1", "==b", false)]
     {
         let mut cluster = TestCluster::parse(&format!(
-            "node a | node b | bound /data {copies} | app {DIRECTORY} | web {DIRECTORY} | \
+            "node a | node b | bound /data {copies} | app {DIRECTORY} : 1→a running | web {DIRECTORY} | \
              db {DIRECTORY} where=node.hostname{constraint} : 1 pending"
         ));
 
         cluster.run_stage(plan);
 
         let bound = cluster.view.volume_binding("/data").unwrap().node_of("db", 1).unwrap();
-        assert_eq!(cluster.view.tasks().next().unwrap().node, is_placed.then_some(bound), "{copies}");
+        let db = cluster.view.service_by_name("db").unwrap().id;
+        let task = cluster.view.tasks_of_slot(db, 1).next().unwrap();
+        assert_eq!(task.node, is_placed.then_some(bound), "{copies}");
     }
 }
