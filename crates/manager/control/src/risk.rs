@@ -128,9 +128,8 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         }
         Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],
         Risk::AbandonedData | Risk::MissingDirectory => {
-            parts.extend(
-                directory::writable_binds(spec).map(|mount| format!("{}:{}", mount.source, mount.target)),
-            );
+            let binds = directory::binds(spec).filter(|it| !it.read_only || risk == Risk::MissingDirectory);
+            parts.extend(binds.map(|mount| format!("{}:{}", mount.source, mount.target)));
             parts.extend(spec.labels.extensions().host_directories.paths().iter().cloned());
             parts.extend(spec.task.placement.iter().flat_map(|placement| placement.constraints.clone()));
             parts.push(spec.labels.extensions().has_volumes_per_node.to_string());

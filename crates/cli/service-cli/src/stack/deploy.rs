@@ -238,8 +238,13 @@ async fn write_service(
             route
         }
     };
-    let failed =
-        |name: &str, verb: &str, error: Error| anyhow::anyhow!("failed to {verb} service {name}: {error}");
+    let failed = |name: &str, verb: &str, error: Error| {
+        let is_concurrent = client::is_conflict(&error)
+            || matches!(error, Error::ErrorResponse { status: StatusCode::CONFLICT, .. });
+        let advice =
+            if is_concurrent { "; if another command has just written it, deploy again" } else { "" };
+        anyhow::anyhow!("failed to {verb} service {name}: {error}{advice}")
+    };
     let spec = with_ids(&change.spec, &writer.ids);
     let name = spec.name.clone();
     let Some(current) = &change.current else {

@@ -284,8 +284,9 @@ fn complete_spec(
 
 /// Keeps `--anonymous-volumes slot` unless the file has a value: without it, replicas start without their data.
 fn keep_slot_volumes(spec: &mut ServiceSpec, current: &ServiceSpec) {
-    if let Some(value @ "slot") = label::ANONYMOUS_VOLUMES.text_in(&current.labels) {
-        spec.labels.entry(label::ANONYMOUS_VOLUMES.name.to_owned()).or_insert_with(|| value.to_owned());
+    let labels = model::ServiceLabels::from(current.labels.clone());
+    if labels.extensions().task.anonymous_volumes == model::AnonymousVolumes::Slot {
+        spec.labels.entry(label::ANONYMOUS_VOLUMES.name.to_owned()).or_insert_with(|| "slot".to_owned());
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use model::{Mode, Mount, MountKind, Risk, RiskFinding, ServiceSpec};
+use model::{Mode, Mount, MountKind, ProjectArchive, Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 use super::volume::{allows_several_nodes, has_start_first};
@@ -20,12 +20,30 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     }
     if let Some(service) = view.service_by_name(&spec.name) {
         found.extend(directories(&service.spec).iter().filter_map(|path| abandoned(view, spec, path)));
+        found.extend(binds(spec).filter_map(|bind| replaced_archive(&service.spec, bind)));
     }
     found
 }
 
-pub(super) fn writable_binds(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
-    spec.mounts().filter(|mount| !mount.read_only && matches!(mount.kind, MountKind::Bind(_)))
+fn writable_binds(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
+    binds(spec).filter(|mount| !mount.read_only)
+}
+
+pub(super) fn binds(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
+    spec.mounts().filter(|mount| matches!(mount.kind, MountKind::Bind(_)))
+}
+
+/// Reports a bind mount that replaces shipped files, as `docker stack deploy` sends it for a relative path.
+fn replaced_archive(current: &ServiceSpec, bind: &Mount) -> Option<RiskFinding> {
+    let Mount { source, target, .. } = bind;
+    let was_shipped =
+        current.mounts().any(|it| it.target == *target && ProjectArchive::parse(&it.source).is_some());
+    was_shipped.then(|| {
+        let text =
+            format!("host path {source} replaces the shipped files at {target}, and nodes may lack it");
+        let remedy = "unless all its nodes have that path, ship the files with `drover stack deploy`";
+        RiskFinding::new(Risk::MissingDirectory, text, remedy)
+    })
 }
 
 /// Returns the mounted host directories, unless each node is meant to have its own files.

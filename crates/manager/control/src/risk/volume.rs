@@ -112,16 +112,12 @@ impl SpecChange<'_> {
         })
     }
 
-    /// Reports replicas that are bound to one copy, or are going to be.
+    /// Reports replicas that are bound to one copy, or are going to be. A limit per node does not separate bound ones.
     fn shared_copy(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
         let (replicas, name) = (replica_count(self.spec), &volume.mount.source);
         let is_one_per_node =
             self.spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas == 1);
-        if !has_bound_replicas(self.spec)
-            || is_one_per_node
-            || !volume.mount.is_local_volume()
-            || !volume.is_fixed()
-        {
+        if !has_bound_replicas(self.spec) || !volume.mount.is_local_volume() || !volume.is_fixed() {
             return None;
         }
         let lacks_nodes =
@@ -136,17 +132,17 @@ impl SpecChange<'_> {
                 };
                 let mut bound = binding.copies.values().filter_map(|copy| copy.replicas.get(&self.spec.name));
                 bound.any(|slots| slots.iter().filter(|slot| u64::from(**slot) <= replicas).count() > 1)
-                    || (has_grown || self.is_added_by_update(volume))
+                    || !is_one_per_node
+                        && (has_grown || self.is_added_by_update(volume))
                         && (1..=replicas as u32).rev().any(is_new_slot)
                         && (binding.copies.len() == 1 || lacks_nodes())
             }
-            None => self.is_added_by_update(volume) || has_grown && lacks_nodes(),
+            None => !is_one_per_node && (self.is_added_by_update(volume) || has_grown && lacks_nodes()),
         };
         is_shared.then(|| {
             let text =
                 format!("several replicas write to one copy of volume {name}, which corrupts a database");
-            let remedy =
-                format!("keep one replica, or use --replicas-max-per-node 1 or {}", slot_advice(volume));
+            let remedy = format!("keep one replica, or use {}", slot_advice(volume));
             RiskFinding::new(Risk::TwoWriters, text, remedy)
         })
     }

@@ -239,3 +239,38 @@ async fn data_is_abandoned_unless_its_subpath_stays_at_its_path() {
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{subpath}");
     }
 }
+
+#[test]
+fn limit_per_node_does_not_separate_bound_replicas() {
+    let limited = spec("db x2 volume=data max=1");
+    for (copies, expected) in [("a:x=db.1+db.2", "two-writers"), ("a:x=db.1 b:y=db.2", ""), ("a:x=db.1", "")]
+    {
+        let view =
+            testkit::notation::parse(&format!("node a | node b | bound data {copies} | db x2 volume=data"));
+
+        let found = control::risks(&view, &limited, &RiskFacts::default());
+
+        assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{copies}");
+    }
+}
+
+#[tokio::test]
+async fn host_path_instead_of_shipped_files_is_a_risk_until_they_return() {
+    let mut bound = spec("db bind=/c stack=shop");
+    bound.task.container.mounts[0].target = "/c".into();
+    bound.task.container.mounts[0].read_only = true;
+    let digest = format!("sha256:{}", "a".repeat(64)).parse().unwrap();
+    let mut shipped = bound.clone();
+    let mount = &mut shipped.task.container.mounts[0];
+    mount.kind = model::MountKind::Image { subpath: model::ProjectArchive::CONTENT.into() };
+    mount.source = model::ProjectArchive::new("shop", digest).reference().to_string();
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(shipped.clone()).await.unwrap();
+
+    update(&cluster, bound.clone()).await.unwrap();
+
+    for (next, expected) in [(bound, "missing-directory"), (shipped, "")] {
+        let found = control::risks(&cluster.view(), &next, &RiskFacts::default());
+        assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected);
+    }
+}
