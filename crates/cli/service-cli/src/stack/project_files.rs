@@ -76,7 +76,9 @@ impl ProjectFiles {
     ) -> Result<Self> {
         missing_paths::report(context, stack, info).await;
         let project = stack.project_mounts.clone();
-        let Some(first) = project.mounts.first() else { return Ok(Self::default()) };
+        let Some(first) = project.mounts.first() else {
+            return Ok(Self::without_mounts(context, stack, current, removed, info).await);
+        };
         let Some(facts) = gather_if_supported(context, stack, current, removed, info).await? else {
             let text = "files of the project are not shipped before the active format of the cluster is 5, and a task \
                         fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
@@ -84,7 +86,7 @@ impl ProjectFiles {
             return Ok(Self::default());
         };
         let decisions = decision::decide(&facts);
-        let mut converter = Converter::new(&context.engine, &facts, &project.allowed);
+        let mut converter = Converter::new(&context.engine, &facts, &decisions, &project.allowed);
         let mut errors = BTreeSet::new();
         for (source, decision) in &decisions {
             if let Err(error) = converter.convert(stack, source, decision).await {
@@ -96,7 +98,8 @@ impl ProjectFiles {
             return Err(Problems(errors.into_iter().collect()).into());
         }
         let (mut files, mut warnings) = converter.finish();
-        let data = host_directories::data_paths(&facts, &decisions);
+        let all = staying::with_writers(&facts, &decisions);
+        let data = host_directories::data_paths(&facts, &all);
         for service in &mut stack.services {
             let running = current.service(&service.spec.name).map(|running| &running.spec);
             host_directories::add_label(&mut service.spec, running, &facts, &data);
@@ -111,6 +114,31 @@ impl ProjectFiles {
         warn(context, &warnings);
         files.risks.extend(check::risks(&facts, &decisions, &data));
         Ok(Self { bindings: host_directories::first_bindings(&data), ..files })
+    }
+
+    /// Checks, with at most one request, that a stack without mounts of the project leaves no data of earlier ones.
+    async fn without_mounts(
+        context: &mut Context,
+        stack: &Stack,
+        current: &StackState,
+        removed: &[Service],
+        info: &Info,
+    ) -> Self {
+        let has_mounts = stack.services.iter().any(|it| facts::mounts_of(&it.spec).next().is_some());
+        if !has_mounts || info.swarm.cluster.as_ref().is_some_and(|it| !has_project_files(it)) {
+            return Self::default();
+        }
+        let mut files = Self::default();
+        match facts::gather(context, stack, current, removed).await {
+            Ok(facts) => files.risks = check::risks(&facts, &[], &[]),
+            Err(error) if error.downcast_ref::<client::Error>().is_some_and(client::Error::is_not_found) => {}
+            Err(error) => {
+                context.console.write_error_line(&format!(
+                    "warning: cannot check for earlier data of the stack: {error:#}"
+                ));
+            }
+        }
+        files
     }
 
     /// Adds the risks of the mounts of a service to a report.
@@ -210,5 +238,9 @@ async fn is_supported(context: &Context, info: &Info) -> Result<bool> {
         Some(cluster) => cluster.clone(),
         None => context.engine.get(Route::new("/swarm")).await?,
     };
-    Ok(cluster.format.is_some_and(|status| status.active >= FormatVersion::V5.number()))
+    Ok(has_project_files(&cluster))
+}
+
+fn has_project_files(cluster: &ClusterInfo) -> bool {
+    cluster.format.as_ref().is_some_and(|status| status.active >= FormatVersion::V5.number())
 }

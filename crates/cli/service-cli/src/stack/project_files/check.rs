@@ -7,7 +7,7 @@ use engine_json::{NodePaths, PathKind, PathStorage, Risk, RiskFinding};
 
 use super::decision::{Decided, Decision, location_in, writes};
 use super::earlier::rebase;
-use super::facts::{Facts, Running, Source, has, has_other_content, lacks, status};
+use super::facts::{Facts, Running, RunningService, Source, has, has_other_content, lacks, status};
 use super::host_directories::DataPath;
 use super::report::node_names;
 use super::{inventory, staying};
@@ -30,14 +30,19 @@ pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>])
             risks.push(item);
         }
     };
-    let all: Vec<Decided> = decisions.iter().cloned().chain(staying::writers(facts)).collect();
+    let all = staying::with_writers(facts, decisions);
     for decided in decisions {
         let (source, decision) = decided;
-        for risk in inner_paths(facts, decided, &all).into_iter().chain(unbound_file(facts, decided, data)) {
+        let mut checked = inner_paths(facts, decided, &all);
+        checked.extend(unbound_file(facts, decided, data));
+        checked.extend([shipped_data(facts, decided, &all), disjoint_nodes(facts, decided, &all, data)]);
+        checked.extend(inventory::ended(facts, source).into_iter().map(MountRisk::RuledOut));
+        for risk in checked {
             add(&source.mount.service, risk);
         }
         let is_kept = is_running(facts, source, decision);
         let mut found = vec![second_location(facts, source, decision, &all)];
+        found.push(unrecorded_writer(facts, decided).filter(|_| !is_kept));
         match outside(facts, source, decision) {
             Some(finding) if source.mount.ship.is_some() => {
                 add(&source.mount.service, MountRisk::RuledOut(finding))
@@ -102,15 +107,82 @@ fn inner_paths(facts: &Facts, outer: &Decided, all: &[Decided]) -> Vec<MountRisk
             format!("{target} does not show the data of {name}, which has a location of its own"),
             format!("add `{name}:{target}{mode}` to its volumes"),
         );
-        risks.push(match hidden.filter(|_| !is_covered) {
-            None => MountRisk::RuledOut(finding),
-            Some(inner) if [inner, outer].iter().all(|it| is_running(facts, &it.0, &it.1)) => {
-                MountRisk::Present(finding)
-            }
-            Some(_) => MountRisk::New(finding),
-        });
+        risks.push(of_pair(facts, outer, hidden.filter(|_| !is_covered), finding));
     }
     risks
+}
+
+/// Returns the state of a risk that a mount has if there is a conflicting one.
+fn of_pair(facts: &Facts, own: &Decided, conflict: Option<&Decided>, finding: RiskFinding) -> MountRisk {
+    match conflict {
+        None => MountRisk::RuledOut(finding),
+        Some(other) if [own, other].iter().all(|it| is_running(facts, &it.0, &it.1)) => {
+            MountRisk::Present(finding)
+        }
+        Some(_) => MountRisk::New(finding),
+    }
+}
+
+/// Checks that a path in a written volume or host path is shipped only on request.
+fn shipped_data(facts: &Facts, own: &Decided, all: &[Decided]) -> MountRisk {
+    let path = &own.0.mount.source;
+    let is_unconfirmed = own.1 == Decision::Shipped && own.0.mount.ship.is_none();
+    let writer = all.iter().find(|it| {
+        let root = if let Decision::Volume(root) = &it.1 { root } else { &it.0.mount.source };
+        is_unconfirmed && writes(it) && path != root && path.starts_with(root)
+    });
+    let finding = RiskFinding::new(
+        Risk::MissingDirectory,
+        format!("{} is shipped, and does not show what services write there", facts.names.relative(path)),
+        "for that data, mount the written directory; for the files of this computer, set `bind: {x-ship: true}`",
+    );
+    of_pair(facts, own, writer, finding)
+}
+
+/// Checks that a service can run on a node of each writer of its volume or local host path.
+fn disjoint_nodes(facts: &Facts, own: &Decided, all: &[Decided], data: &[DataPath<'_>]) -> MountRisk {
+    let (source, volume) = (&own.0, own.1.volume(facts, &own.0));
+    let writer = all.iter().filter(|it| writes(it)).find(|(other, decision)| {
+        let pair = [source, other];
+        let has_both = |path: &DataPath<'_>| {
+            pair.iter().all(|it| path.users.iter().any(|user| user.0.mount == it.mount))
+        };
+        pair.iter().all(|it| !it.eligible.is_empty())
+            && source.eligible.is_disjoint(&other.eligible)
+            && (volume.is_some() && volume == decision.volume(facts, other) || data.iter().any(has_both))
+    });
+    let name = facts.names.relative(&source.mount.source);
+    let finding = RiskFinding::new(
+        Risk::MissingDirectory,
+        format!("its constraints exclude the nodes on which another service writes to {name}"),
+        "give both services a common node, or separate paths",
+    );
+    of_pair(facts, own, writer, finding)
+}
+
+/// Reports a written host path of a service outside of the files that may be the source in another checkout. It is not
+/// mounted, since it may as well be unrelated.
+fn unrecorded_writer(facts: &Facts, own: &Decided) -> Option<RiskFinding> {
+    let (mount, location) = (&own.0.mount, inventory::location(facts, own));
+    if !mount.is_relative || mount.ship.is_some() {
+        return None;
+    }
+    let staying = facts.staying.iter().filter_map(|name| facts.services.get(name));
+    let host = staying.filter(|it| it.record.is_none()).flat_map(RunningService::written_locations).find(
+        |host| {
+            let mut suffixes = mount.source.ancestors().map(|dir| facts.names.suffix(dir));
+            host.is_absolute()
+                && location.as_ref().is_none_or(|it| !it.starts_with(host))
+                && suffixes.any(|it| it.file_name().is_some() && host.ends_with(it))
+        },
+    )?;
+    let (name, host) = (facts.names.relative(&mount.source), host.display());
+    let text = format!("{name} does not get what a service that is not in the files writes to {host}");
+    Some(RiskFinding::new(
+        Risk::AbandonedData,
+        text,
+        "add that service to the files, or mount the absolute path",
+    ))
 }
 
 /// Checks that a single replica cannot leave the node on which it has written a file.

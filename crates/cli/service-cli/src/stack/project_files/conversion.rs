@@ -14,7 +14,7 @@ use model::EMPTY_PROJECT_SOURCE;
 use project_archive::{Packed, Tree};
 
 use super::check::{MountRisk, is_running};
-use super::decision::{Decision, has_shipped_files};
+use super::decision::{Decided, Decision, has_shipped_files};
 use super::facts::{Facts, Running, Source};
 use super::names::FILE_NAME;
 use super::{LocalArchive, PlannedMount, ProjectFiles, report, tree};
@@ -23,6 +23,7 @@ use super::{LocalArchive, PlannedMount, ProjectFiles, report, tree};
 pub(super) struct Converter<'a> {
     engine: &'a EngineClient,
     facts: &'a Facts,
+    decisions: &'a [Decided],
     allowed: &'a [PathBuf],
     packed: BTreeMap<PathBuf, ProjectArchive>,
     /// The values of the source labels, by the names of the volumes.
@@ -34,10 +35,16 @@ pub(super) struct Converter<'a> {
 }
 
 impl<'a> Converter<'a> {
-    pub(super) fn new(engine: &'a EngineClient, facts: &'a Facts, allowed: &'a [PathBuf]) -> Self {
+    pub(super) fn new(
+        engine: &'a EngineClient,
+        facts: &'a Facts,
+        decisions: &'a [Decided],
+        allowed: &'a [PathBuf],
+    ) -> Self {
         Self {
             engine,
             facts,
+            decisions,
             allowed,
             packed: BTreeMap::new(),
             volume_sources: BTreeMap::new(),
@@ -75,7 +82,7 @@ impl<'a> Converter<'a> {
                 let path = &source.mount.source;
                 let archive = if is_empty { self.pack_tree(path, &tree::empty())? } else { self.pack(path)? };
                 if let Some(Running::Shipped(old)) = self.facts.running(source) {
-                    changes = self.changes(&name, old, &archive).await;
+                    changes = self.changes(&name, old, &archive, |_| true).await;
                 }
                 *mount = Mount {
                     kind: "image".into(),
@@ -119,7 +126,8 @@ impl<'a> Converter<'a> {
         let finding = RiskFinding::new(
             Risk::MissingDirectory,
             format!("{name} is in a volume that is filled already, and may lack the files of this computer"),
-            "set `bind: {x-ship: true}` on this mount",
+            "accept this if it reads what another service writes; to get only the files of this computer, set \
+             `bind: {x-ship: true}` on this mount",
         );
         let risk = if !self.is_outdated(&source.mount.source, decision).await {
             MountRisk::RuledOut(finding)
@@ -138,21 +146,12 @@ impl<'a> Converter<'a> {
         let (facts, volume) = (self.facts, self.facts.names.volume(root));
         let is_written = path == root.as_path()
             || facts.sources.iter().any(|it| !it.mount.is_read_only && it.mount.source == path);
-        let has_content = path.is_file() || path.read_dir().is_ok_and(|mut entries| entries.next().is_some());
-        if is_written || !has_content || !facts.volumes.contains(&volume) {
+        if is_written || !has_content(path) || !facts.volumes.contains(&volume) {
             return false;
         }
         let old = facts.mounted_volumes.get(&volume).map(String::as_str).and_then(ProjectArchive::parse);
         let (Some(old), Some(new)) = (old, self.packed.get(root)) else { return true };
-        if old == *new {
-            return false;
-        }
-        let old = self.engine.get::<Vec<ProjectFile>>(self.files.route(&old)).await;
-        let (Ok(old), Some(new)) = (old, self.files.archives.get(new)) else { return true };
-        let part = |files: &[ProjectFile]| -> Vec<ProjectFile> {
-            files.iter().filter(|it| root.join(&it.path).starts_with(path)).cloned().collect()
-        };
-        !report::changes("", &part(&old), &part(&new.files)).is_empty()
+        !self.changes("", &old, new, |file| is_content_of(&root.join(file), &[path])).await.is_empty()
     }
 
     async fn volume_mount(
@@ -206,12 +205,17 @@ impl<'a> Converter<'a> {
             local?;
             return Ok(value.or(kept).unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()));
         }
+        let users = self.decisions.iter().filter(|it| it.1.volume(facts, &it.0).as_ref() == Some(&volume));
+        let mounted: Vec<&Path> = users.map(|it| it.0.mount.source.as_path()).collect();
         let detail = match (local, kept.as_deref().map(ProjectArchive::parse)) {
+            _ if !mounted.iter().copied().any(has_content) => Vec::new(),
             (Ok(None), _) => Vec::new(),
             (Ok(Some(new)), Some(Some(old))) if root.is_file() && new != old => {
                 vec![format!("changed {name}")]
             }
-            (Ok(Some(new)), Some(Some(old))) => self.changes(&name, &old, &new).await,
+            (Ok(Some(new)), Some(Some(old))) => {
+                self.changes(&name, &old, &new, |file| is_content_of(&root.join(file), &mounted)).await
+            }
             (Ok(Some(_)), Some(None)) => vec!["it started empty".to_owned()],
             (Ok(Some(_)), None) => vec!["it is left of an earlier deployment".to_owned()],
             (Err(_), _) => vec!["the files cannot be compared".to_owned()],
@@ -219,8 +223,8 @@ impl<'a> Converter<'a> {
         if !detail.is_empty() {
             self.warnings.push(source.mount.at.problem(format!(
                 "edits in {name} do not arrive, since the volume {volume} is filled only once ({}): if services only \
-                 read it, add `:ro` and deploy with `--accept-risk abandoned-data`; otherwise use `drover cp` with a \
-                 container, on its node",
+                 read it, add `:ro` and deploy with `--accept-risk abandoned-data`; otherwise use `drover cp FILE \
+                 SERVICE:PATH`",
                 report::abridged(detail).join(", ")
             )));
         }
@@ -270,21 +274,55 @@ impl<'a> Converter<'a> {
         Ok(archive)
     }
 
-    async fn changes(&self, name: &str, old: &ProjectArchive, new: &ProjectArchive) -> Vec<String> {
+    async fn changes(
+        &self,
+        name: &str,
+        old: &ProjectArchive,
+        new: &ProjectArchive,
+        is_compared: impl Fn(&str) -> bool,
+    ) -> Vec<String> {
         if old == new {
             return Vec::new();
         }
         match (self.engine.get::<Vec<ProjectFile>>(self.files.route(old)).await, self.files.archives.get(new))
         {
-            (Ok(old), Some(new)) => report::changes(name, &old, &new.files),
+            (Ok(old), Some(new)) => {
+                let part = |files: &[ProjectFile]| -> Vec<ProjectFile> {
+                    files.iter().filter(|it| is_compared(&it.path)).cloned().collect()
+                };
+                report::changes(name, &part(&old), &part(&new.files))
+            }
             // A lost archive must not prevent the deployment that replaces it.
             (Err(_), _) | (_, None) => vec![format!("changed {name}")],
         }
     }
 }
 
+/// Returns `true` if a file is in one of the paths, and does not only keep its directory in a repository.
+fn is_content_of(file: &Path, paths: &[&Path]) -> bool {
+    paths.iter().any(|path| file.starts_with(path))
+        && ![".gitkeep", ".keep", ".gitignore"].iter().any(|name| file.ends_with(name))
+}
+
+fn has_content(path: &Path) -> bool {
+    path.is_file()
+        || path.read_dir().is_ok_and(|entries| entries.flatten().any(|it| is_content_of(&it.path(), &[path])))
+}
+
 fn mount_of<'s>(stack: &'s mut Stack, source: &Source) -> Option<&'s mut Mount> {
     let service = stack.services.iter_mut().find(|service| service.spec.name == source.mount.service)?;
     let container = service.spec.task_template.container_spec.as_mut()?;
     container.mounts.iter_mut().find(|mount| mount.kind == "bind" && mount.target == source.mount.target)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_mounted_files_other_than_placeholders_are_compared() {
+        for (file, expected) in [("/p/d/x", true), ("/p/d/.gitkeep", false), ("/p/x", false)] {
+            assert_eq!(is_content_of(Path::new(file), &[Path::new("/p/d")]), expected, "{file}");
+        }
+    }
 }

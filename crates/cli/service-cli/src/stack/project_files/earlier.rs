@@ -60,6 +60,7 @@ pub(super) fn possible_paths(facts: &Facts) -> BTreeSet<String> {
         paths.extend(
             facts.sources.iter().filter_map(|it| rebase(&it.mount.source, &writer.mount.source, &dir)),
         );
+        paths.push(dir);
     }
     for source in &facts.sources {
         paths.push(source.mount.source.clone());

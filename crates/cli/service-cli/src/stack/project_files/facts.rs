@@ -24,7 +24,7 @@ pub(super) const BATCH_SIZE: usize = 500;
 pub(super) struct Facts {
     pub names: Names,
     pub sources: Vec<Source>,
-    /// All nodes; none if the user may not mount host paths.
+    /// All nodes; none if the user may not mount host paths, or if there are no sources.
     pub nodes: Vec<NodePaths>,
     /// The names of the volumes that nodes have.
     pub volumes: BTreeSet<String>,
@@ -32,8 +32,8 @@ pub(super) struct Facts {
     pub empty_volumes: BTreeSet<String>,
     /// The running services that are neither in the files nor pruned.
     pub staying: BTreeSet<String>,
-    /// The host paths and volumes that the files mount besides the sources.
-    pub other_locations: Vec<PathBuf>,
+    /// What the services of the files mount besides the sources, by name.
+    pub other_mounts: BTreeMap<String, RunningService>,
     /// The project volumes that running services mount, with the values of their source labels.
     pub mounted_volumes: BTreeMap<String, String>,
     /// The running services, by name.
@@ -54,9 +54,19 @@ pub(super) struct RunningService {
     pub subpaths: BTreeMap<PathBuf, PathBuf>,
     /// The targets of the read-only mounts.
     pub read_only: BTreeSet<PathBuf>,
+    /// See [`Source::is_single`].
+    pub is_single: bool,
 }
 
 impl RunningService {
+    pub(super) fn written_locations(&self) -> Vec<PathBuf> {
+        self.mounts
+            .keys()
+            .filter(|it| !self.read_only.contains(*it))
+            .filter_map(|it| self.location(it))
+            .collect()
+    }
+
     /// Returns the host path at a target, or the name of the volume followed by the subpath.
     pub(super) fn location(&self, target: &Path) -> Option<PathBuf> {
         match self.mounts.get(target)? {
@@ -144,7 +154,7 @@ pub(super) fn overlaps(a: &Path, b: &Path) -> bool {
     a.starts_with(b) || b.starts_with(a)
 }
 
-fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
+pub(super) fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     spec.task_template.container_spec.iter().flat_map(|container| &container.mounts)
 }
 
@@ -188,7 +198,7 @@ pub(super) async fn gather(
     let mut facts = Facts {
         staying,
         empty_volumes: empty_volumes(&copies.volumes),
-        other_locations: other_locations(stack),
+        other_mounts: other_mounts(stack),
         names,
         sources,
         nodes: Vec::new(),
@@ -202,7 +212,9 @@ pub(super) async fn gather(
         bindings: copies.volumes.into_iter().filter(|copy| model::is_host_directory(&copy.name)).collect(),
         targets: targets.collect(),
     };
-    facts.nodes = ask_all_nodes(context, super::earlier::possible_paths(&facts)).await?;
+    if !facts.sources.is_empty() {
+        facts.nodes = ask_all_nodes(context, super::earlier::possible_paths(&facts)).await?;
+    }
     Ok(facts)
 }
 
@@ -214,16 +226,16 @@ fn empty_volumes(copies: &[VolumeCopy]) -> BTreeSet<String> {
     names
 }
 
-fn other_locations(stack: &Stack) -> Vec<PathBuf> {
-    let mut locations = Vec::new();
+fn other_mounts(stack: &Stack) -> BTreeMap<String, RunningService> {
+    let mut services = BTreeMap::new();
     for service in &stack.services {
         let mut own = running_service(&service.spec);
         for mount in stack.project_mounts.mounts.iter().filter(|it| it.service == service.spec.name) {
             own.mounts.remove(Path::new(&mount.target));
         }
-        locations.extend(own.mounts.keys().filter_map(|target| own.location(target)));
+        services.insert(service.spec.name.clone(), own);
     }
-    locations
+    services
 }
 
 async fn ask_all_nodes(context: &Context, paths: BTreeSet<String>) -> Result<Vec<NodePaths>> {
@@ -258,6 +270,11 @@ fn file_digest(mount: &ProjectMount) -> Option<String> {
 fn is_single(service: &compose::Service, current: &StackState) -> bool {
     let spec = &service.spec;
     let scaled = current.service(&spec.name).filter(|_| !service.has_replicas()).map_or(spec, |it| &it.spec);
+    is_single_spec(spec, scaled)
+}
+
+/// `scaled` has the number of replicas.
+fn is_single_spec(spec: &ServiceSpec, scaled: &ServiceSpec) -> bool {
     spec.mode.global.is_none()
         && spec.mode.global_job.is_none()
         && scaled.mode.replicated.and_then(|mode| mode.replicas).is_none_or(|replicas| replicas <= 1)
@@ -271,6 +288,7 @@ fn running_service(spec: &ServiceSpec) -> RunningService {
         Some((PathBuf::from(&mount.target), PathBuf::from(&options.subpath)))
     };
     RunningService {
+        is_single: is_single_spec(spec, spec),
         subpaths: mounts_of(spec).filter_map(subpath).collect(),
         read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),

@@ -19,7 +19,7 @@ pub(super) struct DataPath<'a> {
     pub holders: Vec<&'a NodePaths>,
     /// The ids of the nodes to which it is bound.
     pub bound: BTreeSet<&'a str>,
-    /// Set if a service runs with it, and is therefore bound where it is.
+    /// Set if a service of the files runs with it, and is therefore bound where it is.
     pub is_in_use: bool,
 }
 
@@ -46,6 +46,7 @@ fn host_mount((source, decision): &Decided) -> Option<(&Source, &Path)> {
     Some((source, path.as_path()))
 }
 
+/// `decisions` include the writers that are not in the files.
 pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<DataPath<'a>> {
     let mut written: Vec<_> = decisions.iter().filter(|it| writes(it)).filter_map(host_mount).collect();
     written.retain(|(source, path)| source.mount.is_relative && path.parent().is_some());
@@ -69,7 +70,9 @@ pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<
         }
         let users: Vec<_> =
             decisions.iter().filter_map(host_mount).filter(|it| overlaps(it.1, path)).collect();
-        let is_in_use = users.iter().any(|(user, path)| user.is_single && facts.runs_with(user, path));
+        let is_in_use = users.iter().any(|(user, path)| {
+            user.is_single && facts.runs_with(user, path) && !facts.staying.contains(&user.mount.service)
+        });
         let mut holders: Vec<_> = facts.nodes.iter().filter(|node| status(node, path).has_content).collect();
         // A constraint chooses among several.
         if known.iter().any(|it| it.has_content) {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use engine_json::{Risk, RiskFinding};
 
 use super::decision::{Decided, Decision, writes};
-use super::facts::{Facts, Source, lacks};
+use super::facts::{Facts, RunningService, Source, lacks};
 use super::names::FILE_NAME;
 
 pub(super) fn location(facts: &Facts, (source, decision): &Decided) -> Option<PathBuf> {
@@ -55,28 +55,44 @@ pub(super) fn items(facts: &Facts) -> BTreeSet<PathBuf> {
     items
 }
 
-/// Returns a risk for each item that no service mounts any more, with a service that gets a new location.
-pub(super) fn abandoned<'d>(facts: &Facts, decisions: &'d [Decided]) -> Vec<(&'d str, RiskFinding)> {
-    let mut mounted: Vec<PathBuf> = decisions.iter().filter_map(|it| location(facts, it)).collect();
-    mounted.extend(facts.other_locations.iter().cloned());
-    for service in facts.staying.iter().filter_map(|name| facts.services.get(name)) {
-        mounted.extend(service.mounts.keys().filter_map(|target| service.location(target)));
-    }
+/// Returns a risk for each item that no writable mount contains, with a service that gets a new location.
+pub(super) fn abandoned<'d>(facts: &'d Facts, decisions: &'d [Decided]) -> Vec<(&'d str, RiskFinding)> {
+    let mut mounted: Vec<PathBuf> =
+        decisions.iter().filter(|it| writes(it)).filter_map(|it| location(facts, it)).collect();
+    let staying = facts.staying.iter().filter_map(|name| facts.services.get(name));
+    mounted.extend(staying.chain(facts.other_mounts.values()).flat_map(RunningService::written_locations));
     // A mount of the whole host, as for monitoring, is no use of the data.
     mounted.retain(|it| it.parent().is_some());
     let mut found = Vec::new();
     for item in items(facts) {
-        if mounted.iter().any(|it| item.starts_with(it) || is_whole_volume(&item) && it.starts_with(&item)) {
+        let is_file_volume = is_whole_volume(&item) && item.to_string_lossy().ends_with("-file");
+        let content = if is_file_volume { item.join(FILE_NAME) } else { item.clone() };
+        if mounted.iter().any(|it| content.starts_with(it)) {
             continue;
         }
         let cause = decisions.iter().filter(|it| may_replace(facts, it, &item)).min_by_key(|it| {
             (running_location(facts, &it.0).is_none_or(|old| !old.starts_with(&item)), !writes(it))
         });
-        if let Some((source, _)) = cause {
-            found.push((source.mount.service.as_str(), finding(facts, &item)));
-        }
+        let service = cause.map(|it| it.0.mount.service.as_str()).or_else(|| other_cause(facts));
+        found.extend(service.map(|service| (service, finding(facts, &item))));
     }
     found
+}
+
+/// Returns a service that gets a new location by a mount that is no source.
+fn other_cause(facts: &Facts) -> Option<&str> {
+    facts.other_mounts.iter().find_map(|(name, new)| {
+        let old = facts.services.get(name);
+        let is_new =
+            new.mounts.keys().any(|target| new.location(target) != old.and_then(|it| it.location(target)));
+        is_new.then_some(name.as_str())
+    })
+}
+
+/// Returns the risks that have ended because the volumes of a source do not exist.
+pub(super) fn ended(facts: &Facts, source: &Source) -> Vec<RiskFinding> {
+    let names = [facts.names.volume(&source.mount.source), facts.names.file_volume(&source.mount.source)];
+    names.iter().filter(|it| !facts.volumes.contains(*it)).map(|it| finding(facts, Path::new(it))).collect()
 }
 
 fn is_whole_volume(item: &Path) -> bool {
@@ -94,17 +110,22 @@ fn may_replace(facts: &Facts, decided: &Decided, item: &Path) -> bool {
 fn finding(facts: &Facts, item: &Path) -> RiskFinding {
     let name = item.display().to_string();
     let (kind, remedy) = if item.is_absolute() {
-        ("host path", "mount that absolute path, or delete it on its node".to_owned())
+        ("host path", "mount that absolute path without `:ro`, or delete it on its node".to_owned())
     } else if is_whole_volume(item) {
         let path = facts
             .names
             .path_of(&name)
             .map_or_else(|| "its earlier path".to_owned(), |it| facts.names.relative(&it));
-        ("volume", format!("mount {path} without `:ro`, or run `drover volume rm {name}` on its node"))
+        let remedy = format!(
+            "mount {path} without `:ro` or, to delete all of it, run `drover rm $(drover ps -aq --filter \
+             volume={name}); drover volume rm {name}` on its node"
+        );
+        ("volume", remedy)
     } else {
         ("volume path", "mount its earlier path, or move its files first".to_owned())
     };
-    let text =
-        format!("the stack no longer mounts the {kind} {name}, whose data is neither copied nor deleted");
+    let text = format!(
+        "the stack no longer mounts the {kind} {name} whole and writable, and its data is not copied"
+    );
     RiskFinding::new(Risk::AbandonedData, text, remedy)
 }

@@ -3,9 +3,16 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use engine_json::PathKind;
+
 use super::decision::{Decided, Decision};
 use super::earlier::record_item;
 use super::facts::{Facts, Running, RunningService, Source};
+
+/// Returns the decisions, followed by [`writers`].
+pub(super) fn with_writers(facts: &Facts, decisions: &[Decided]) -> Vec<Decided> {
+    decisions.iter().cloned().chain(writers(facts)).collect()
+}
 
 /// Returns their writable mounts of the project, as if the files had them.
 pub(super) fn writers(facts: &Facts) -> Vec<Decided> {
@@ -17,6 +24,14 @@ pub(super) fn writers(facts: &Facts) -> Vec<Decided> {
             source.mount.service.clone_from(name);
             source.mount.target = target.display().to_string();
             source.mount.is_read_only = false;
+            source.mount.is_relative = true;
+            source.is_single = service.is_single;
+            let location = service.location(target);
+            let copies = facts
+                .bindings
+                .iter()
+                .filter(|it| service.is_single && location.as_deref() == Some(Path::new(&it.name)));
+            source.eligible = copies.map(|it| it.node_id.clone()).collect();
             writers.extend(identify(facts, service, source));
         }
     }
@@ -49,6 +64,8 @@ fn identify(facts: &Facts, service: &RunningService, mut source: Source) -> Opti
             (path, Decision::Volume(root))
         }
     };
+    source.kind =
+        facts.sources.iter().find(|it| it.mount.source == path).map_or(PathKind::Directory, |it| it.kind);
     source.mount.source = path;
     Some((source, decision))
 }

@@ -37,7 +37,7 @@ fn source(text: &str, names: &Names) -> (Source, Option<Running>) {
         kind: kinds.into_iter().find(|(word, _)| is(word)).map_or(PathKind::Directory, |(_, kind)| kind),
         digest: Some("local".into()),
         is_single: !is("global"),
-        eligible: is("on-a").then(|| "a".to_owned()).into_iter().collect(),
+        eligible: words.iter().filter_map(|word| word.strip_prefix("on-")).map(str::to_owned).collect(),
     };
     (source, value("binds=").map(Running::HostPath).or(shipped).or(volume))
 }
@@ -90,7 +90,7 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
         volumes: volumes.map(|dir| names.volume(Path::new(dir))).collect(),
         empty_volumes: BTreeSet::new(),
         staying: BTreeSet::new(),
-        other_locations: Vec::new(),
+        other_mounts: BTreeMap::new(),
         mounted_volumes: BTreeMap::new(),
         names,
     }
@@ -106,7 +106,8 @@ fn binding(path: &str, node: &str, service: &str) -> VolumeCopy {
 }
 
 fn open_risks(facts: &Facts, decisions: &[Decided]) -> Vec<(String, MountRisk)> {
-    let mut found = risks(facts, decisions, &data_paths(facts, decisions));
+    let all = staying::with_writers(facts, decisions);
+    let mut found = risks(facts, decisions, &data_paths(facts, &all));
     found.retain(|it| !matches!(it.1, MountRisk::RuledOut(_)));
     found
 }
@@ -307,4 +308,62 @@ fn reader_gets_the_volume_of_a_writer_that_is_not_in_the_files() {
     facts.staying.insert(writer.mount.service);
 
     assert_eq!(decide(&facts)[0].1, Decision::Volume("/p/d".into()));
+}
+
+/// An empty text expects no risk.
+fn assert_risk(facts: &Facts, expected: &str, case: &str) {
+    let found = open_risks(facts, &decide(facts));
+    assert_eq!(found.is_empty(), expected.is_empty(), "{case}: {found:?}");
+    assert!(format!("{found:?}").contains(expected), "{case}: {found:?}");
+}
+
+#[test]
+fn mount_without_all_data_of_its_path_is_a_risk() {
+    for (mounts, cluster, expected) in [
+        ("d | d/x ro | x file", "", ""),
+        ("d | d/x ro", "volume:/p/d", ""),
+        ("d/x", "volume:/p/d", "whole and writable"),
+        ("d/x | d/y ro", "volume:/p/d", "./d/y is shipped"),
+        ("d | d/x ro shipped", "", "./d/x is shipped"),
+        ("d | d/x ro shipped ship", "", ""),
+        ("d on-a | d on-b", "", "constraints exclude"),
+        ("d on-a | d ro on-b", "a:/p/d b:/p/d", "constraints exclude"),
+        ("d on-a | d on-a on-b | x on-b", "", ""),
+    ] {
+        assert_risk(&facts(mounts, cluster), expected, mounts);
+    }
+}
+
+#[test]
+fn writer_that_is_not_in_the_files_is_checked() {
+    let bound = "a:/p/d=rows b:/p/d bound:/p/d";
+    for (mounts, cluster, expected) in [
+        ("d db binds=/p/d | d ro", bound, ""),
+        ("d db binds=/p/d | d ro global", bound, "only its tasks on one node"),
+        ("d db binds=/p/d | d ro on-b", bound, "constraints exclude"),
+        ("x db binds=/old/d | d", "a:/old/d=rows", "writes to /old/d"),
+        ("x db binds=/old/x | d", "a:/old/x=rows", ""),
+    ] {
+        let mut facts = facts(mounts, cluster);
+        let writer = facts.sources.remove(0).mount.service;
+        facts.services.get_mut(&writer).unwrap().is_single = true;
+        facts.staying.insert(writer);
+
+        assert_risk(&facts, expected, mounts);
+    }
+}
+
+#[test]
+fn stack_without_sources_keeps_data_only_with_a_writable_mount() {
+    for (path, read_only, expected) in
+        [("/old", None, ""), ("/old", Some("/t"), "/old/d"), ("/new", None, "/old/d")]
+    {
+        let mut facts = facts("d", "a:/old/d bound:/old/d");
+        facts.sources.clear();
+        let service = facts.other_mounts.entry("s_new".into()).or_default();
+        service.mounts.insert("/t".into(), Running::HostPath(path.into()));
+        service.read_only.extend(read_only.map(PathBuf::from));
+
+        assert_risk(&facts, expected, path);
+    }
 }
