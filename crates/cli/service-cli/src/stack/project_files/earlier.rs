@@ -99,7 +99,7 @@ pub(super) fn host_path<'f>(facts: &Facts, used: &[UsedPath<'f>], source: &Sourc
 fn is_of(facts: &Facts, all: &[UsedPath<'_>], used: &UsedPath<'_>, source: &Source) -> bool {
     if let Some(record) = facts.services.get(used.service).and_then(|it| it.record.as_ref()) {
         let item = record_item(facts, source, used.path);
-        return record.split(',').any(|it| it == item);
+        return record.contains(&item);
     }
     base(facts, source, used.path)
         .is_some_and(|dir| Some(dir) == common_base(facts, all, used.service, source))

@@ -48,8 +48,8 @@ pub(super) struct Facts {
 pub(super) struct RunningService {
     /// By target.
     pub mounts: BTreeMap<PathBuf, Running>,
-    /// The value of [`label::PROJECT_PATHS`].
-    pub record: Option<String>,
+    /// The items of [`label::PROJECT_PATHS`].
+    pub record: Option<Vec<String>>,
     /// The subpaths of volumes, by target.
     pub subpaths: BTreeMap<PathBuf, PathBuf>,
     /// The targets of the read-only mounts.
@@ -292,7 +292,7 @@ fn running_service(spec: &ServiceSpec) -> RunningService {
         subpaths: mounts_of(spec).filter_map(subpath).collect(),
         read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
-        record: spec.labels.get(label::PROJECT_PATHS.name).cloned(),
+        record: flags::project_paths::items(&spec.labels),
     }
 }
 

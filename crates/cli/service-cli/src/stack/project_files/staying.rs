@@ -49,7 +49,7 @@ fn identify(facts: &Facts, service: &RunningService, mut source: Source) -> Opti
             let recorded = known.find(|path| {
                 source.mount.source.clone_from(path);
                 let item = record_item(facts, &source, host);
-                service.record.as_ref().is_some_and(|record| record.split(',').any(|it| it == item))
+                service.record.as_ref().is_some_and(|record| record.contains(&item))
             });
             let path = recorded.or_else(|| host.starts_with(&facts.names.dir).then(|| host.clone()))?;
             (path, Decision::HostPath(host.clone()))

@@ -51,7 +51,8 @@ fn deploy(facts: &mut Facts, decisions: &[Decided]) {
     for decided in decisions {
         let mount = &decided.0.mount;
         let service = services.entry(mount.service.clone()).or_default();
-        service.record = record(facts, decisions, &mount.service);
+        service.record =
+            record(facts, decisions, &mount.service).map(|text| text.split(',').map(str::to_owned).collect());
         service.mounts.insert(PathBuf::from(&mount.target), running(facts, decided));
         if mount.is_read_only {
             service.read_only.insert(PathBuf::from(&mount.target));
