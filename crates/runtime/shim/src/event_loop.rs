@@ -161,8 +161,9 @@ impl Shim {
 
     /// Blocks until there are events, or a timer expires.
     fn wait(&self) -> io::Result<Vec<(EventSource, PollFlags)>> {
-        let watched =
-            [(EventSource::Signals, self.signals.as_fd()), (EventSource::Listener, self.listener.as_fd())];
+        // If the shim answered, the next daemon would recover an abandoned container, whose process is being killed.
+        let listener = (!self.is_abandoned).then(|| (EventSource::Listener, self.listener.as_fd()));
+        let watched = [(EventSource::Signals, self.signals.as_fd())].into_iter().chain(listener);
         let watched = watched.map(|(source, fd)| (source, PollFd::new(fd, PollFlags::POLLIN)));
         let clients = self.clients.iter().enumerate();
         let clients = clients
@@ -181,7 +182,7 @@ impl Shim {
             .poll_fds()
             .map(|((number, exec_source), fd)| (EventSource::Exec(number, exec_source), fd));
         let (sources, mut fds): (Vec<EventSource>, Vec<PollFd<'_>>) =
-            watched.into_iter().chain(clients).chain(streams).chain(execs).chain(forwarder).unzip();
+            watched.chain(clients).chain(streams).chain(execs).chain(forwarder).unzip();
         let deadline = paused_until.into_iter().chain(self.kill_at).min();
         loop {
             let timeout = deadline.map_or(PollTimeout::NONE, timeout_until);

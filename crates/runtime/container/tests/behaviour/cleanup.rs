@@ -175,3 +175,27 @@ pub fn state_of_a_daemon_killed_at_any_moment_is_recovered_or_removed(host: &Tes
         host.assert_clean();
     }
 }
+
+pub fn unfinished_container_of_a_killed_daemon_is_not_recovered(host: &TestHost) {
+    for _ in 0..25 {
+        let program = std::env::current_exe().unwrap();
+        let mut child: Child =
+            Command::new(program).arg("daemon").arg(host.dir.path()).stdout(Stdio::null()).spawn().unwrap();
+        let deadline = std::time::Instant::now() + TEST_TIMEOUT;
+        while shims(host).is_empty() && std::time::Instant::now() < deadline {}
+        child.kill().unwrap();
+        child.wait().unwrap();
+
+        host.reopen();
+
+        for status in host.handle().list() {
+            let paths = shim::paths::ContainerPaths {
+                dir: host.dir.path().join("root").join(&status.id),
+                socket: std::path::PathBuf::new(),
+            };
+            assert!(!matches!(paths.progress().unwrap(), shim::paths::Progress::Unfinished), "{status:?}");
+            host.remove(&status.id);
+        }
+        host.assert_clean();
+    }
+}

@@ -129,6 +129,7 @@ pub const TESTS: &[Test] = tests![
     cleanup::process_that_joined_the_cgroups_ends_with_the_container,
     cleanup::shim_killed_at_any_moment_of_a_start_leaves_nothing_behind,
     cleanup::state_of_a_daemon_killed_at_any_moment_is_recovered_or_removed,
+    cleanup::unfinished_container_of_a_killed_daemon_is_not_recovered,
     prestarted_shim::prestarted_shim_runs_the_spec_that_is_written_after_its_execution,
     prestarted_shim::unused_prestarted_shim_leaves_nothing_behind,
     prestarted_shim::killed_prestarted_shim_is_replaced,
