@@ -6,14 +6,14 @@
 mod check;
 mod conversion;
 mod decision;
-mod earlier;
 mod facts;
 mod host_directories;
 mod inventory;
 mod missing_paths;
 mod names;
+mod orphans;
+mod previous_paths;
 mod report;
-mod staying;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,7 +98,7 @@ impl ProjectFiles {
             return Err(Problems(errors.into_iter().collect()).into());
         }
         let (mut files, mut warnings) = converter.finish();
-        let all = staying::with_writers(&facts, &decisions);
+        let all = orphans::with_writers(&facts, &decisions);
         let data = host_directories::data_paths(&facts, &all);
         for service in &mut stack.services {
             let running = current.service(&service.spec.name).map(|running| &running.spec);

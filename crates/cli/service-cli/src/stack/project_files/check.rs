@@ -6,11 +6,11 @@ use std::path::Path;
 use engine_json::{NodePaths, PathKind, PathStorage, Risk, RiskFinding};
 
 use super::decision::{Decided, Decision, location_in, writes};
-use super::earlier::rebase;
 use super::facts::{Facts, Running, RunningService, Source, has, has_other_content, lacks, status};
 use super::host_directories::DataPath;
+use super::previous_paths::rebase;
 use super::report::node_names;
-use super::{inventory, staying};
+use super::{inventory, orphans};
 
 /// The result of checking a mount for a risk.
 #[derive(Debug, PartialEq)]
@@ -30,7 +30,7 @@ pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>])
             risks.push(item);
         }
     };
-    let all = staying::with_writers(facts, decisions);
+    let all = orphans::with_writers(facts, decisions);
     for decided in decisions {
         let (source, decision) = decided;
         let mut checked = inner_paths(facts, decided, &all);
@@ -167,8 +167,8 @@ fn unrecorded_writer(facts: &Facts, own: &Decided) -> Option<RiskFinding> {
     if !mount.is_relative || mount.ship.is_some() {
         return None;
     }
-    let staying = facts.staying.iter().filter_map(|name| facts.services.get(name));
-    let host = staying.filter(|it| it.record.is_none()).flat_map(RunningService::written_locations).find(
+    let orphans = facts.orphans.iter().filter_map(|name| facts.services.get(name));
+    let host = orphans.filter(|it| it.record.is_none()).flat_map(RunningService::written_locations).find(
         |host| {
             let mut suffixes = mount.source.ancestors().map(|dir| facts.names.suffix(dir));
             host.is_absolute()

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use engine_json::PathKind;
 
-use super::earlier::{self, rebase};
 use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps};
-use super::{staying, tree};
+use super::previous_paths::{self, rebase};
+use super::{orphans, tree};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Decision {
@@ -48,7 +48,7 @@ pub(super) fn location_in((source, decision): &Decided, path: &Path) -> Option<D
 
 /// Returns the decisions for all mounts, each directory before the paths in it.
 pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
-    let used = earlier::used_paths(facts);
+    let used = previous_paths::used_paths(facts);
     let mut sources: Vec<&Source> = facts.sources.iter().collect();
     // Among the mounts of one path, the others follow the writer with the strongest reason.
     sources.sort_by_cached_key(|it| {
@@ -60,16 +60,16 @@ pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
         );
         (it.mount.source.clone(), it.mount.is_read_only, reasons)
     });
-    let staying = staying::writers(facts);
+    let orphans = orphans::writers(facts);
     let mut decided: Vec<Decided> = Vec::new();
     for source in sources {
-        let writer = staying
+        let writer = orphans
             .iter()
             .chain(&decided)
             .filter(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source))
             .max_by_key(|it| it.0.mount.source.components().count());
-        let kept =
-            earlier::host_path(facts, &used, source).and_then(|path| kept_host_path(facts, source, path));
+        let kept = previous_paths::host_path(facts, &used, source)
+            .and_then(|path| kept_host_path(facts, source, path));
         let decision = decide_one(facts, source, writer, kept);
         decided.push((source.clone(), decision));
     }

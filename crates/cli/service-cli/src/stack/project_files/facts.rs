@@ -31,7 +31,7 @@ pub(super) struct Facts {
     /// Those of them whose copies are all known to be empty.
     pub empty_volumes: BTreeSet<String>,
     /// The running services that are neither in the files nor pruned.
-    pub staying: BTreeSet<String>,
+    pub orphans: BTreeSet<String>,
     /// What the services of the files mount besides the sources, by name.
     pub other_mounts: BTreeMap<String, RunningService>,
     /// The project volumes that running services mount, with the values of their source labels.
@@ -192,11 +192,11 @@ pub(super) async fn gather(
     let targets = stack.services.iter().flat_map(|service| {
         mounts_of(&service.spec).map(move |mount| (service.spec.name.clone(), PathBuf::from(&mount.target)))
     });
-    let mut staying: BTreeSet<String> = current.services.iter().map(|it| it.spec.name.clone()).collect();
-    staying.retain(|name| stack.services.iter().all(|it| it.spec.name != *name));
-    staying.retain(|name| removed.iter().all(|it| it.spec.name != *name));
+    let mut orphans: BTreeSet<String> = current.services.iter().map(|it| it.spec.name.clone()).collect();
+    orphans.retain(|name| stack.services.iter().all(|it| it.spec.name != *name));
+    orphans.retain(|name| removed.iter().all(|it| it.spec.name != *name));
     let mut facts = Facts {
-        staying,
+        orphans,
         empty_volumes: empty_volumes(&copies.volumes),
         other_mounts: other_mounts(stack),
         names,
@@ -213,7 +213,7 @@ pub(super) async fn gather(
         targets: targets.collect(),
     };
     if !facts.sources.is_empty() {
-        facts.nodes = ask_all_nodes(context, super::earlier::possible_paths(&facts)).await?;
+        facts.nodes = ask_all_nodes(context, super::previous_paths::possible_paths(&facts)).await?;
     }
     Ok(facts)
 }

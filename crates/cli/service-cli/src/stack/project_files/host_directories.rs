@@ -7,8 +7,8 @@ use engine_json::{NodePaths, PathKind, PathStorage, ServiceSpec};
 use model::HostDirectories;
 
 use super::decision::{Decided, Decision, writes};
-use super::earlier::record_item;
 use super::facts::{Facts, Source, overlaps, status};
+use super::previous_paths::record_item;
 
 /// A written host path on the local disks of nodes.
 pub(super) struct DataPath<'a> {
@@ -71,7 +71,7 @@ pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<
         let users: Vec<_> =
             decisions.iter().filter_map(host_mount).filter(|it| overlaps(it.1, path)).collect();
         let is_in_use = users.iter().any(|(user, path)| {
-            user.is_single && facts.runs_with(user, path) && !facts.staying.contains(&user.mount.service)
+            user.is_single && facts.runs_with(user, path) && !facts.orphans.contains(&user.mount.service)
         });
         let mut holders: Vec<_> = facts.nodes.iter().filter(|node| status(node, path).has_content).collect();
         // A constraint chooses among several.

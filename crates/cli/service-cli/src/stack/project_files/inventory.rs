@@ -59,8 +59,8 @@ pub(super) fn items(facts: &Facts) -> BTreeSet<PathBuf> {
 pub(super) fn abandoned<'d>(facts: &'d Facts, decisions: &'d [Decided]) -> Vec<(&'d str, RiskFinding)> {
     let mut mounted: Vec<PathBuf> =
         decisions.iter().filter(|it| writes(it)).filter_map(|it| location(facts, it)).collect();
-    let staying = facts.staying.iter().filter_map(|name| facts.services.get(name));
-    mounted.extend(staying.chain(facts.other_mounts.values()).flat_map(RunningService::written_locations));
+    let orphans = facts.orphans.iter().filter_map(|name| facts.services.get(name));
+    mounted.extend(orphans.chain(facts.other_mounts.values()).flat_map(RunningService::written_locations));
     // A mount of the whole host, as for monitoring, is no use of the data.
     mounted.retain(|it| it.parent().is_some());
     let mut found = Vec::new();

@@ -89,7 +89,7 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
         nodes: vec![node("a"), node("b")],
         volumes: volumes.map(|dir| names.volume(Path::new(dir))).collect(),
         empty_volumes: BTreeSet::new(),
-        staying: BTreeSet::new(),
+        orphans: BTreeSet::new(),
         other_mounts: BTreeMap::new(),
         mounted_volumes: BTreeMap::new(),
         names,
@@ -106,7 +106,7 @@ fn binding(path: &str, node: &str, service: &str) -> VolumeCopy {
 }
 
 fn open_risks(facts: &Facts, decisions: &[Decided]) -> Vec<(String, MountRisk)> {
-    let all = staying::with_writers(facts, decisions);
+    let all = orphans::with_writers(facts, decisions);
     let mut found = risks(facts, decisions, &data_paths(facts, &all));
     found.retain(|it| !matches!(it.1, MountRisk::RuledOut(_)));
     found
@@ -305,7 +305,7 @@ fn inner_written_path_is_a_risk_until_it_is_mounted() {
 fn reader_gets_the_volume_of_a_writer_that_is_not_in_the_files() {
     let mut facts = facts("d db volume=/p/d | d ro", "volume:/p/d");
     let writer = facts.sources.remove(0);
-    facts.staying.insert(writer.mount.service);
+    facts.orphans.insert(writer.mount.service);
 
     assert_eq!(decide(&facts)[0].1, Decision::Volume("/p/d".into()));
 }
@@ -347,7 +347,7 @@ fn writer_that_is_not_in_the_files_is_checked() {
         let mut facts = facts(mounts, cluster);
         let writer = facts.sources.remove(0).mount.service;
         facts.services.get_mut(&writer).unwrap().is_single = true;
-        facts.staying.insert(writer);
+        facts.orphans.insert(writer);
 
         assert_risk(&facts, expected, mounts);
     }

@@ -11,7 +11,7 @@ use model::HostDirectories;
 
 use super::decision::Decision;
 use super::facts::{Facts, Running, Source};
-use super::{inventory, staying};
+use super::{inventory, orphans};
 
 /// A host path of a service.
 #[derive(Clone, Copy)]
@@ -55,7 +55,7 @@ pub(super) fn possible_paths(facts: &Facts) -> BTreeSet<String> {
     let mut paths: Vec<PathBuf> =
         used.iter().filter(|it| it.target.is_none()).map(|it| it.path.to_owned()).collect();
     paths.extend(inventory::items(facts));
-    for (writer, decision) in staying::writers(facts) {
+    for (writer, decision) in orphans::writers(facts) {
         let Decision::HostPath(dir) = decision else { continue };
         paths.extend(
             facts.sources.iter().filter_map(|it| rebase(&it.mount.source, &writer.mount.source, &dir)),

@@ -1,4 +1,4 @@
-//! The written paths of running services that are not in the files and are not pruned; pure.
+//! The written paths of orphans: running services that are not in the files and are not pruned; pure.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use engine_json::PathKind;
 
 use super::decision::{Decided, Decision};
-use super::earlier::record_item;
 use super::facts::{Facts, Running, RunningService, Source};
+use super::previous_paths::record_item;
 
 /// Returns the decisions, followed by [`writers`].
 pub(super) fn with_writers(facts: &Facts, decisions: &[Decided]) -> Vec<Decided> {
@@ -18,7 +18,7 @@ pub(super) fn with_writers(facts: &Facts, decisions: &[Decided]) -> Vec<Decided>
 pub(super) fn writers(facts: &Facts) -> Vec<Decided> {
     let mut writers = Vec::new();
     let Some(template) = facts.sources.first() else { return writers };
-    for (name, service) in facts.services.iter().filter(|it| facts.staying.contains(it.0)) {
+    for (name, service) in facts.services.iter().filter(|it| facts.orphans.contains(it.0)) {
         for target in service.mounts.keys().filter(|it| !service.read_only.contains(*it)) {
             let mut source = template.clone();
             source.mount.service.clone_from(name);
