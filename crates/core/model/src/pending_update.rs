@@ -27,6 +27,8 @@ pub struct Blocker {
     /// The name of the dependency.
     pub service: String,
     pub reason: BlockReason,
+    /// The revision of the dependency that is awaited. Absent if the dependency has never existed, and in format 4.
+    pub revision: Option<u32>,
 }
 
 /// The state of a [`Blocker`].
@@ -42,6 +44,8 @@ pub enum BlockReason {
     Paused,
     RolledBack,
     Missing,
+    /// The release of the waiting service has ended. The blocker names that service itself.
+    Cancelled,
 }
 
 impl BlockReason {
@@ -49,7 +53,7 @@ impl BlockReason {
     pub fn is_failure(self) -> bool {
         match self {
             Self::NotStarted | Self::NotHealthy | Self::NotCompleted | Self::NotUpdated => false,
-            Self::Failed | Self::Paused | Self::RolledBack | Self::Missing => true,
+            Self::Failed | Self::Paused | Self::RolledBack | Self::Missing | Self::Cancelled => true,
         }
     }
 }
@@ -66,12 +70,18 @@ impl fmt::Display for Blocker {
             BlockReason::Paused => ", whose update is paused",
             BlockReason::RolledBack => ", which was rolled back",
             BlockReason::Missing => " to be created",
+            BlockReason::Cancelled => " to be deployed again",
         };
         write!(f, "{}{state}", self.service)
     }
 }
 
 impl Blocker {
+    /// Returns `true` if the update never starts. A dependency that has never existed may still be created.
+    pub fn is_final(&self) -> bool {
+        self.reason.is_failure() && (self.reason != BlockReason::Missing || self.revision.is_some())
+    }
+
     /// Returns a text such as `waits for db to be healthy and cache to start`.
     pub fn describe<'a>(blockers: impl IntoIterator<Item = &'a Self>) -> String {
         let mut blockers = blockers.into_iter();
@@ -89,9 +99,14 @@ impl PendingUpdate {
         self.blockers.iter().filter(|blocker| blocker.reason.is_failure())
     }
 
-    /// Returns `true` if a dependency has failed. The update still starts if that one succeeds later.
+    /// Returns `true` if a dependency has failed or is missing.
     pub fn has_failed(&self) -> bool {
         self.failures().next().is_some()
+    }
+
+    /// Returns `true` if the update never starts, unless it is written again.
+    pub fn has_ended(&self) -> bool {
+        self.blockers.iter().any(Blocker::is_final)
     }
 
     /// Returns the status, in the states that Docker's clients know.

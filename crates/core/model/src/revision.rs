@@ -5,7 +5,7 @@
 
 use image_reference::Digest;
 
-use crate::{Meta, RegistryAuth, STACK_LABEL, ServiceId, ServiceSpec, Timestamp};
+use crate::{Meta, RegistryAuth, RevisionState, STACK_LABEL, ServiceId, ServiceSpec, Timestamp};
 
 /// The key of a [`Revision`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,11 +30,40 @@ pub struct Revision {
     pub action: RevisionAction,
     /// The revision of the stack that a `stack rollback` restored.
     pub restored_stack_number: Option<u32>,
-    /// That of the latest revision stays pending until it has succeeded, since a failure may pass. A stored failure
-    /// there marks a job that a rollback has cancelled.
-    pub outcome: RevisionOutcome,
+    pub state: RevisionState,
+    /// It never changes.
     pub spec: ServiceSpec,
     pub registry_auth: Option<RegistryAuth>,
+}
+
+impl Revision {
+    /// Returns the outcome that follows from its state.
+    pub fn outcome(&self) -> RevisionOutcome {
+        self.state.outcome()
+    }
+}
+
+/// The revisions that hold the specs of a service. A number is absent if the service has no such spec, or stores it
+/// itself, as in format 4.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RevisionNumbers {
+    /// That of the spec in effect.
+    pub active: Option<u32>,
+    pub pending: Option<u32>,
+    pub previous: Option<u32>,
+    pub fallback: Option<u32>,
+}
+
+impl RevisionNumbers {
+    /// Returns the revision of the spec that clients read and edit.
+    pub fn requested(self) -> Option<u32> {
+        self.pending.or(self.active)
+    }
+
+    /// Returns `true` if one of the specs has this revision.
+    pub fn contains(self, number: u32) -> bool {
+        [self.active, self.pending, self.previous, self.fallback].contains(&Some(number))
+    }
 }
 
 /// The change that led to a revision.

@@ -16,6 +16,8 @@ pub struct Service {
     pub meta: Meta,
     /// The user who created the service; empty if unknown. Written by: `revision`.
     pub created_by: String,
+    /// The revisions of `spec`, `pending`, `previous` and `fallback`. Written as `spec`.
+    pub revisions: crate::RevisionNumbers,
     /// The spec in effect. Written by: `control` and `orchestrator`; the number of replicas also by `autoscaler`.
     pub spec: ServiceSpec,
     /// The version of this object that was current when `spec` was written: whoever has read a later version has read
