@@ -40,6 +40,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".")
         // Boxed, so that a batch of tasks does not need the memory of as many services.
         .boxed(".drover.v1.Object.kind.cluster")
+        .boxed(".drover.v1.Object.kind.release")
         .boxed(".drover.v1.Object.kind.revision")
         .boxed(".drover.v1.Object.kind.service")
         .boxed(".drover.v1.Object.kind.task_template")

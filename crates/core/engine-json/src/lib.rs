@@ -45,6 +45,7 @@ mod progress;
 mod project_archive;
 mod rebalance;
 mod registry_login;
+mod release;
 mod resources;
 mod revision;
 mod risk;
@@ -112,6 +113,9 @@ pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use project_archive::{ProjectArchives, ProjectFile, ProjectFileKind};
 pub use rebalance::{Rebalance, TaskMove};
 pub use registry_login::{RegistryLogin, RegistryLoginRequest};
+pub use release::{
+    Release, ReleaseAction, ReleaseRequest, ReleaseService, ReleaseServiceRequest, ReleaseState,
+};
 pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };

@@ -535,6 +535,9 @@ catalogue! {
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
         Type::Text("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
         "receives [notifications](../operate/problems.md#notifications) of problems");
+    RELEASE_FAILURE_ACTION = cluster_setting!("drover.release.failure_action", "--release-failure-action", V5,
+        Type::Choice(&["pause", "rollback"]), "rollback",
+        "what happens to a stack whose [release](../releases.md) fails");
     DATA_PATH_ENCRYPTION = cluster_setting!("drover.data_path.encryption", "--data-path-encryption", V4,
         Type::Boolean, "true",
         "[encrypts](../encryption.md) the traffic between nodes; an update without the label keeps it");

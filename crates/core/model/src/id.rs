@@ -102,6 +102,10 @@ id!(
     ServiceId
 );
 id!(
+    /// The id of a release of a stack.
+    ReleaseId
+);
+id!(
     /// The id of a task.
     TaskId
 );

@@ -38,6 +38,7 @@ mod placement;
 mod readiness;
 mod rebalance;
 mod registry_login;
+mod release;
 mod resources;
 mod restart;
 mod revision;
@@ -105,7 +106,7 @@ pub use extension::traffic::TrafficPolicy;
 pub use format_version::FormatVersion;
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
-    NotAnId, SecretId, ServiceId, TaskId, VolumeBindingId, VolumeId,
+    NotAnId, ReleaseId, SecretId, ServiceId, TaskId, VolumeBindingId, VolumeId,
 };
 pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, TagChange, TagTarget};
@@ -129,6 +130,10 @@ pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use registry_login::{RegistryLogin, choose_credentials};
+pub use release::{
+    Release, ReleaseFailure, ReleaseFailureAction, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep,
+    ReleasedAction, ReleasedService,
+};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{NodeFailures, RestartCondition, RestartPolicy, Restarts};
 pub use revision::{Revision, RevisionAction, RevisionId, RevisionNumbers, RevisionOutcome, UsedImage};

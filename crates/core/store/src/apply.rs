@@ -162,6 +162,7 @@ impl View {
                 self.secret_by_name(secret.kind, &secret.spec.name)
                     .map(|existing| (key_of(existing.id), &existing.spec.name)),
             ),
+            Object::Release(release) => return self.check_release_sequence(release),
             Object::Node(_)
             | Object::TaskTemplate(_)
             | Object::Task(_)
@@ -274,6 +275,7 @@ impl View {
                 self.kept_images.update_revision(self.revisions.table.get(&revision.id), Some(&revision));
                 self.revisions.insert(revision);
             }
+            Object::Release(release) => self.releases.insert(release),
             Object::KeptImage(image) => self.kept_images.insert(image),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
@@ -325,6 +327,7 @@ impl View {
                 self.kept_images.update_revision(self.revisions.table.get(&id), None);
                 self.revisions.remove(id);
             }
+            Key::Release(id) => self.releases.remove(id),
             Key::KeptImage(id) => self.kept_images.remove(id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);

@@ -86,6 +86,7 @@ impl Draft {
                 | Key::Node(_)
                 | Key::ManifestReference(_)
                 | Key::ImageTag(_)
+                | Key::Release(_)
                 | Key::Certificate(_)
                 | Key::Revision(_)
                 | Key::KeptImage(_)

@@ -29,6 +29,7 @@ mod plan;
 mod priority;
 mod reference_index;
 mod referential_integrity;
+mod releases;
 mod revisions;
 mod secrets;
 mod service_index;

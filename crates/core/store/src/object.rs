@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId, KeptImage, KeptImageId,
-    ManifestReference, ManifestReferenceId, Meta, Network, NetworkId, Node, NodeId, Revision, RevisionId,
-    Secret, SecretId, Service, ServiceId, Task, TaskId, TaskTemplate, TaskTemplateId, VolumeBinding,
-    VolumeBindingId,
+    ManifestReference, ManifestReferenceId, Meta, Network, NetworkId, Node, NodeId, Release, ReleaseId,
+    Revision, RevisionId, Secret, SecretId, Service, ServiceId, Task, TaskId, TaskTemplate, TaskTemplateId,
+    VolumeBinding, VolumeBindingId,
 };
 
 /// An object of the cluster. All views that contain it share the allocation.
@@ -27,6 +27,7 @@ pub enum Object {
     ImageTag(Arc<ImageTag>),
     Certificate(Arc<Certificate>),
     Revision(Arc<Revision>),
+    Release(Arc<Release>),
     KeptImage(Arc<KeptImage>),
     VolumeBinding(Arc<VolumeBinding>),
 }
@@ -48,6 +49,7 @@ pub enum Key {
     ImageTag(ImageTagId),
     Certificate(CertificateId),
     Revision(RevisionId),
+    Release(ReleaseId),
     KeptImage(KeptImageId),
     VolumeBinding(VolumeBindingId),
 }
@@ -67,6 +69,7 @@ impl Object {
             Self::ImageTag(tag) => Key::ImageTag(tag.id),
             Self::Certificate(certificate) => Key::Certificate(certificate.id),
             Self::Revision(revision) => Key::Revision(revision.id),
+            Self::Release(release) => Key::Release(release.id),
             Self::KeptImage(image) => Key::KeptImage(image.id),
             Self::VolumeBinding(binding) => Key::VolumeBinding(binding.id),
         }
@@ -86,6 +89,7 @@ impl Object {
             Self::ImageTag(tag) => tag.meta,
             Self::Certificate(certificate) => certificate.meta,
             Self::Revision(revision) => revision.meta,
+            Self::Release(release) => release.meta,
             Self::KeptImage(image) => image.meta,
             Self::VolumeBinding(binding) => binding.meta,
         }
@@ -109,6 +113,7 @@ impl Object {
             Self::ImageTag(tag) => Arc::make_mut(tag).meta = meta,
             Self::Certificate(certificate) => Arc::make_mut(certificate).meta = meta,
             Self::Revision(revision) => Arc::make_mut(revision).meta = meta,
+            Self::Release(release) => Arc::make_mut(release).meta = meta,
             Self::KeptImage(image) => Arc::make_mut(image).meta = meta,
             Self::VolumeBinding(binding) => Arc::make_mut(binding).meta = meta,
         }
@@ -131,6 +136,7 @@ impl Key {
             Self::ImageTag(_) => "image tag",
             Self::Certificate(_) => "certificate",
             Self::Revision(_) => "revision",
+            Self::Release(_) => "release",
             Self::KeptImage(_) => "kept image",
             Self::VolumeBinding(_) => "volume binding",
         }
@@ -152,6 +158,7 @@ impl fmt::Display for Key {
             Self::ImageTag(id) => write!(f, "{id}"),
             Self::Certificate(id) => write!(f, "{id}"),
             Self::Revision(id) => write!(f, "{} of service {}", id.number, id.service),
+            Self::Release(id) => write!(f, "{id}"),
             Self::KeptImage(id) => write!(f, "{id}"),
             Self::VolumeBinding(id) => write!(f, "{id}"),
         }
@@ -186,6 +193,7 @@ from!(
     ImageTag,
     Certificate,
     Revision,
+    Release,
     KeptImage,
     VolumeBinding
 );
@@ -212,6 +220,7 @@ key_from!(
     ImageTag(ImageTagId),
     Certificate(CertificateId),
     Revision(RevisionId),
+    Release(ReleaseId),
     KeptImage(KeptImageId),
     VolumeBinding(VolumeBindingId)
 );

@@ -12,6 +12,7 @@ use model::{
 
 use crate::index::Indexes;
 use crate::kept_images::KeptImages;
+use crate::releases::Releases;
 use crate::revisions::Revisions;
 use crate::secrets::Secrets;
 use crate::table::Table;
@@ -34,6 +35,7 @@ pub struct View {
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
     pub(crate) kept_images: KeptImages,
+    pub(crate) releases: Releases,
     pub(crate) revisions: Revisions,
     pub(crate) indexes: Indexes,
 }
@@ -53,6 +55,7 @@ thread_safe::declare!(View {
     volume_bindings,
     kept_images,
     revisions,
+    releases,
     indexes
 });
 
@@ -168,6 +171,7 @@ impl View {
             Key::Task(id) => self.tasks.get(id).map(|object| Object::Task(Arc::clone(object))),
             Key::Network(id) => self.networks.get(&id).map(|object| Object::Network(Arc::clone(object))),
             Key::Secret(id) => self.secrets.get(&id).map(|object| Object::Secret(Arc::clone(object))),
+            Key::Release(id) => self.release(id).cloned().map(Object::Release),
             Key::KeptImage(id) => self.kept_image_by_id(id).cloned().map(Object::KeptImage),
             Key::Revision(id) => self.revision(id).cloned().map(Object::Revision),
             Key::Certificate(id) => {
@@ -289,6 +293,7 @@ impl View {
             .chain(self.kept_images().cloned().map(Object::KeptImage))
             .chain(self.revisions().cloned().map(Object::Revision))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
+            .chain(self.releases().cloned().map(Object::Release))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
     }
 
@@ -413,12 +418,14 @@ impl View {
             volume_bindings,
             kept_images,
             revisions,
+            releases,
             indexes: _,
         } = self;
         let tasks_and_specs = services.len() + revisions.table.len() + specs.len() + tasks.len();
         let files = secrets.len()
             + manifest_references.len()
             + image_tags.len()
+            + releases.table.len()
             + certificates.len()
             + kept_images.table.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs

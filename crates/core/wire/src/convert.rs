@@ -42,6 +42,7 @@ mod object;
 mod placement;
 mod policy;
 mod rebalance;
+mod release;
 mod resources;
 mod restart;
 mod revision;

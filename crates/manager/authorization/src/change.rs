@@ -31,6 +31,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         | Object::Task(_)
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
+        | Object::Release(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)
@@ -43,6 +44,9 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
     match object {
         Object::Service(service) => {
             service.active_specs().try_for_each(|spec| scope.check_labels(&spec.labels))
+        }
+        Object::Release(release) => {
+            scope.check_labels(&[(model::STACK_LABEL.to_owned(), release.stack.clone())].into())
         }
         Object::Revision(revision) => scope.check_labels(&revision.spec.labels),
         // A template keeps the labels that its service had at first.

@@ -35,6 +35,7 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::Cluster(_)
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
+        | Object::Release(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)

@@ -83,6 +83,9 @@ pub struct Settings {
     /// Send a POST request to this URL when a problem opens or closes; empty for none
     #[arg(long, value_name = "URL")]
     webhook_url: Option<String>,
+    /// What happens to a stack whose release fails, unless the release says so [default: pause]
+    #[arg(long, value_name = "ACTION", value_parser = ["pause", "rollback"])]
+    release_failure_action: Option<String>,
 }
 
 impl Settings {
@@ -114,6 +117,7 @@ impl Settings {
             cronjob_labels,
             refuse_risks,
             webhook_url,
+            release_failure_action,
         } = self;
         for (name, value) in [
             (label::ACME_CA.name, acme_ca),
@@ -126,6 +130,7 @@ impl Settings {
             (label::DATA_PATH_ENCRYPTION_PORT.name, &data_path_encryption_port.map(|port| port.to_string())),
             (label::HEALTH_PORT.name, health_port),
             (label::PROXY_SUBNET.name, proxy_subnet),
+            (label::RELEASE_FAILURE_ACTION.name, release_failure_action),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),

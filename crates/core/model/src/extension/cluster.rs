@@ -5,7 +5,7 @@ use route::{ProxyHeader, TrustedProxies};
 
 use super::definitions::{self, Definitions};
 use super::{Extensions, ParsedLabels, Reader};
-use crate::{AcmeSettings, Subnet};
+use crate::{AcmeSettings, ReleaseFailureAction, Subnet};
 
 /// The labels of the cluster.
 pub type ClusterLabels = ParsedLabels<ClusterExtensions>;
@@ -26,6 +26,8 @@ pub struct ClusterExtensions {
     pub refuses_risks: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
+    /// The action of releases that name none.
+    pub release_failure_action: ReleaseFailureAction,
     pub trusted_proxies: TrustedProxies,
     /// The subnet in which tasks see the ingress proxies, if the user has chosen one.
     pub proxy_subnet: Option<Subnet>,
@@ -61,6 +63,9 @@ impl Extensions for ClusterExtensions {
                 .labels
                 .get(label::HOLD_FORMAT)
                 .is_some_and(|text| label::value::boolean(text) != Some(false)),
+            release_failure_action: reader
+                .value(&label::RELEASE_FAILURE_ACTION, ReleaseFailureAction::parse)
+                .unwrap_or_default(),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }

@@ -39,6 +39,9 @@ enums! {
     NodeState { Unknown, Down, Ready, Disconnected }
     Protocol { Tcp, Udp, Sctp }
     PublishMode { Ingress, Host }
+    ReleaseFailureAction { Pause, Rollback }
+    ReleaseState { Queued, Running, Succeeded, Failed, Cancelled, Superseded }
+    ReleasedAction { Create, Update, Keep, Remove, Cancel }
     RestartCondition { None, OnFailure, Any }
     RevisionAction { Create, Update, Rollback, AutomaticRollback, Remove, Prune }
     RevisionOutcome { Pending, Succeeded, Failed, Superseded }

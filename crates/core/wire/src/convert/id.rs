@@ -2,7 +2,7 @@
 
 use model::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
-    SecretId, ServiceId, SpecVersion, TaskId, TaskTemplateId, VolumeBindingId, VolumeId,
+    ReleaseId, SecretId, ServiceId, SpecVersion, TaskId, TaskTemplateId, VolumeBindingId, VolumeId,
 };
 use store::Key;
 
@@ -36,6 +36,7 @@ id!(
     ImageTagId,
     NetworkId,
     NodeId,
+    ReleaseId,
     SecretId,
     ServiceId,
     TaskId,
@@ -72,6 +73,7 @@ impl From<Key> for pb::Key {
             Key::Secret(id) => Kind::Secret(id.into()),
             Key::Revision(id) => Kind::Revision(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
+            Key::Release(id) => Kind::Release(id.into()),
             Key::KeptImage(id) => Kind::KeptImage(id.into()),
             Key::VolumeBinding(id) => Kind::VolumeBinding(id.into()),
             Key::ManifestReference(id) => Kind::ManifestReference(id.into()),
@@ -97,6 +99,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Secret(id) => Self::Secret(id.into()),
             Kind::Revision(id) => Self::Revision(convert_message(id, "revision")?),
             Kind::Certificate(id) => Self::Certificate(id.into()),
+            Kind::Release(id) => Self::Release(id.into()),
             Kind::KeptImage(id) => Self::KeptImage(id.into()),
             Kind::VolumeBinding(id) => Self::VolumeBinding(id.into()),
             Kind::ManifestReference(id) => Self::ManifestReference(id.into()),

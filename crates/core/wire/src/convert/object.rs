@@ -19,6 +19,7 @@ impl From<&Object> for pb::Object {
             Object::Secret(secret) => Kind::Secret(secret.as_ref().into()),
             Object::Revision(revision) => Kind::Revision(Box::new(revision.as_ref().into())),
             Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
+            Object::Release(release) => Kind::Release(Box::new(release.as_ref().into())),
             Object::KeptImage(image) => Kind::KeptImage(image.as_ref().into()),
             Object::VolumeBinding(binding) => Kind::VolumeBinding(binding.as_ref().into()),
             Object::ManifestReference(reference) => Kind::ManifestReference(reference.as_ref().into()),
@@ -46,6 +47,7 @@ impl TryFrom<pb::Object> for Object {
             Kind::Certificate(certificate) => {
                 convert_message::<_, model::Certificate>(certificate, "certificate")?.into()
             }
+            Kind::Release(release) => convert_message::<_, model::Release>(*release, "release")?.into(),
             Kind::KeptImage(image) => convert_message::<_, model::KeptImage>(image, "kept_image")?.into(),
             Kind::VolumeBinding(binding) => {
                 convert_message::<_, model::VolumeBinding>(binding, "volume_binding")?.into()

@@ -134,7 +134,10 @@ impl<'a> Collector<'a> {
                 }
                 Object::Cluster(_) => self.keys.has_node_settings = true,
                 Object::VolumeBinding(binding) => _ = self.changed_volumes.insert(&binding.name),
-                Object::ManifestReference(_) | Object::ImageTag(_) | Object::Revision(_) => {}
+                Object::ManifestReference(_)
+                | Object::ImageTag(_)
+                | Object::Revision(_)
+                | Object::Release(_) => {}
             }
         }
     }

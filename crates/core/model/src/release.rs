@@ -1,0 +1,170 @@
+//! Releases: the changes of a stack that are committed together, and have one outcome.
+
+use std::collections::BTreeSet;
+
+use crate::{Meta, RegistryAuth, ReleaseId, RevisionId, Risk, ServiceSpec};
+
+/// A deployment or rollback of a stack. Written by: `control`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Release {
+    /// Chosen by the client, so that it can repeat its request.
+    pub id: ReleaseId,
+    pub meta: Meta,
+    pub stack: String,
+    /// The position among the releases of the stack. It is unique, so that simultaneous releases conflict.
+    pub sequence: u64,
+    pub user: String,
+    /// The name and certificate digest of the user whose role limits each step; absent for full access.
+    pub principal: Option<(String, Vec<u8>)>,
+    pub message: String,
+    pub commit: String,
+    pub kind: ReleaseKind,
+    pub failure_action: ReleaseFailureAction,
+    pub skips_request_check: bool,
+    pub accepted_risks: BTreeSet<Risk>,
+    pub state: ReleaseState,
+    /// The reason for an outcome other than success.
+    pub failure: Option<ReleaseFailure>,
+    /// The revision of the stack, once it has made one.
+    pub number: Option<u32>,
+    /// The automatic rollback that followed its failure.
+    pub rollback: Option<ReleaseId>,
+    /// The remaining steps, in their order.
+    pub steps: Vec<ReleaseStep>,
+    /// The results of the other steps.
+    pub services: Vec<ReleasedService>,
+}
+
+/// The origin of a release. `to` is the restored revision of the stack.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReleaseKind {
+    Deploy,
+    Rollback { to: u32 },
+    AutomaticRollback { to: u32 },
+}
+
+impl ReleaseKind {
+    /// Returns the revision of the stack that a rollback restores.
+    pub fn restored_number(self) -> Option<u32> {
+        match self {
+            Self::Deploy => None,
+            Self::Rollback { to } | Self::AutomaticRollback { to } => Some(to),
+        }
+    }
+}
+
+/// What happens to a stack whose release fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ReleaseFailureAction {
+    #[default]
+    Pause,
+    Rollback,
+}
+
+impl ReleaseFailureAction {
+    pub fn parse(text: &str) -> Option<Self> {
+        [Self::Pause, Self::Rollback].into_iter().find(|it| it.as_str().eq_ignore_ascii_case(text.trim()))
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Pause => "pause",
+            Self::Rollback => "rollback",
+        }
+    }
+}
+
+/// The progress of a release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReleaseState {
+    Queued,
+    Running,
+    Succeeded,
+    Failed,
+    Cancelled,
+    Superseded,
+}
+
+impl ReleaseState {
+    /// Returns `true` for an outcome, which is final.
+    pub fn has_ended(self) -> bool {
+        !matches!(self, Self::Queued | Self::Running)
+    }
+}
+
+/// The reason why a release has not succeeded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReleaseFailure {
+    pub service: String,
+    pub reason: String,
+}
+
+/// The part of a release that concerns one service.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReleaseStep {
+    pub name: String,
+    pub operation: ReleaseOperation,
+    /// Absent if the service keeps its credentials.
+    pub registry_auth: Option<RegistryAuth>,
+    /// Set if an existing service keeps the number of replicas that it has by then.
+    pub keeps_replicas: bool,
+    /// Set if the migrations of the earlier steps have to succeed first.
+    pub awaits_migrations: bool,
+}
+
+/// What a step does.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ReleaseOperation {
+    /// Creates, updates or keeps the service.
+    Put(Box<ServiceSpec>),
+    Remove,
+    /// Discards the pending update of a job, and starts no further task of it.
+    Cancel,
+}
+
+impl ReleaseStep {
+    pub fn new(name: String, operation: ReleaseOperation) -> Self {
+        Self { name, operation, registry_auth: None, keeps_replicas: false, awaits_migrations: false }
+    }
+
+    pub fn put(spec: ServiceSpec) -> Self {
+        Self::new(spec.name.clone(), ReleaseOperation::Put(Box::new(spec)))
+    }
+
+    pub fn remove(name: String) -> Self {
+        Self::new(name, ReleaseOperation::Remove)
+    }
+
+    pub fn spec(&self) -> Option<&ServiceSpec> {
+        match &self.operation {
+            ReleaseOperation::Put(spec) => Some(spec),
+            ReleaseOperation::Remove | ReleaseOperation::Cancel => None,
+        }
+    }
+}
+
+/// The result of a step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReleasedService {
+    pub name: String,
+    pub action: ReleasedAction,
+    /// The revision that the service had after the step.
+    pub revision: RevisionId,
+}
+
+/// What a step has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReleasedAction {
+    Create,
+    Update,
+    Keep,
+    Remove,
+    Cancel,
+}
+
+impl ReleasedAction {
+    /// Returns `true` if the service has got a spec.
+    pub fn writes_spec(self) -> bool {
+        matches!(self, Self::Create | Self::Update)
+    }
+}

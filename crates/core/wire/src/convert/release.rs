@@ -1,0 +1,174 @@
+//! Conversion of releases.
+
+use model::{Release, ReleaseFailure, ReleaseKind, ReleaseOperation, ReleaseStep, ReleasedService};
+
+use crate::field::{
+    convert_enum, convert_list, convert_optional, convert_required, to_messages, to_optional_message,
+};
+use crate::{Error, pb};
+
+impl From<&Release> for pb::Release {
+    fn from(release: &Release) -> Self {
+        let Release {
+            id,
+            meta,
+            stack,
+            sequence,
+            user,
+            principal,
+            message,
+            commit,
+            kind,
+            failure_action,
+            skips_request_check,
+            accepted_risks,
+            state,
+            failure,
+            number,
+            rollback,
+            steps,
+            services,
+        } = release;
+        Self {
+            id: Some((*id).into()),
+            meta: Some(meta.into()),
+            stack: stack.clone(),
+            sequence: *sequence,
+            user: user.clone(),
+            principal: principal
+                .clone()
+                .map(|(name, digest)| pb::ReleasePrincipal { name, certificate_digest: digest.into() }),
+            message: message.clone(),
+            commit: commit.clone(),
+            restored_number: kind.restored_number(),
+            is_automatic: matches!(kind, ReleaseKind::AutomaticRollback { .. }),
+            failure_action: pb::ReleaseFailureAction::from(*failure_action).into(),
+            skips_request_check: *skips_request_check,
+            accepted_risks: accepted_risks.iter().map(|risk| risk.as_str().to_owned()).collect(),
+            state: pb::ReleaseState::from(*state).into(),
+            failure: failure
+                .clone()
+                .map(|ReleaseFailure { service, reason }| pb::ReleaseFailure { service, reason }),
+            number: *number,
+            rollback: rollback.map(Into::into),
+            steps: to_messages(steps),
+            services: to_messages(services),
+        }
+    }
+}
+
+impl TryFrom<pb::Release> for Release {
+    type Error = Error;
+
+    fn try_from(release: pb::Release) -> Result<Self, Error> {
+        let pb::Release {
+            id,
+            meta,
+            stack,
+            sequence,
+            user,
+            principal,
+            message,
+            commit,
+            restored_number,
+            is_automatic,
+            failure_action,
+            skips_request_check,
+            accepted_risks,
+            state,
+            failure,
+            number,
+            rollback,
+            steps,
+            services,
+        } = release;
+        Ok(Self {
+            id: convert_required(id, "id")?,
+            meta: convert_required(meta, "meta")?,
+            stack,
+            sequence,
+            user,
+            principal: principal
+                .map(|pb::ReleasePrincipal { name, certificate_digest }| (name, certificate_digest.to_vec())),
+            message,
+            commit,
+            kind: match restored_number {
+                None => ReleaseKind::Deploy,
+                Some(to) if is_automatic => ReleaseKind::AutomaticRollback { to },
+                Some(to) => ReleaseKind::Rollback { to },
+            },
+            failure_action: convert_enum(failure_action, "failure_action")?,
+            skips_request_check,
+            // This version finds no risk that it does not know.
+            accepted_risks: accepted_risks.iter().filter_map(|name| name.parse().ok()).collect(),
+            state: convert_enum(state, "state")?,
+            failure: failure.map(|pb::ReleaseFailure { service, reason }| ReleaseFailure { service, reason }),
+            number,
+            rollback: rollback.map(Into::into),
+            steps: convert_list(steps, "steps")?,
+            services: convert_list(services, "services")?,
+        })
+    }
+}
+
+impl From<&ReleaseStep> for pb::ReleaseStep {
+    fn from(step: &ReleaseStep) -> Self {
+        let ReleaseStep { name, operation, registry_auth, keeps_replicas, awaits_migrations } = step;
+        let operation = match operation {
+            ReleaseOperation::Put(_) => pb::ReleaseOperation::Put,
+            ReleaseOperation::Remove => pb::ReleaseOperation::Remove,
+            ReleaseOperation::Cancel => pb::ReleaseOperation::Cancel,
+        };
+        Self {
+            name: name.clone(),
+            operation: operation.into(),
+            spec: step.spec().map(Into::into),
+            registry_auth: to_optional_message(registry_auth),
+            keeps_replicas: *keeps_replicas,
+            awaits_migrations: *awaits_migrations,
+        }
+    }
+}
+
+impl TryFrom<pb::ReleaseStep> for ReleaseStep {
+    type Error = Error;
+
+    fn try_from(step: pb::ReleaseStep) -> Result<Self, Error> {
+        let pb::ReleaseStep { name, operation, spec, registry_auth, keeps_replicas, awaits_migrations } =
+            step;
+        let operation = match pb::ReleaseOperation::try_from(operation) {
+            Ok(pb::ReleaseOperation::Put) => {
+                ReleaseOperation::Put(Box::new(convert_required::<_, model::ServiceSpec>(spec, "spec")?))
+            }
+            Ok(pb::ReleaseOperation::Remove) => ReleaseOperation::Remove,
+            Ok(pb::ReleaseOperation::Cancel) => ReleaseOperation::Cancel,
+            Ok(pb::ReleaseOperation::Unspecified) | Err(_) => {
+                return Err(Error::field("operation", format!("the value {operation} is unknown")));
+            }
+        };
+        let registry_auth = convert_optional(registry_auth, "registry_auth")?;
+        Ok(Self { name, operation, registry_auth, keeps_replicas, awaits_migrations })
+    }
+}
+
+impl From<&ReleasedService> for pb::ReleasedService {
+    fn from(ReleasedService { name, action, revision }: &ReleasedService) -> Self {
+        Self {
+            name: name.clone(),
+            action: pb::ReleasedAction::from(*action).into(),
+            revision: Some((*revision).into()),
+        }
+    }
+}
+
+impl TryFrom<pb::ReleasedService> for ReleasedService {
+    type Error = Error;
+
+    fn try_from(pb::ReleasedService { name, action, revision }: pb::ReleasedService) -> Result<Self, Error> {
+        Ok(Self {
+            name,
+            action: convert_enum(action, "action")?,
+            revision: convert_required(revision, "revision")?,
+        })
+    }
+}
