@@ -62,6 +62,11 @@ class System(TestCase):
 
         self.assertIn("MemoryBytes", report["Tasks"][task["ID"]])
 
+    def test_unknown_service_has_no_responses(self) -> None:
+        query = {"Services": {"unknown": {"Versions": [1], "Probes": ["/"]}}}
+
+        self.assertEqual(send(manager, "POST", "/drover/responses/node", json=query).json(), {"Services": {}})
+
     def test_web_interface_is_served(self) -> None:
         self.assertIn("main.js", send(manager, "GET", "/ui").text)
         self.assertIn("javascript", send(manager, "GET", "/ui/main.js").headers["Content-Type"])

@@ -143,6 +143,8 @@ pub struct AssignedEndpoint {
     /// Set while the task starts: its own names resolve, but it is no backend of the virtual IP. With `serving`, it runs and
     /// waits for its ports.
     pub is_waiting: bool,
+    /// The version of the task template; 0 from managers of format 4.
+    pub spec_version: model::SpecVersion,
 }
 
 /// The routes of a service.
@@ -482,6 +484,7 @@ mod tests {
                     hostname: "web-one".into(),
                     is_node_down: false,
                     accepts_client_address: false,
+                    spec_version: model::SpecVersion(1),
                     is_waiting: true,
                 }),
                 AssignmentItem::Node(AssignedNode {

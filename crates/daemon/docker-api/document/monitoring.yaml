@@ -51,6 +51,19 @@ paths:
           description: Reports, one per line, after each change and at least every 2 s.
           content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/LoadReport'}}}
 
+  /drover/responses/node:
+    post:
+      operationId: getNodeResponses
+      summary: Read the HTTP responses of each version of services on this node, and start probes
+      x-drover-extension: true
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ResponseQuery'}}}
+      responses:
+        '200':
+          description: The responses.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ResponseReport'}}}
+
   /drover/watch:
     get:
       operationId: watchState
@@ -135,6 +148,52 @@ components:
         IsReceiving: {type: boolean, description: A client has just sent data to a port.}
         Cpu: {type: number, description: Number of busy CPUs.}
         MemoryBytes: {type: number}
+
+    ResponseQuery:
+      type: object
+      description: What a node is asked to report and to probe.
+      properties:
+        Services:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/ServiceResponseQuery'}
+          description: By the ids of services.
+
+    ServiceResponseQuery:
+      type: object
+      description: The part of a query for one service.
+      properties:
+        Versions: {type: array, items: {type: integer}, description: Versions of the task template.}
+        Probes: {type: array, items: {type: string}, description: Paths that are requested once from each of these versions.}
+
+    ResponseReport:
+      type: object
+      description: The responses on one node.
+      required: [Services]
+      properties:
+        Services:
+          type: object
+          additionalProperties: {type: array, items: {$ref: '#/components/schemas/VersionResponses'}}
+          description: By the ids of services. Versions and services without responses are absent.
+
+    VersionResponses:
+      type: object
+      description: The responses of one version of a service, with the first and the latest samples.
+      required: [Version, Requests, Errors, Samples, Probes]
+      properties:
+        Version: {type: integer}
+        Requests: {type: integer, description: 'The attempts that have reached a replica, without probes.'}
+        Errors: {type: integer, description: 'Those with an error response, a timeout or a broken connection.'}
+        Samples: {type: array, items: {$ref: '#/components/schemas/ResponseSample'}}
+        Probes: {type: array, items: {$ref: '#/components/schemas/ResponseSample'}}
+
+    ResponseSample:
+      type: object
+      description: The result of one attempt or probe.
+      required: [AgeMs, Source, IsError]
+      properties:
+        AgeMs: {type: integer}
+        Source: {type: integer, description: 'A hash of the address of the client, the method and the path.'}
+        IsError: {type: boolean}
 
     UsageReport:
       type: object

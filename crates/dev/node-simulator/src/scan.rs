@@ -134,6 +134,7 @@ mod tests {
             hostname: String::new(),
             is_node_down: false,
             accepts_client_address: false,
+            spec_version: model::SpecVersion(1),
             is_waiting: false,
         })
     }

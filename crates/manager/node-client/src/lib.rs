@@ -15,6 +15,7 @@ mod image;
 mod load;
 mod network;
 mod problem;
+mod responses;
 mod usage;
 mod volume;
 mod volume_move;

@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use ingress::{
-    ContainerListener, EndpointDelta, Load, PortCounters, RouteDelta, Routing, RoutingChange,
-    ServiceCounters, Span, Table, TakeoverError, Transport, VirtualIpDelta,
+    ContainerListener, EndpointDelta, Load, PortCounters, Responses, RouteDelta, Routing, RoutingChange,
+    ServiceCounters, Span, Table, TakeoverError, Transport, VersionQuery, VirtualIpDelta,
 };
 
 use crate::containers::{self, Containers};
@@ -212,15 +212,28 @@ impl Dataplane {
     /// Returns the load of each measured service in the table, by id; none if no process is to run. Blocks until it is
     /// received.
     pub fn load(&self) -> io::Result<BTreeMap<String, Load>> {
-        let is_absent = |error: &io::Error| {
-            matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused)
-        };
         match self.query(&Request::Load, Duration::ZERO) {
             Ok(Some(Reply::Load(load))) => Ok(load),
-            Err(error) if is_absent(&error) && self.shared.state().namespace.is_none() => Ok(BTreeMap::new()),
+            Err(error) if self.is_not_needed(&error) => Ok(BTreeMap::new()),
             Err(error) => Err(error),
             _ => Err(io::ErrorKind::UnexpectedEof.into()),
         }
+    }
+
+    /// Returns the responses of versions by the id of their service, and starts probes. Blocks until they are received.
+    pub fn responses(&self, queries: Vec<VersionQuery>) -> io::Result<BTreeMap<String, Vec<Responses>>> {
+        match self.query(&Request::Responses(queries), Duration::ZERO) {
+            Ok(Some(Reply::Responses(responses))) => Ok(responses),
+            Err(error) if self.is_not_needed(&error) => Ok(BTreeMap::new()),
+            Err(error) => Err(error),
+            Ok(_) => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Returns `true` if a query has failed because no process is to run.
+    fn is_not_needed(&self, error: &io::Error) -> bool {
+        matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused)
+            && self.shared.state().namespace.is_none()
     }
 
     /// Returns the ids of the services that have waiting clients and no replica. Blocks until they differ from `known`,
@@ -475,6 +488,7 @@ pub(crate) fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure
             Reply::Counters(_)
             | Reply::ServiceCounters(_)
             | Reply::Load(_)
+            | Reply::Responses(_)
             | Reply::Held(_)
             | Reply::Spans(_)
             | Reply::Routing(_)

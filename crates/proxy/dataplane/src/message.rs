@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, NodeHealth, Policy, PortCounters, PublishedPort,
-    RouteDelta, RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table, TakeoverError,
-    Transport, TrustedProxies, VirtualIp, VirtualIpDelta,
+    Responses, RouteDelta, RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table,
+    TakeoverError, Transport, TrustedProxies, VersionQuery, VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +57,8 @@ pub(crate) enum Request {
     ServiceCounters,
     /// Send the load of the measured services.
     Load,
+    /// Send the responses of versions of services, and start probes.
+    Responses(Vec<VersionQuery>),
     /// Send the services whose clients wait for a first replica, once they differ from the known ones.
     WaitForHeld { known: BTreeSet<String>, timeout: Duration },
     /// Send the spans of traced requests, and forget them.
@@ -86,6 +88,7 @@ pub(crate) enum Reply {
     Counters(Vec<PortCounters>),
     ServiceCounters(Vec<ServiceCounters>),
     Load(BTreeMap<String, Load>),
+    Responses(BTreeMap<String, Vec<Responses>>),
     Held(BTreeSet<String>),
     Spans(Vec<Span>),
     Routing(Routing),

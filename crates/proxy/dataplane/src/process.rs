@@ -303,6 +303,7 @@ fn execute(
         Request::Counters => return reply(Reply::Counters(ingress.counters())),
         Request::ServiceCounters => return reply(Reply::ServiceCounters(ingress.service_counters())),
         Request::Load => return reply(Reply::Load(ingress.load())),
+        Request::Responses(queries) => return reply(Reply::Responses(ingress.responses(&queries))),
         Request::WaitForHeld { known, timeout } => {
             return Ok(NextStep::WaitForHeld(ingress.held_services(), known, timeout));
         }

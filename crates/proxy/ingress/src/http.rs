@@ -19,9 +19,11 @@ mod routing;
 mod session;
 mod stall;
 mod tunnel;
+mod versions;
 
 pub(crate) use affinity::authenticates_connection;
 pub(crate) use health::{Health, serve_health_port};
+pub(crate) use http2::send_probe;
 pub(crate) use idle_connections::close_expired;
 pub(crate) use session::serve;
 

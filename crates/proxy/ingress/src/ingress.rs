@@ -9,7 +9,7 @@ use std::sync::{Arc, Once, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use load_balancer::{HeldServices, Load, ServiceCounters};
+use load_balancer::{HeldServices, Load, Responses, ServiceCounters};
 use nix::sys::resource::{Resource, getrlimit};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::sync::oneshot;
@@ -19,6 +19,7 @@ use crate::datagram;
 use crate::http;
 use crate::ports::Ports;
 use crate::timeouts::UNLIMITED;
+use crate::update_probe::{VersionQuery, probes};
 use crate::virtual_ip::{ContainerListener, Containers};
 use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
@@ -339,6 +340,18 @@ impl Ingress {
     /// Returns the traffic counters of each port, and of each service behind a port with routes.
     pub fn counters(&self) -> Vec<PortCounters> {
         [self.ports.counters(), self.shared.routes.counters()].concat()
+    }
+
+    /// Returns the responses of versions by the id of their service, and starts the probes of the queries.
+    pub fn responses(&self, queries: &[VersionQuery]) -> BTreeMap<String, Vec<Responses>> {
+        for probe in queries.iter().flat_map(|query| probes(query, &self.shared.routes, &self.ports)) {
+            // A worker that is shutting down takes no probes.
+            let _ = self.workers[0].commands.send(Command::Probe(Box::new(probe)));
+        }
+        let services = &self.ports.registry.services;
+        let responses =
+            queries.iter().map(|it| (it.service.clone(), services.responses(&it.service, &it.versions)));
+        responses.filter(|(_, versions)| !versions.is_empty()).collect()
     }
 
     /// Returns the counters of the queue, the ejections and the retries of each service.

@@ -46,6 +46,7 @@ mod takeover;
 mod telemetry;
 mod timeouts;
 mod tls;
+mod update_probe;
 mod virtual_ip;
 mod worker;
 mod worker_pool;
@@ -54,7 +55,9 @@ mod worker_state;
 pub use crate::telemetry::{HttpCounters, Span};
 pub use counters::PortCounters;
 pub use ingress::{Config, Error, Ingress};
-pub use load_balancer::{Backend, BackendCounters, HeldServices, Load, Policy, ServiceCounters};
+pub use load_balancer::{
+    Backend, BackendCounters, HeldServices, Load, Policy, Responses, Sample, ServiceCounters,
+};
 pub use route::{NodeHealth, TrustedProxies};
 pub use router::forwarded::proxy_protocol::ProxyVersion;
 pub use router::{HostCertificate, Pem};
@@ -63,4 +66,5 @@ pub use table::{
     Routing, RoutingChange, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
 pub use takeover::{StartRedirect, TakeoverError};
+pub use update_probe::VersionQuery;
 pub use virtual_ip::ContainerListener;

@@ -16,7 +16,9 @@ use crate::listen::{Listener, are_bound_to, listen};
 use crate::port::{Port, PortConfig, PortKey};
 use crate::takeover::{StartRedirect, Takeover, TakeoverError};
 use crate::worker::Command;
-use crate::{EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, Transport, table};
+use crate::{
+    AppProtocol, EndpointDelta, ListenError, ListeningSockets, PortCounters, PublishedPort, Transport, table,
+};
 
 /// The limit for waiting until listeners are closed. Workers do so between two events of their loop; one that hangs
 /// must not block the caller.
@@ -163,6 +165,17 @@ impl Ports {
 
     pub(crate) fn problems(&self) -> Vec<ListenError> {
         problems(&self.state())
+    }
+
+    /// Returns the first HTTP port of a service.
+    pub(crate) fn http_port_of(&self, service_id: &str) -> Option<Arc<Port>> {
+        let state = self.state();
+        let mut ports = state.open.values().map(|open| &open.port);
+        ports
+            .find(|port| {
+                port.snapshot().protocol == AppProtocol::Http && port.upstream.belongs_to(service_id)
+            })
+            .cloned()
     }
 
     pub(crate) fn counters(&self) -> Vec<PortCounters> {

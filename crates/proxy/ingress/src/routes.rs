@@ -1,5 +1,6 @@
 //! The runtime state of routes: the router, the certificates, and the backends of each service.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
@@ -80,6 +81,19 @@ impl Routes {
     /// Returns an upstream of the service with this name, if it has a route to this port of its containers.
     pub(crate) fn upstream_of(&self, service_name: &str, port: u16) -> Option<Arc<Port>> {
         self.snapshot().named.get(&(service_name.to_lowercase(), port)).cloned()
+    }
+
+    /// Returns the HTTP route of a service that fits a path best, even if none matches, with its upstream.
+    pub(crate) fn route_for_probe(&self, service_id: &str, path: &str) -> Option<(Route, Arc<Port>)> {
+        let sources = self.sources();
+        let hosts = sources.upstreams.get(service_id)?.hosts.iter();
+        let routes =
+            hosts.filter_map(|host| sources.hosts.get(host)?.get(service_id)).flat_map(|it| &it.routes);
+        let best = routes.filter(|(route, _)| route.scheme != Scheme::Tls).min_by_key(|(route, _)| {
+            let matched = route.path.matches(path.as_bytes()).then_some(route.path.path.len());
+            (Reverse(matched), route.host.is_wildcard(), route.scheme == Scheme::Http)
+        });
+        best.cloned()
     }
 
     /// Replaces the routes. Backends that stay keep their counters and connections.

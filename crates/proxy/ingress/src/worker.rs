@@ -15,6 +15,7 @@ use tokio::task::JoinHandle as Task;
 use crate::accept::{ConnectionContext, accept, serve_handed_off};
 use crate::listen::Listener;
 use crate::port::{Port, PortKey};
+use crate::update_probe::Probe;
 use crate::worker_pool::{ConnectionSlot, WorkerPool};
 use crate::worker_state::WorkerState;
 use crate::{datagram, http};
@@ -43,6 +44,8 @@ pub(crate) enum Command {
     Close(PortKey, Sender<()>),
     /// Close idle connections to draining backends.
     Trim,
+    /// Send a probe of an update.
+    Probe(Box<Probe>),
     /// Close all listeners, drain open connections for at most this long, and end.
     Finish(Duration, oneshot::Sender<()>),
 }
@@ -137,6 +140,9 @@ impl EventLoop {
                     let _ = done_sender.send(());
                 }
                 Some(Command::Trim) => http::trim_backends(),
+                Some(Command::Probe(probe)) => {
+                    tokio::spawn(http::send_probe(probe, self.context.state.clone()));
+                }
                 Some(Command::Finish(grace, done_sender)) => {
                     return self.finish(commands, grace, done_sender).await;
                 }

@@ -1,8 +1,11 @@
 //! The state of one connection or request, from its first backend to its last.
 
+use std::sync::Arc;
+
 use tokio::time::Instant;
 
-use crate::{BackendGuard, PickError, PoolMember, Service, TriedBackends, Upstream};
+use crate::pool::Preference;
+use crate::{BackendGuard, PickError, PoolMember, ResponseClass, Service, TriedBackends, Upstream};
 
 /// The unit of load balancing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,8 +21,13 @@ pub enum Unit {
 pub struct Attempts {
     pub tried: TriedBackends,
     pub(crate) unit: Unit,
-    /// The id of the backend that a sticky cookie names, or that has authenticated the connection.
-    pub(crate) sticky: Option<u64>,
+    pub(crate) preference: Preference,
+    /// The [source](crate::Sample::source) of a request whose attempts count for the versions of their backends.
+    pub source: Option<u32>,
+    /// Set while a response with status 404 is to be followed by [`Attempts::repeat_on_other_version`].
+    pub repeats_not_found: bool,
+    /// The backend whose response with status 404 was discarded.
+    not_found_on: Option<Arc<PoolMember>>,
     /// The end of its time in the queue, from the first wait on.
     pub(crate) deadline: Option<Instant>,
     pub(crate) had_backend: bool,
@@ -34,7 +42,10 @@ impl Attempts {
         Attempts {
             tried: TriedBackends::default(),
             unit,
-            sticky: None,
+            preference: Preference::Any,
+            source: None,
+            repeats_not_found: false,
+            not_found_on: None,
             deadline: None,
             had_backend: false,
             refusals: 0,
@@ -46,13 +57,44 @@ impl Attempts {
 
     /// Creates the attempts of a request that goes to this backend as long as that is usable.
     pub fn sticky(member: &PoolMember) -> Attempts {
-        Attempts { sticky: Some(member.id), ..Attempts::new(Unit::Request) }
+        Attempts { preference: Preference::Sticky(member.id), ..Attempts::new(Unit::Request) }
+    }
+
+    /// Creates the attempts of a request that goes to no other backend.
+    pub fn only(member: &PoolMember) -> Attempts {
+        Attempts { preference: Preference::Only(member.id), ..Attempts::new(Unit::Request) }
+    }
+
+    /// Prefers another version than that of a backend that lacks an asset. It needs no retry budget, since a page may
+    /// have many assets, and it counts for neither version.
+    pub fn repeat_on_other_version(&mut self, member: &Arc<PoolMember>) {
+        self.preference = Preference::OtherVersion(member.backend.version);
+        self.not_found_on = Some(member.clone());
+        self.tried = TriedBackends::default();
+        (self.source, self.repeats_not_found, self.deadline) = (None, false, None);
+    }
+
+    /// Returns the task for the sticky cookie of a response. An asset from another version does not move the session.
+    pub fn sticky_task<'a>(&'a self, responder: &'a BackendGuard) -> &'a str {
+        &self.not_found_on.as_ref().unwrap_or(responder.member()).backend.task
+    }
+
+    /// Records the head of a response, for its backend and for the version of that.
+    pub fn record_response(&self, backend: &mut BackendGuard, class: ResponseClass) {
+        self.count_for_version(backend.member(), class);
+        backend.record_response(class);
+    }
+
+    pub(crate) fn count_for_version(&self, member: &PoolMember, class: ResponseClass) {
+        if let Some(source) = self.source {
+            member.responses.record(source, class);
+        }
     }
 
     /// Picks the first backend in advance, so that a change of the table cannot take it away. The request does not count
     /// as arrived yet, since its route may still refuse it.
     pub fn reserve(&mut self, upstream: &Upstream) -> Result<(), PickError> {
-        self.reserved = Some(upstream.pick(self.unit, self.sticky, &self.tried)?);
+        self.reserved = Some(upstream.pick(self.unit, self.preference, &self.tried)?);
         Ok(())
     }
 
@@ -64,7 +106,7 @@ impl Attempts {
     /// Returns a backend that was not tried. After [`PickError::Busy`], the caller may [wait](Attempts::wait).
     pub fn next_backend(&mut self, upstream: &Upstream) -> Result<BackendGuard, PickError> {
         let picked =
-            self.reserved.take().map_or_else(|| upstream.pick(self.unit, self.sticky, &self.tried), Ok);
+            self.reserved.take().map_or_else(|| upstream.pick(self.unit, self.preference, &self.tried), Ok);
         match &picked {
             Ok(guard) => {
                 self.arrive(&guard.member().service);
@@ -91,7 +133,12 @@ impl Attempts {
     /// Records that a pooled connection was closed. Its backend may have closed an idle connection, or crashed. It is
     /// tried again only for its sticky clients, or if no other is available.
     pub(crate) fn record_stale_connection(&mut self, member: &PoolMember, upstream: &Upstream) {
-        if self.sticky == Some(member.id) || !upstream.pool().has_available(&self.tried) {
+        let is_preferred = match self.preference {
+            Preference::Any => false,
+            Preference::Sticky(id) | Preference::Only(id) => id == member.id,
+            Preference::OtherVersion(version) => version != member.backend.version,
+        };
+        if is_preferred || !upstream.pool().has_available(&self.tried) {
             self.tried.forget(member.id);
         }
     }

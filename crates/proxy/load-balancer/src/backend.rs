@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::p2c::Candidate;
+use crate::responses::Recorder;
 use crate::service::Replica;
 use crate::{ResponseClass, Service, Unit};
 
@@ -25,12 +26,15 @@ pub struct Backend {
     /// Connections and flows to it are opened with the address of their client as the source.
     #[serde(default)]
     pub preserves_client_address: bool,
+    /// The version of its task template; 0 if it is unknown.
+    #[serde(default)]
+    pub version: u32,
 }
 
 impl Backend {
     /// Creates a backend that sees the address of the proxy.
     pub fn new(address: SocketAddr, task: impl Into<String>) -> Backend {
-        Backend { address, task: task.into(), preserves_client_address: false }
+        Backend { address, task: task.into(), preserves_client_address: false, version: 0 }
     }
 }
 
@@ -58,6 +62,7 @@ pub struct PoolMember {
     pub backend: Backend,
     pub(crate) service: Arc<Service>,
     pub(crate) replica: Arc<Replica>,
+    pub(crate) responses: Arc<Recorder>,
     created_at: Instant,
     /// What is in flight, by [`Unit`].
     active: [AtomicUsize; 2],
@@ -111,6 +116,7 @@ impl PoolMember {
     ) -> PoolMember {
         PoolMember {
             id: MEMBERS.fetch_add(1, Ordering::Relaxed),
+            responses: service.responses.get(backend.version),
             backend,
             service,
             replica,
@@ -192,15 +198,29 @@ impl PoolMember {
     pub(crate) fn begin(self: &Arc<Self>, unit: Unit) -> Option<BackendGuard> {
         // Incremented before the check: either this call sees that the backend is draining, or whoever drains it sees
         // the counter.
-        self.active[unit as usize].fetch_add(1, Ordering::SeqCst);
-        let is_measured = self.service.begin_measurement(unit);
-        let guard =
-            BackendGuard { member: self.clone(), unit, is_measured, has_permit: false, is_probe: false };
+        let guard = self.guard(unit);
         if self.is_draining() {
             return None;
         }
         self.total.fetch_add(1, Ordering::Relaxed);
         Some(guard)
+    }
+
+    /// Counts a request for an asset that another version lacks, even if the backend is draining.
+    pub(crate) fn begin_asset(self: &Arc<Self>) -> BackendGuard {
+        self.total.fetch_add(1, Ordering::Relaxed);
+        self.guard(Unit::Request)
+    }
+
+    fn guard(self: &Arc<Self>, unit: Unit) -> BackendGuard {
+        self.active[unit as usize].fetch_add(1, Ordering::SeqCst);
+        let is_measured = self.service.begin_measurement(unit);
+        BackendGuard { member: self.clone(), unit, is_measured, has_permit: false, is_probe: false }
+    }
+
+    /// Records the result of a probe of an update for the version of this backend.
+    pub fn record_update_probe(&self, source: u32, class: ResponseClass) {
+        self.responses.record_probe(source, class);
     }
 
     /// Starts draining: no new connections, requests or flows.

@@ -9,7 +9,9 @@
 //! A backend is ejected in two independent ways: briefly after a failed connection (`backend`), and with all backends of
 //! its replica after consecutive error responses (`outlier`).
 //!
-//! Under the default policy, a request that succeeds takes no lock of its service and reads no clock. The crate does no
+//! The [`Responses`] of each version of a service are counted and sampled, so that managers can compare them.
+//!
+//! Under the default policy, a request that succeeds takes no lock of its service unless it is sampled. The crate does no
 //! I/O, and knows nothing of other nodes.
 
 mod attempts;
@@ -23,11 +25,13 @@ mod p2c;
 mod policy;
 mod pool;
 mod queue;
+mod responses;
 mod retry;
 mod retry_budget;
 mod service;
 mod services;
 mod upstream;
+mod versions;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -41,6 +45,7 @@ pub use p2c::TriedBackends;
 pub use policy::Policy;
 pub use pool::PickError;
 pub use queue::Rejection;
+pub use responses::{Responses, Sample};
 pub use retry::{Decision, Failure, RETRY_BODY_BYTES_MAX, Replay};
 pub use service::{Service, ServiceCounters};
 pub use services::Services;

@@ -4,13 +4,30 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::p2c::{Candidate, choose};
+use crate::versions::Versions;
 use crate::{BackendGuard, PoolMember, Service, TriedBackends, Unit};
+
+/// The limit of backends of other versions that are tried for an asset.
+const OTHER_VERSION_ATTEMPTS_MAX: usize = 2;
 
 /// An immutable snapshot of the backends of an upstream.
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     pub(crate) service: Arc<Service>,
     pub(crate) members: Box<[Arc<PoolMember>]>,
+    pub(crate) versions: Versions,
+}
+
+/// The backends that a client prefers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Preference {
+    Any,
+    /// The id of the backend that a sticky cookie names, or that has authenticated the connection.
+    Sticky(u64),
+    /// The id of the only backend that may be used, even if it is ejected.
+    Only(u64),
+    /// Those of a version other than this one, even if they are ejected or draining.
+    OtherVersion(u32),
 }
 
 /// The reason for which no backend was picked.
@@ -37,27 +54,47 @@ impl Pool {
     pub(crate) fn pick(
         &self,
         unit: Unit,
-        sticky: Option<u64>,
+        preference: Preference,
         tried: &TriedBackends,
         position: Position,
     ) -> Result<Option<BackendGuard>, PickError> {
         let limit = self.service.max_concurrency().filter(|_| unit == Unit::Request);
-        let sticky = sticky.filter(|id| !tried.contains(*id)).and_then(|id| {
-            self.members.iter().find(|member| member.id == id && member.keeps_sticky_clients())
-        });
-        let member = sticky.or_else(|| self.choose(tried, limit)).ok_or_else(|| self.error(tried, limit))?;
+        let preferred = self.preferred(preference, tried)?;
+        let member =
+            preferred.or_else(|| self.choose(tried, limit)).ok_or_else(|| self.error(tried, limit))?;
         let would_overtake = limit.is_some() && position == Position::Last && self.service.queue.length() > 0;
-        if would_overtake || sticky.is_some_and(|member| member.is_full(limit)) {
+        if would_overtake || preferred.is_some_and(|member| member.is_full(limit)) {
             return Err(PickError::Busy);
         }
-        let Some(mut guard) = member.begin(unit) else { return Ok(None) };
+        let is_asset = preferred.is_some() && matches!(preference, Preference::OtherVersion(_));
+        let guard = if is_asset { Some(member.begin_asset()) } else { member.begin(unit) };
+        let Some(mut guard) = guard else { return Ok(None) };
         // An ejected replica gets its probe, and other requests only as the last resort.
-        let needs_probe = unit == Unit::Request && sticky.is_none() && member.replica.outlier.is_ejected();
+        let needs_probe = unit == Unit::Request && preferred.is_none() && member.replica.outlier.is_ejected();
         if needs_probe && !guard.begin_probe() && self.has_available(tried) {
             return Ok(None);
         }
         // The permit comes last: dropping it locks the queue, which the caller may have locked.
         Ok(limit.is_none_or(|limit| guard.acquire_permit(limit)).then_some(guard))
+    }
+
+    /// Returns the preferred backend, or `None` if any may be used.
+    fn preferred(
+        &self,
+        preference: Preference,
+        tried: &TriedBackends,
+    ) -> Result<Option<&Arc<PoolMember>>, PickError> {
+        let find = |id: u64| self.members.iter().find(|member| member.id == id && !tried.contains(id));
+        Ok(match preference {
+            Preference::Sticky(id) => find(id).filter(|member| member.keeps_sticky_clients()),
+            Preference::Only(id) => Some(find(id).ok_or(PickError::NoBackend)?),
+            Preference::OtherVersion(version) if tried.count() < OTHER_VERSION_ATTEMPTS_MAX => {
+                let all = self.members.iter().chain(self.versions.draining());
+                all.filter(|member| member.backend.version != version && !tried.contains(member.id))
+                    .min_by_key(|member| (matches!(member.state(), Candidate::Ejected(_)), member.active()))
+            }
+            Preference::Any | Preference::OtherVersion(_) => None,
+        })
     }
 
     /// Returns `true` if a backend is neither tried nor ejected.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::pool::Position;
+use crate::pool::{Position, Preference};
 use crate::{Attempts, BackendGuard, HeldServices, PickError, Service, TriedBackends, Unit, Upstream, lock};
 
 /// The interval at which a waiting client looks for backends whose ejection has ended, since nothing announces that.
@@ -32,7 +32,7 @@ pub enum Rejection {
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    service_id: String,
+    pub(crate) service_id: String,
     held: Arc<HeldServices>,
     state: Mutex<State>,
     /// The number of waiters, for reading without the lock.
@@ -56,7 +56,7 @@ struct SubqueueKey {
     /// The memory address of the upstream, which its waiters keep alive.
     upstream_id: usize,
     unit: Unit,
-    sticky: Option<u64>,
+    preference: Preference,
     tried: TriedBackends,
 }
 
@@ -90,7 +90,8 @@ impl Attempts {
         let (queue, policy) = (&service.queue, service.policy());
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + policy.queue_timeout);
         let upstream_id = Arc::as_ptr(upstream).addr();
-        let key = SubqueueKey { upstream_id, unit: self.unit, sticky: self.sticky, tried: self.tried };
+        let key =
+            SubqueueKey { upstream_id, unit: self.unit, preference: self.preference, tried: self.tried };
         let rank = Rank { is_new: !self.had_backend, sequence: queue.next_sequence.fetch_add(1, Relaxed) };
         let length_max = usize::from(policy.queue_length) + if rank.is_new { 0 } else { FAILOVER_PLACES };
         let (sender, mut receiver) = oneshot::channel();
@@ -166,7 +167,7 @@ impl Queue {
             if !std::ptr::eq(&pool.service.queue, self) {
                 return Some(Err(Rejection::NoBackend));
             }
-            match pool.pick(key.unit, key.sticky, &key.tried, Position::First) {
+            match pool.pick(key.unit, key.preference, &key.tried, Position::First) {
                 Ok(Some(guard)) => return Some(Ok(guard)),
                 Ok(None) => {}
                 Err(PickError::NoBackend) => return Some(Err(Rejection::NoBackend)),

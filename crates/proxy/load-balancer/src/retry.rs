@@ -110,9 +110,16 @@ impl Attempts {
         let replay = if is_denied { Replay::IfUnprocessed } else { replay };
         let (decision, health) = decide(failure, replay, self.refusals);
         self.refusals += u32::from(failure == Failure::Refused);
+        let (member, is_closed) = (backend.member(), matches!(failure, Failure::Closed { .. }));
+        if !member.is_lost() && (is_closed || !matches!(health, Health::Healthy | Health::Unknown)) {
+            self.count_for_version(member, ResponseClass::Error);
+        }
+        // A replica that has crashed is still ejected, when it refuses the next connection.
+        let needs_samples = is_closed && upstream.has_several_versions() && member.responses.needs_samples();
         match health {
             Health::Healthy => self.tried.forget(backend.member().id),
             Health::Unknown => self.record_stale_connection(backend.member(), upstream),
+            Health::Broken if needs_samples => backend.count_failure(),
             Health::Broken => backend.record_failure(ejection_time),
             Health::Slow => backend.record_timeout(ejection_time),
             Health::Erroneous => backend.record_class(ResponseClass::Error),

@@ -12,6 +12,7 @@ use crate::load::RequestTimeCounter;
 use crate::member_index::MemberIndex;
 use crate::outlier::{OutlierState, is_outlier};
 use crate::queue::Queue;
+use crate::responses::Recorders;
 use crate::retry_budget::RetryBudget;
 use crate::{HeldServices, Load, Policy, PoolMember, ResponseClass, Unit, lock};
 
@@ -20,6 +21,7 @@ use crate::{HeldServices, Load, Policy, PoolMember, ResponseClass, Unit, lock};
 pub struct Service {
     pub(crate) members: Mutex<MemberIndex>,
     pub(crate) queue: Queue,
+    pub(crate) responses: Recorders,
     policy: Mutex<Policy>,
     // Copies of the parts of the policy that each request reads.
     max_concurrency: AtomicU32,
@@ -186,6 +188,8 @@ impl Service {
 
 fn is_outlier_among(members: &MemberIndex, member: &PoolMember, consecutive_errors: u32) -> bool {
     let others = members.one_per_task().filter(|other| !Arc::ptr_eq(&other.replica, &member.replica));
+    let needs_samples = member.responses.needs_samples();
+    let others = others.filter(|other| !needs_samples || other.backend.version == member.backend.version);
     let (ejected, in_use): (Vec<_>, Vec<_>) = others.partition(|other| other.replica.outlier.is_ejected());
     let error_rates = in_use.iter().map(|other| other.replica.outlier.error_rate()).collect();
     is_outlier(consecutive_errors, error_rates, ejected.len())

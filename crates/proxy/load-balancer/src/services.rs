@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::{HeldServices, Load, Policy, Service, ServiceCounters, lock};
+use crate::{HeldServices, Load, Policy, Responses, Service, ServiceCounters, lock};
 
 /// The services that have a policy or an upstream.
 #[derive(Debug, Default)]
@@ -57,6 +57,11 @@ impl Services {
         let entries = lock(&self.entries);
         let measured = entries.iter().filter(|(_, entry)| entry.service.is_measured());
         measured.map(|(id, entry)| (id.clone(), entry.service.load())).collect()
+    }
+
+    /// Returns the responses of those of these versions of a service that have any.
+    pub fn responses(&self, id: &str, versions: &[u32]) -> Vec<Responses> {
+        lock(&self.entries).get(id).map(|entry| entry.service.responses.read(versions)).unwrap_or_default()
     }
 
     pub fn counters(&self) -> Vec<ServiceCounters> {

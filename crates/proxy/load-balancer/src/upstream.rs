@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use crate::pool::{Pool, Position};
+use rand::seq::IteratorRandom;
+
+use crate::pool::{Pool, Position, Preference};
 use crate::{
     Backend, BackendCounters, BackendGuard, BackendRegistry, PickError, PoolMember, Service, TriedBackends,
     Unit, lock,
@@ -57,7 +59,7 @@ impl Upstream {
             kept.cloned().unwrap_or_else(|| self.registry.register(backend, &service))
         };
         let members = backends.into_iter().map(member).collect();
-        self.install(Pool { service, members }, previous_members.into_values());
+        self.install(service, members, previous_members.into_values().collect());
     }
 
     /// Adds and removes backends; the others stay as they are. Copies one pointer for each.
@@ -67,11 +69,17 @@ impl Upstream {
         let (removed, remaining): (Vec<_>, Vec<_>) = previous.members.iter().partition(is_removed);
         let added = added.iter().map(|backend| self.registry.register(backend.clone(), &previous.service));
         let members = remaining.into_iter().cloned().chain(added).collect();
-        self.install(Pool { service: previous.service.clone(), members }, removed);
+        self.install(previous.service.clone(), members, removed);
     }
 
     /// Installs a new snapshot, drains the backends that are no longer in it, and serves the waiting clients.
-    fn install<'m>(&self, pool: Pool, removed: impl IntoIterator<Item = &'m Arc<PoolMember>>) {
+    fn install(
+        &self,
+        service: Arc<Service>,
+        members: Box<[Arc<PoolMember>]>,
+        removed: Vec<&Arc<PoolMember>>,
+    ) {
+        let pool = Pool { versions: self.pool().versions.next(&members, &removed), service, members };
         let previous = std::mem::replace(
             &mut *self.pool.write().unwrap_or_else(PoisonError::into_inner),
             Arc::new(pool),
@@ -93,14 +101,14 @@ impl Upstream {
     pub(crate) fn pick(
         &self,
         unit: Unit,
-        sticky: Option<u64>,
+        preference: Preference,
         tried: &TriedBackends,
     ) -> Result<BackendGuard, PickError> {
         if tried.is_full() {
             return Err(PickError::NoBackend);
         }
         loop {
-            if let Some(guard) = self.pool().pick(unit, sticky, tried, Position::Last)? {
+            if let Some(guard) = self.pool().pick(unit, preference, tried, Position::Last)? {
                 return Ok(guard);
             }
         }
@@ -108,7 +116,7 @@ impl Upstream {
 
     /// Picks a backend for a UDP flow, which never waits, and adds it to `tried`. Returns `None` if none is left.
     pub fn pick_for_flow(&self, tried: &mut TriedBackends) -> Option<BackendGuard> {
-        self.pick(Unit::Connection, None, tried).ok().inspect(|guard| tried.add(guard.member().id))
+        self.pick(Unit::Connection, Preference::Any, tried).ok().inspect(|guard| tried.add(guard.member().id))
     }
 
     /// Returns the backend of a task, unless its sticky clients have to move.
@@ -116,6 +124,25 @@ impl Upstream {
         let pool = self.pool();
         let member = pool.members.iter().find(|member| member.backend.task.as_bytes() == task)?;
         member.keeps_sticky_clients().then(|| member.clone())
+    }
+
+    /// Returns a random backend of a version, even an ejected one.
+    pub fn member_of_version(&self, version: u32) -> Option<Arc<PoolMember>> {
+        let pool = self.pool();
+        pool.members
+            .iter()
+            .filter(|member| member.backend.version == version)
+            .choose(&mut rand::rng())
+            .cloned()
+    }
+
+    /// Returns `true` if more than one version serves, or has served until a moment ago.
+    pub fn has_several_versions(&self) -> bool {
+        self.pool.read().unwrap_or_else(PoisonError::into_inner).versions.are_several()
+    }
+
+    pub fn belongs_to(&self, service_id: &str) -> bool {
+        self.pool().service.queue.service_id == service_id
     }
 
     pub fn has_backends(&self) -> bool {

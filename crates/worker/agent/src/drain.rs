@@ -125,6 +125,7 @@ mod tests {
             hostname: String::new(),
             is_node_down: false,
             accepts_client_address: false,
+            spec_version: task.spec_version,
             is_waiting: task.status.state == TaskState::Starting,
         });
         let items =

@@ -339,6 +339,7 @@ mod tests {
             hostname: if is_named { "host".into() } else { String::new() },
             is_node_down: false,
             accepts_client_address: node != 0,
+            spec_version: model::SpecVersion(1),
             is_waiting: network == BACK && is_named,
         })
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::{
     Attachment, ForwardingMode, Ipam, IpamPool, Meta, NetworkId, NetworkSpec, NodeId, PortSpec, PortTimeouts,
-    Protocol, ServiceId, Subnet, TaskId,
+    Protocol, ServiceId, SpecVersion, Subnet, TaskId,
 };
 use wire::assignment::{
     AssignedCertificate, AssignedEndpoint, AssignedNetwork, AssignedNode, AssignedPolicy, AssignedPort,
@@ -111,6 +111,7 @@ pub struct ServiceEndpoint {
     pub is_running: bool,
     /// It is a backend of the virtual IP.
     pub is_ready: bool,
+    pub spec_version: SpecVersion,
 }
 
 /// An endpoint on another node.
@@ -150,16 +151,26 @@ pub struct Backend {
     pub port: u16,
     /// It sees the address of the client.
     pub preserves_client_address: bool,
+    /// The version of its task template; 0 if it is unknown, or if the port does not carry HTTP.
+    pub spec_version: SpecVersion,
 }
 
 impl Backend {
     pub(crate) fn of_port(endpoint: &AssignedEndpoint, port: &AssignedPort) -> Self {
         let preserves_client_address = port.preserves_client_address && endpoint.accepts_client_address;
-        Self { port: port.target, preserves_client_address, ..Self::of_routes(endpoint) }
+        let is_http = port.protocol == Protocol::Tcp && port.forwarding_mode == ForwardingMode::Http;
+        let spec_version = if is_http { endpoint.spec_version } else { SpecVersion::default() };
+        Self { port: port.target, preserves_client_address, spec_version, ..Self::of_routes(endpoint) }
     }
 
     pub(crate) fn of_routes(endpoint: &AssignedEndpoint) -> Self {
-        Self { task: endpoint.task, address: endpoint.address, port: 0, preserves_client_address: false }
+        Self {
+            task: endpoint.task,
+            address: endpoint.address,
+            port: 0,
+            preserves_client_address: false,
+            spec_version: endpoint.spec_version,
+        }
     }
 }
 
@@ -341,6 +352,7 @@ impl ServiceEndpoint {
             hostname,
             is_node_down: _,
             accepts_client_address: _,
+            spec_version,
             is_waiting,
         } = endpoint;
         let (name, hostname) = (name.clone(), hostname.clone());
@@ -352,6 +364,7 @@ impl ServiceEndpoint {
             hostname,
             is_running: *serving,
             is_ready: !is_waiting,
+            spec_version: *spec_version,
         }
     }
 }
@@ -460,6 +473,7 @@ mod tests {
             hostname: String::new(),
             is_node_down: false,
             accepts_client_address: false,
+            spec_version: SpecVersion(1),
             is_waiting: false,
         })
     }

@@ -20,6 +20,7 @@ mod load;
 mod node_metrics;
 mod procfs;
 mod reading;
+mod responses;
 pub mod trace_export;
 
 pub use history::{SeriesSubject, UsageQuery};

@@ -8,7 +8,8 @@ use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
 use engine::{ContainerMetrics, Engine};
 use engine_json::extension::{
-    DiskSpace, INTERVAL_SECONDS, LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsageReport,
+    DiskSpace, INTERVAL_SECONDS, LoadQuery, LoadReport, ObjectKind, ObjectUsage, ResponseQuery,
+    ResponseReport, UsageReport,
 };
 use futures_util::Stream;
 use ingress::PortCounters;
@@ -97,6 +98,11 @@ impl NodeMetrics {
     /// Measures the load of services until the stream is dropped.
     pub fn watch_load(&self, query: LoadQuery) -> impl Stream<Item = LoadReport> + use<> {
         crate::load::reports(self.engine.clone(), self.dataplane.clone(), query)
+    }
+
+    /// Returns the responses that the proxy of this node has received, and starts the probes of the query.
+    pub async fn responses(&self, query: ResponseQuery) -> std::io::Result<ResponseReport> {
+        crate::responses::report(self.dataplane.clone(), query).await
     }
 
     /// Records the usage of each interval, forever.

@@ -103,7 +103,12 @@ fn backend(backend: &agent::Backend) -> Backend {
     let address = SocketAddr::new(IpAddr::V4(backend.address), backend.port);
     let preserves_client_address =
         backend.preserves_client_address && network::supports_transparent_proxies();
-    Backend { address, task: backend.task.to_string(), preserves_client_address }
+    Backend {
+        address,
+        task: backend.task.to_string(),
+        preserves_client_address,
+        version: backend.spec_version.0,
+    }
 }
 
 pub(crate) fn port_delta(

@@ -75,7 +75,11 @@ fn key(network: NetworkId, service: ServiceId) -> String {
 
 fn backends(endpoints: &[ServiceEndpoint], service: ServiceId) -> Vec<Backend> {
     let ready = endpoints.iter().filter(|endpoint| endpoint.service == service && endpoint.is_ready);
-    ready.map(|endpoint| Backend::new((endpoint.address, 0).into(), endpoint.task.to_string())).collect()
+    let backend = |endpoint: &ServiceEndpoint| Backend {
+        version: endpoint.spec_version.0,
+        ..Backend::new((endpoint.address, 0).into(), endpoint.task.to_string())
+    };
+    ready.map(backend).collect()
 }
 
 /// Gives the proxy the listeners in the containers of this host, whenever they change.

@@ -5,7 +5,7 @@
 use crate::container::{
     Config, CreateBody, ExecBody, ExecStart, NetworkConnect, NetworkDisconnect, UpdateBody, VolumeBody,
 };
-use crate::extension::LoadQuery;
+use crate::extension::{LoadQuery, ResponseQuery};
 use crate::{
     ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth,
     RegistryLoginRequest, SecretSpec, ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
@@ -283,6 +283,7 @@ impl RequestBody for JoinRequest {}
 impl RequestBody for LoadQuery {}
 impl RequestBody for NetworkDisconnect {}
 impl RequestBody for RegistryLoginRequest {}
+impl RequestBody for ResponseQuery {}
 impl RequestBody for UnlockKey {}
 impl RequestBody for UserCreate {}
 

@@ -235,6 +235,7 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             hostname,
             is_node_down,
             accepts_client_address,
+            spec_version,
             is_waiting,
         } = endpoint;
         Self {
@@ -248,6 +249,7 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             hostname: hostname.clone(),
             is_node_down: *is_node_down,
             accepts_client_address: *accepts_client_address,
+            spec_version: spec_version.0,
             is_waiting: *is_waiting,
         }
     }
@@ -268,6 +270,7 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             hostname,
             is_node_down,
             accepts_client_address,
+            spec_version,
             is_waiting,
         } = endpoint;
         Ok(Self {
@@ -281,6 +284,7 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             hostname,
             is_node_down,
             accepts_client_address,
+            spec_version: model::SpecVersion(spec_version),
             is_waiting,
         })
     }

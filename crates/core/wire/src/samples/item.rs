@@ -23,6 +23,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             hostname,
             is_node_down,
             accepts_client_address,
+            spec_version: model::SpecVersion(u32::from(serving)),
             is_waiting,
         },
     );

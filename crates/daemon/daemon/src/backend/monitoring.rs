@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
-use engine_json::extension::{LoadQuery, LoadReport, UsageReport};
+use engine_json::extension::{LoadQuery, LoadReport, ResponseQuery, ResponseReport, UsageReport};
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;
@@ -37,6 +37,10 @@ impl Monitoring for Daemon {
 
     fn watch_load(&self, query: LoadQuery) -> BoxStream<'static, LoadReport> {
         Box::pin(self.node_metrics.watch_load(query))
+    }
+
+    async fn responses(&self, query: ResponseQuery) -> std::io::Result<ResponseReport> {
+        self.node_metrics.responses(query).await
     }
 
     fn describe_load(&self, service: ServiceId) -> Option<String> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
-use engine_json::extension::{LoadQuery, LoadReport, UsageReport};
+use engine_json::extension::{LoadQuery, LoadReport, ResponseQuery, ResponseReport, UsageReport};
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::UsageQuery;
@@ -22,6 +22,9 @@ pub trait Monitoring: Send + Sync + 'static {
 
     /// Measures the load of services on this node, until the stream is dropped.
     fn watch_load(&self, query: LoadQuery) -> BoxStream<'static, LoadReport>;
+
+    /// Returns the responses that the proxy of this node has received, and starts the probes of the query.
+    async fn responses(&self, query: ResponseQuery) -> std::io::Result<ResponseReport>;
 
     /// Returns the load of an autoscaled service on all nodes, if this host is the leader.
     fn describe_load(&self, service: ServiceId) -> Option<String>;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use control::find;
-use engine_json::extension::{LoadQuery, ObjectKind, SeriesSubject, UsageQuery, UsageReport};
+use engine_json::extension::{LoadQuery, ObjectKind, ResponseQuery, SeriesSubject, UsageQuery, UsageReport};
 use futures_util::StreamExt;
 use model::{NodeId, NodeState};
 use node_client::USAGE_TIMEOUT;
@@ -21,6 +21,16 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Read(Content::Shared), "/drover/usage", cluster_usage)
         .get(Permission::Read(Content::Shared), "/drover/usage/node", node_usage)
         .post(Permission::Inspect, "/drover/load", load)
+        // Probes bypass the restrictions of routes.
+        .post(Permission::Inspect, "/drover/responses/node", node_responses)
+}
+
+/// Responds with what the proxy of this node has received from each version of some services.
+async fn node_responses(app: App, Json(query): Json<ResponseQuery>) -> RouteResult {
+    let report = app.backend.responses(query).await;
+    let report =
+        report.map_err(|error| ApiError::unavailable(format!("query the ingress proxy: {error}")))?;
+    Ok(respond::ok(&report))
 }
 
 /// Streams the load of services on this node, for the autoscaler.

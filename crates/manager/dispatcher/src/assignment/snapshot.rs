@@ -183,6 +183,7 @@ impl Snapshot {
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
             is_node_down: !is_node_live,
             accepts_client_address: on.spec.ingress && self.accepts_client_address(host),
+            spec_version: task.spec_version,
         }))
     }
 

@@ -40,6 +40,10 @@ impl Affinity {
         });
     }
 
+    pub(super) fn is_isolated(&self) -> bool {
+        self.0.get().is_some()
+    }
+
     /// Records the backend that gets the credentials.
     pub(super) fn pin_to(&self, member: &PoolMember) {
         let Some(mut tasks) = self.tasks() else { return };

@@ -53,17 +53,16 @@ pub(crate) async fn exchange(
         && !state.is_draining()
         && !port.is_closing()
         && !state.routes.health.ends_keep_alive();
-    let (mut route, mut attempts, mut entry) = (None, client.affinity.attempts(port), None);
-    if client.parser.caller.role.is_edge() {
+    let (caller, role) = (client.parser.caller, client.parser.role);
+    let (route, mut attempts, entry) = if caller.role.is_edge() {
         // Authentication takes time, and the connection must not be evicted meanwhile.
         timer.set_work(state.timeouts.of(port).stall);
-        let (caller, role) = (client.parser.caller, client.parser.role);
         match routing::route(&mut Head::new(&mut head, 0), caller, role, &client.affinity, state).await {
             Ok(mut routed) => {
                 if request.version == Version::Http10 {
                     routed.admitted.disable_compression();
                 }
-                (route, attempts, entry) = (Some(routed.admitted), routed.attempts, routed.entry);
+                (Some(routed.admitted), routed.attempts, routed.entry)
             }
             Err(refused) => {
                 refused.record(port);
@@ -71,7 +70,9 @@ pub(crate) async fn exchange(
                 return reply_locally(client, &refused.reply, &request, is_reusable).await;
             }
         }
-    }
+    } else {
+        (None, routing::without_route(&Head::new(&mut head, 0), caller, &client.affinity, port), None)
+    };
     let route = route.as_ref();
     let port = route.map_or(port, |route| &route.target.upstream);
     let span = state.tracer.begin(&mut head, client.parser.caller.role.scheme());
@@ -80,6 +81,7 @@ pub(crate) async fn exchange(
     if has_credentials {
         client.affinity.isolate();
     }
+    attempts.repeats_not_found &= request.body.is_done() && !client.affinity.is_isolated();
     let body_limit_bytes = route.and_then(AdmittedRequest::body_limit_bytes);
     let (request_stream, begin_result) =
         RequestStream::new(head, &request, &mut client.parser.buffered, body_limit_bytes);
@@ -166,6 +168,8 @@ enum Outcome {
     BackendClosed,
     /// The backend sent no valid response.
     BadResponse(&'static str),
+    /// The backend lacks an asset that another version may have.
+    NotFound,
     /// The backend has stalled.
     TimedOut,
     /// The client has stopped sending or reading.
@@ -194,6 +198,7 @@ impl Outcome {
             response_stream::Fault::Server if half_close.is_forwarded() => Outcome::ClientClosed,
             response_stream::Fault::Server => Outcome::BackendClosed,
             response_stream::Fault::Client => Outcome::ClientClosed,
+            response_stream::Fault::NotFound => Outcome::NotFound,
             response_stream::Fault::Bad(reason) => Outcome::BadResponse(reason),
         }
     }
@@ -229,18 +234,19 @@ impl Exchange<'_> {
                     Poll::Ready(Err(fault)) => return Poll::Ready(Outcome::of_request_fault(fault)),
                 }
             }
-            let response_context = ResponseContext {
+            let options = ResponseContext {
                 version: request.version,
                 is_head: request.is_head,
                 offers_upgrade: request.offers_upgrade,
                 keeps_alive: *keeps_alive && request_stream.is_fully_read(),
             };
-            let task = &counted.backend().task;
-            let reply = ResponseOptions { context: response_context, route: *route, task, is_reset };
+            let (task, repeats_not_found) = (attempts.sticky_task(counted), attempts.repeats_not_found);
+            let reply =
+                ResponseOptions { context: options, route: *route, task, is_reset, repeats_not_found };
             let had_head = response_stream.response().is_some();
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if let Some(response) = response_stream.response().filter(|_| !had_head) {
-                counted.record_response(ResponseClass::of(response.status, None));
+                attempts.record_response(counted, ResponseClass::of(response.status, None));
                 request_stream.discard_retry_buffer();
             }
             if sent + received > 0 {
@@ -289,6 +295,10 @@ impl Exchange<'_> {
             Outcome::BackendClosed => Failure::Closed { is_reused },
             Outcome::BadResponse(_) => Failure::Invalid,
             Outcome::TimedOut => Failure::TimedOut,
+            Outcome::NotFound => {
+                attempts.repeat_on_other_version(counted.member());
+                return Some(Decision::Retry { backoff: Duration::ZERO });
+            }
             Outcome::Done { .. } | Outcome::ClientClosed | Outcome::BadBody(_) | Outcome::ClientStalled => {
                 return None;
             }
@@ -317,7 +327,7 @@ impl Exchange<'_> {
             Outcome::ClientClosed if self.response_stream.has_sent_to_client() => Disposition::Reset,
             Outcome::ClientClosed => Disposition::Close,
             Outcome::BadBody(error) => self.refuse(error).await,
-            Outcome::BackendClosed => self.refuse(ProxyError::BackendClosed).await,
+            Outcome::BackendClosed | Outcome::NotFound => self.refuse(ProxyError::BackendClosed).await,
             Outcome::BadResponse(reason) => self.refuse(ProxyError::BadResponse(reason)).await,
             Outcome::TimedOut => self.refuse(ProxyError::BackendTimeout).await,
             Outcome::ClientStalled => self.refuse(ProxyError::BodyTimeout).await,

@@ -20,10 +20,12 @@ mod responder;
 mod response_body;
 mod sender;
 mod stream_timer;
+mod update_probe;
 mod version_probe;
 mod write_batch;
 
 pub(super) use client_pool::{clear, clear_scope, trim};
+pub(crate) use update_probe::send_probe;
 
 use std::future::poll_fn;
 use std::pin::pin;

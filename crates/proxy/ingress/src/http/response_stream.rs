@@ -27,10 +27,12 @@ pub(super) struct ResponseOptions<'r> {
     pub(super) context: ResponseContext,
     /// The route of the request, if the port has routes.
     pub(super) route: Option<&'r AdmittedRequest<Port>>,
-    /// The task that answers.
+    /// The task for the sticky cookie.
     pub(super) task: &'r str,
     /// A write has received the backend's reset. The kernel reports that only once, so that reads find an ordinary end.
     pub(super) is_reset: bool,
+    /// A response with status 404 is discarded, since another version is asked.
+    pub(super) repeats_not_found: bool,
 }
 
 /// A response that is being forwarded.
@@ -62,6 +64,8 @@ pub(crate) enum Fault {
     Server,
     /// The response is malformed.
     Bad(&'static str),
+    /// The response has status 404, and was discarded.
+    NotFound,
 }
 
 impl ResponseStream {
@@ -214,6 +218,10 @@ impl ResponseStream {
             if response.head_bytes > http1::RESPONSE_HEAD_BYTES_MAX {
                 self.out.truncate(before);
                 return Err(Fault::Bad("header too long"));
+            }
+            if response.status == 404 && reply.repeats_not_found {
+                self.out.truncate(before);
+                return Err(Fault::NotFound);
             }
             bytes = &bytes[response.head_bytes..];
             if !response.is_interim() {

@@ -10,6 +10,7 @@ use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
 use super::affinity::Affinity;
+use super::versions;
 use crate::port::Port;
 use crate::routes::{Routes, RoutesSnapshot, service_name};
 use crate::worker_state::WorkerState;
@@ -84,6 +85,18 @@ pub(super) async fn route(
     Ok(RoutedRequest { admitted, attempts, entry })
 }
 
+/// Returns the attempts of a request to a port without routes.
+pub(super) fn without_route(
+    head: &impl RequestHead,
+    caller: ClientInfo,
+    affinity: &Affinity,
+    port: &Port,
+) -> Attempts {
+    let mut attempts = affinity.attempts(port);
+    versions::prepare(&mut attempts, &head.request(client_of(caller)), &port.upstream);
+    attempts
+}
+
 fn client_of(caller: ClientInfo) -> Client {
     let scheme = if caller.role.is_https() { Scheme::Https } else { Scheme::Http };
     Client { scheme, address: caller.client.ip() }
@@ -106,6 +119,7 @@ fn select_with_retry<F: Fields>(
         let port = &selection.target.upstream;
         let is_final = || previous.is_some_and(|previous| Arc::ptr_eq(&previous, &routes.snapshot()));
         if attempts.reserve(&port.upstream) != Err(PickError::NoBackend) || is_final() {
+            versions::prepare(&mut attempts, request, &port.upstream);
             return Ok((selection, attempts));
         }
         previous = Some(snapshot);

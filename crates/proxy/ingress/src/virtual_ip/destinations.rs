@@ -121,6 +121,6 @@ impl Drop for Destination {
 fn at_port(backends: &[Backend], port: u16) -> Vec<Backend> {
     backends
         .iter()
-        .map(|backend| Backend::new(SocketAddr::new(backend.address.ip(), port), &backend.task))
+        .map(|backend| Backend { address: SocketAddr::new(backend.address.ip(), port), ..backend.clone() })
         .collect()
 }

@@ -24,6 +24,7 @@ const VIRTUAL: Ipv4Addr = Ipv4Addr::new(10, 0, 1, 2);
 fn member(task: u128, address: Ipv4Addr) -> ServiceEndpoint {
     let hostname = format!("host-{task}");
     ServiceEndpoint {
+        spec_version: model::SpecVersion(1),
         is_running: true,
         is_ready: true,
         task: TaskId::from_bits(task),

@@ -86,10 +86,11 @@ impl Stream<'_> {
     /// Applies the route, if the port has routes, and forwards the request. Returns the local reply if it needs one.
     async fn route(&mut self, host: &mut Authority, role: ProxyRole) -> Option<Reply> {
         let ConnectionContext { caller, port, state, affinity } = self.connection;
-        if !caller.role.is_edge() {
-            return self.exchange(host, None, &mut affinity.attempts(port), None).await;
-        }
         let head = &mut Http2Head { parts: &mut self.parts, host };
+        if !caller.role.is_edge() {
+            let mut attempts = routing::without_route(head, *caller, affinity, port);
+            return self.exchange(host, None, &mut attempts, None).await;
+        }
         let mut routed = {
             let routed = self
                 .responder
@@ -127,10 +128,10 @@ impl Stream<'_> {
         let problem = match served {
             Ok((response, backend)) => {
                 let (mut parts, body) = response.into_parts();
-                let (status, task) = (parts.status.as_u16(), &backend.backend().task);
+                let (status, task) = (parts.status.as_u16(), attempts.sticky_task(&backend));
                 timer.begin_response();
                 observation.set_status(status);
-                observation.set_task(task);
+                observation.set_task(&backend.backend().task);
                 let gzip = route.and_then(|route| route.filter_response(status, &mut parts.headers, task));
                 let encoding = gzip.map_or(Encoding::Identity, Encoding::Gzip);
                 let stall_limit = backend.has_permit().then_some(client_stall);

@@ -90,6 +90,7 @@ impl<'r> PendingRequest<'r> {
         if has_credentials {
             self.affinity.isolate();
         }
+        self.attempts.repeats_not_found &= self.body.is_none() && !self.affinity.is_isolated();
         let mut problem = ProxyError::NoBackend;
         for _ in 0..ATTEMPTS_MAX {
             let next = self.next_backend(port, timer).await;
@@ -118,8 +119,13 @@ impl<'r> PendingRequest<'r> {
             self.limit_upload_pauses(&counted, client_stall);
             let sent = timer.limit(std::pin::pin!(self.send(sender, &counted, port, timer))).await;
             let (failure, forward_error) = match sent {
+                Some(Ok(response)) if self.attempts.repeats_not_found && response.status() == 404 => {
+                    self.attempts.repeat_on_other_version(counted.member());
+                    timer.restart();
+                    continue;
+                }
                 Some(Ok(response)) => {
-                    counted.record_response(classify(&response));
+                    self.attempts.record_response(&mut counted, classify(&response));
                     return Ok((response, counted));
                 }
                 Some(Err(error)) => self.failure_of(error, is_reused)?,

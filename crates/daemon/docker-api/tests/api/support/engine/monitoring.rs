@@ -5,7 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster_monitoring::EventLog;
 use docker_api::backend::{Monitoring, Swarm};
-use engine_json::extension::{LoadQuery, LoadReport, ObjectKind, ObjectUsage, UsagePoint, UsageReport};
+use engine_json::extension::{
+    LoadQuery, LoadReport, ObjectKind, ObjectUsage, ResponseQuery, ResponseReport, UsagePoint, UsageReport,
+};
 use futures_util::stream::BoxStream;
 use model::{ServiceId, Timestamp};
 use node_metrics::{SeriesSubject, UsageQuery};
@@ -40,6 +42,10 @@ impl Monitoring for FakeEngine {
 
     fn watch_load(&self, _query: LoadQuery) -> BoxStream<'static, LoadReport> {
         Box::pin(futures_util::stream::iter([LoadReport::default()]))
+    }
+
+    async fn responses(&self, _query: ResponseQuery) -> std::io::Result<ResponseReport> {
+        Ok(ResponseReport::default())
     }
 
     fn describe_load(&self, _service: ServiceId) -> Option<String> {
