@@ -19,6 +19,7 @@ mod scale;
 pub(crate) mod schedule;
 mod secret;
 mod update;
+pub(crate) mod verdict;
 mod why;
 
 use anyhow::Result;
@@ -151,6 +152,15 @@ async fn submit_update(
     kind: UpdateKind<'_>,
     resolution: TagResolution,
 ) -> Result<()> {
+    post_update(context, update_route(service, spec, kind, resolution), spec).await
+}
+
+fn update_route(
+    service: &Service,
+    spec: &ServiceSpec,
+    kind: UpdateKind<'_>,
+    resolution: TagResolution,
+) -> Route {
     let route = Route::new(format!("/services/{}/update", service.id))
         .with("version", service.version.index.to_string());
     let route = match kind {
@@ -167,8 +177,10 @@ async fn submit_update(
             }
         }
     };
-    let route =
-        if resolution == TagResolution::Suppressed { route.with("resolveImage", "false") } else { route };
+    if resolution == TagResolution::Suppressed { route.with("resolveImage", "false") } else { route }
+}
+
+async fn post_update(context: &mut Context, route: Route, spec: &ServiceSpec) -> Result<()> {
     let response: ServiceUpdated = context.engine.post(route, spec).await?;
     response.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
     Ok(())

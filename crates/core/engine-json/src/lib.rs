@@ -63,6 +63,7 @@ mod time;
 mod time_filter;
 mod update;
 mod user;
+mod verdict;
 mod version_gate;
 
 pub use api_version::{ApiVersion, InvalidVersion};
@@ -144,4 +145,5 @@ pub use time::{InvalidTime, Time};
 pub use time_filter::InvalidTimeFilter;
 pub use update::{PendingUpdate, UpdateConfig, UpdateStatus};
 pub use user::{User, UserCreate, UserCreated};
+pub use verdict::RequestVerdict;
 pub use version_gate::remove_newer_fields;

@@ -25,6 +25,9 @@ pub struct Revision {
     pub action: String,
     pub outcome: String,
     pub spec: ServiceSpec,
+    /// The request check of its latest update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<crate::RequestVerdict>,
 }
 
 impl Revision {
@@ -53,6 +56,7 @@ impl Revision {
             action: action.to_owned(),
             outcome: outcome.to_owned(),
             spec: (&revision.spec).into(),
+            verdict: None,
         }
     }
 }

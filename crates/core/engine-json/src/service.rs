@@ -31,6 +31,9 @@ pub struct Service {
     /// Present while the update to `spec` waits for dependencies. An extension.
     #[serde(skip_serializing_if = "empty")]
     pub pending_update: Option<PendingUpdate>,
+    /// The request check of the last update; an extension.
+    #[serde(skip_serializing_if = "empty")]
+    pub verdict: Option<crate::RequestVerdict>,
     /// Numbers of tasks; only on request.
     #[serde(skip_serializing_if = "empty")]
     pub service_status: Option<ServiceStatus>,
@@ -165,6 +168,7 @@ impl Service {
             previous_spec: service.previous_spec().map(|(spec, _)| ServiceSpec::from(spec)),
             endpoint: Endpoint::new(&service.endpoint, prefix_of),
             update_status: service.reported_update_status().as_ref().map(UpdateStatus::from),
+            verdict: crate::RequestVerdict::of_service(service),
             pending_update: service.pending.as_deref().map(PendingUpdate::from),
             service_status: None,
             job_status: None,

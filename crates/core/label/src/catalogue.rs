@@ -95,39 +95,15 @@ catalogue! {
         example: "slot",
         summary: "[anonymous volumes](../storage.md#anonymous-volumes) stay with their slot, or are deleted with their task",
     };
-    AUTOSCALE = Label {
-        name: "drover.autoscale",
-        object: Object::Service,
-        value: Type::Text("MIN..MAX, such as 2..20"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--autoscale"),
-        compose_key: Some("deploy.autoscale"),
-        example: "2..20",
-        summary: "the bounds for [autoscaling](../scaling.md#autoscaling)",
-    };
-    AUTOSCALE_TARGET = Label {
-        name: "drover.autoscale.target",
-        object: Object::Service,
-        value: Type::Text("requests=N, connections=N, cpu=CPUS, cpu=N%, memory=SIZE or memory=N%, between commas"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--autoscale-target"),
-        compose_key: Some("deploy.autoscale_target"),
-        example: "cpu=0.5",
-        summary: "the load per replica that autoscaling aims at",
-    };
-    AUTOSCALE_DOWN_DELAY = Label {
-        name: "drover.autoscale.down_delay",
-        object: Object::Service,
-        value: Type::Duration,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--autoscale-down-delay"),
-        compose_key: Some("deploy.autoscale_down_delay"),
-        example: "1m",
-        summary: "how long the load has to be low before replicas are removed; 5 min by default",
-    };
+    AUTOSCALE = deploy_setting!("drover.autoscale", "--autoscale", V4,
+        "autoscale", Type::Text("MIN..MAX, such as 2..20"), "2..20",
+        "the bounds for [autoscaling](../scaling.md#autoscaling)");
+    AUTOSCALE_TARGET = deploy_setting!("drover.autoscale.target", "--autoscale-target", V4,
+        "autoscale_target", Type::Text("requests=N, connections=N, cpu=CPUS, cpu=N%, memory=SIZE or memory=N%, between commas"), "cpu=0.5",
+        "the load per replica that autoscaling aims at");
+    AUTOSCALE_DOWN_DELAY = deploy_setting!("drover.autoscale.down_delay", "--autoscale-down-delay", V4,
+        "autoscale_down_delay", Type::Duration, "1m",
+        "how long the load has to be low before replicas are removed; 5 min by default");
     AUTOSCALE_WARM_UP = Label {
         name: "drover.autoscale.warm_up",
         object: Object::Service,
@@ -139,83 +115,33 @@ catalogue! {
         example: "30s",
         summary: "how long the CPU and memory of a replica do not count after it has begun to listen; 5 s by default",
     };
-    MAX_CONCURRENCY = Label {
-        name: "drover.max_concurrency",
-        object: Object::Service,
-        value: Type::Text("a number of requests, or 0 for no limit"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--max-concurrency"),
-        compose_key: Some("deploy.max_concurrency"),
-        example: "4",
-        summary: "the requests that each node sends to a replica at a time; further ones [wait](../scaling.md#overload)",
-    };
-    QUEUE_LENGTH = Label {
-        name: "drover.queue.length",
-        object: Object::Service,
-        value: Type::Text("0 to 65535"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--queue-length"),
-        compose_key: Some("deploy.queue_length"),
-        example: "100",
-        summary: "the requests that may wait on each node; 2048 by default",
-    };
-    QUEUE_TIMEOUT = Label {
-        name: "drover.queue.timeout",
-        object: Object::Service,
-        value: Type::Duration,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--queue-timeout"),
-        compose_key: Some("deploy.queue_timeout"),
-        example: "10s",
-        summary: "how long a request may wait, at most 1 h; 30 s by default",
-    };
-    RETRIES = Label {
-        name: "drover.retries",
-        object: Object::Service,
-        value: Type::Choice(&["0", "1"]),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--retries"),
-        compose_key: Some("deploy.retries"),
-        example: "0",
-        summary: "how often a request is [repeated](../scaling.md#retries) after a replica has received it; 1 by default",
-    };
-    OUTLIER_ERRORS = Label {
-        name: "drover.outlier.errors",
-        object: Object::Service,
-        value: Type::Text("a number of errors, or 0 for no ejection"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--outlier-errors"),
-        compose_key: Some("deploy.outlier_errors"),
-        example: "10",
-        summary: "the consecutive errors after which a replica is [ejected](../scaling.md#failing-replicas); 5 by default",
-    };
-    BALANCE_REQUESTS = Label {
-        name: "drover.balance_requests",
-        object: Object::Service,
-        value: Type::Text("at most 16 ports of the containers, between commas"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--balance-requests"),
-        compose_key: Some("deploy.balance_requests"),
-        example: "8080",
-        summary: "balances each HTTP or gRPC request to these ports of the [virtual IP](../scaling.md#between-services)",
-    };
-    REBALANCE = Label {
-        name: "drover.rebalance",
-        object: Object::Service,
-        value: Type::Boolean,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--rebalance"),
-        compose_key: Some("deploy.rebalance"),
-        example: "true",
-        summary: "[moves](../scaling.md#rebalancing) surplus tasks when a node joins or returns",
-    };
+    MAX_CONCURRENCY = deploy_setting!("drover.max_concurrency", "--max-concurrency", V4,
+        "max_concurrency", Type::Text("a number of requests, or 0 for no limit"), "4",
+        "the requests that each node sends to a replica at a time; further ones [wait](../scaling.md#overload)");
+    QUEUE_LENGTH = deploy_setting!("drover.queue.length", "--queue-length", V4,
+        "queue_length", Type::Text("0 to 65535"), "100",
+        "the requests that may wait on each node; 2048 by default");
+    QUEUE_TIMEOUT = deploy_setting!("drover.queue.timeout", "--queue-timeout", V4,
+        "queue_timeout", Type::Duration, "10s",
+        "how long a request may wait, at most 1 h; 30 s by default");
+    RETRIES = deploy_setting!("drover.retries", "--retries", V4,
+        "retries", Type::Choice(&["0", "1"]), "0",
+        "how often a request is [repeated](../scaling.md#retries) after a replica has received it; 1 by default");
+    OUTLIER_ERRORS = deploy_setting!("drover.outlier.errors", "--outlier-errors", V4,
+        "outlier_errors", Type::Text("a number of errors, or 0 for no ejection"), "10",
+        "the consecutive errors after which a replica is [ejected](../scaling.md#failing-replicas); 5 by default");
+    BALANCE_REQUESTS = deploy_setting!("drover.balance_requests", "--balance-requests", V4,
+        "balance_requests", Type::Text("at most 16 ports of the containers, between commas"), "8080",
+        "balances each HTTP or gRPC request to these ports of the [virtual IP](../scaling.md#between-services)");
+    REBALANCE = deploy_setting!("drover.rebalance", "--rebalance", V4,
+        "rebalance", Type::Boolean, "true",
+        "[moves](../scaling.md#rebalancing) surplus tasks when a node joins or returns");
+    UPDATE_CHECK_REQUESTS = deploy_setting!("drover.update.check_requests", "--update-check-requests", V5,
+        "update_config.check_requests", Type::Boolean, "true",
+        "fails an update whose version [answers worse](../request-checks.md); by default as set for the cluster");
+    UPDATE_PROBES = deploy_setting!("drover.update.probes", "--update-probes", V5,
+        "update_config.probes", Type::Text("at most 8 paths that start with /, between commas"), "/,/api/items",
+        "paths that a proxy [requests](../request-checks.md#probes) from both versions during an update");
     ACCEPT_RISKS = Label {
         name: "drover.accept_risks",
         object: Object::Service,
@@ -238,72 +164,24 @@ catalogue! {
         example: "127.0.0.1",
         summary: "the [addresses of the nodes](../networks.md#host-addresses) on which the port is open",
     };
-    SCHEDULE = Label {
-        name: "drover.schedule",
-        object: Object::Service,
-        value: Type::Text("a cron expression"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--schedule"),
-        compose_key: Some("deploy.schedule"),
-        example: "@daily",
-        summary: "the times at which a [job](../scheduled-jobs.md) runs",
-    };
-    SCHEDULE_TIMEZONE = Label {
-        name: "drover.schedule.timezone",
-        object: Object::Service,
-        value: Type::Text("an IANA time zone"),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--schedule-timezone"),
-        compose_key: Some("deploy.schedule_timezone"),
-        example: "Europe/Berlin",
-        summary: "the time zone of the schedule; UTC by default",
-    };
-    SCHEDULE_OVERLAP = Label {
-        name: "drover.schedule.overlap",
-        object: Object::Service,
-        value: Type::Choice(&["skip", "queue", "replace"]),
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--schedule-overlap"),
-        compose_key: Some("deploy.schedule_overlap"),
-        example: "queue",
-        summary: "the policy for a run that is due [during another one](../scheduled-jobs.md#overlaps); `skip` by default",
-    };
-    SCHEDULE_DEADLINE = Label {
-        name: "drover.schedule.deadline",
-        object: Object::Service,
-        value: Type::Duration,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--schedule-deadline"),
-        compose_key: Some("deploy.schedule_deadline"),
-        example: "30m",
-        summary: "how [late](../scheduled-jobs.md#late-starts) a run may start; no limit by default",
-    };
-    SCHEDULE_TIMEOUT = Label {
-        name: "drover.schedule.timeout",
-        object: Object::Service,
-        value: Type::Duration,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--schedule-timeout"),
-        compose_key: Some("deploy.schedule_timeout"),
-        example: "1h",
-        summary: "how long a run may take; no limit by default",
-    };
-    SCHEDULE_PAUSED = Label {
-        name: "drover.schedule.paused",
-        object: Object::Service,
-        value: Type::Boolean,
-        since: FormatVersion::V4,
-        change: Change::Immediate,
-        flag: Some("--schedule-paused"),
-        compose_key: Some("deploy.schedule_paused"),
-        example: "true",
-        summary: "the job runs only with `service run`",
-    };
+    SCHEDULE = deploy_setting!("drover.schedule", "--schedule", V4,
+        "schedule", Type::Text("a cron expression"), "@daily",
+        "the times at which a [job](../scheduled-jobs.md) runs");
+    SCHEDULE_TIMEZONE = deploy_setting!("drover.schedule.timezone", "--schedule-timezone", V4,
+        "schedule_timezone", Type::Text("an IANA time zone"), "Europe/Berlin",
+        "the time zone of the schedule; UTC by default");
+    SCHEDULE_OVERLAP = deploy_setting!("drover.schedule.overlap", "--schedule-overlap", V4,
+        "schedule_overlap", Type::Choice(&["skip", "queue", "replace"]), "queue",
+        "the policy for a run that is due [during another one](../scheduled-jobs.md#overlaps); `skip` by default");
+    SCHEDULE_DEADLINE = deploy_setting!("drover.schedule.deadline", "--schedule-deadline", V4,
+        "schedule_deadline", Type::Duration, "30m",
+        "how [late](../scheduled-jobs.md#late-starts) a run may start; no limit by default");
+    SCHEDULE_TIMEOUT = deploy_setting!("drover.schedule.timeout", "--schedule-timeout", V4,
+        "schedule_timeout", Type::Duration, "1h",
+        "how long a run may take; no limit by default");
+    SCHEDULE_PAUSED = deploy_setting!("drover.schedule.paused", "--schedule-paused", V4,
+        "schedule_paused", Type::Boolean, "true",
+        "the job runs only with `service run`");
     SCHEDULE_SOURCE = Label {
         name: "drover.schedule.source",
         object: Object::Service,
@@ -532,6 +410,9 @@ catalogue! {
     REFUSE_RISKS = cluster_setting!("drover.refuse_risks", "--refuse-risks", V5,
         Type::Boolean, "true",
         "refuses changes that add a [risk](../risks.md) which is not accepted");
+    CHECK_REQUESTS = cluster_setting!("drover.check_requests", "--check-requests", V5,
+        Type::Boolean, "true",
+        "fails updates whose version [answers worse](../request-checks.md), unless their service turns that off");
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
         Type::Text("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
         "receives [notifications](../operate/problems.md#notifications) of problems");

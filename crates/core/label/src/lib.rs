@@ -32,6 +32,23 @@ macro_rules! route_option {
     };
 }
 
+/// Defines a label of services that a flag and a key below `deploy` set, and that replaces no task.
+macro_rules! deploy_setting {
+    ($name:literal, $flag:literal, $since:ident, $key:literal, $value:expr, $example:literal, $summary:literal) => {
+        Label {
+            name: $name,
+            object: Object::Service,
+            value: $value,
+            since: FormatVersion::$since,
+            change: Change::Immediate,
+            flag: Some($flag),
+            compose_key: Some(concat!("deploy.", $key)),
+            example: $example,
+            summary: $summary,
+        }
+    };
+}
+
 /// Defines a label of the cluster that a flag of `swarm update` sets.
 macro_rules! cluster_setting {
     ($name:literal, $flag:literal, $since:ident, $value:expr, $example:literal, $summary:literal) => {

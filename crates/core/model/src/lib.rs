@@ -39,6 +39,7 @@ mod readiness;
 mod rebalance;
 mod registry_login;
 mod release;
+mod request_check;
 mod resources;
 mod restart;
 mod revision;
@@ -134,6 +135,7 @@ pub use release::{
     Release, ReleaseFailure, ReleaseFailureAction, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep,
     ReleasedAction, ReleasedService,
 };
+pub use request_check::{RequestCheck, RequestCounts, Verdict, VerdictState};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};
 pub use restart::{NodeFailures, RestartCondition, RestartPolicy, Restarts};
 pub use revision::{Revision, RevisionAction, RevisionId, RevisionNumbers, RevisionOutcome, UsedImage};

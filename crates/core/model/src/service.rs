@@ -45,6 +45,8 @@ pub struct Service {
     /// The latest decisions, newest first. Written by: `autoscaler`; cleared by `control` when a user sets the number of
     /// replicas.
     pub scaling_decisions: Vec<ScalingDecision>,
+    /// The verdicts on the requests of its updates.
+    pub request_check: crate::RequestCheck,
     /// The latest rebalancing. Written by: `orchestrator`; started also by `control`.
     pub rebalance: Option<Box<Rebalance>>,
     /// The runs of a scheduled job. Written by: `orchestrator`; manual runs are queued by `control`.

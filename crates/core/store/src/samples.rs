@@ -97,6 +97,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         update_status: None,
         created_by: String::new(),
         scaling_decisions: Vec::new(),
+        request_check: Default::default(),
         rebalance: None,
         schedule_status: None,
         middleware_bindings: Default::default(),

@@ -43,6 +43,7 @@ mod placement;
 mod policy;
 mod rebalance;
 mod release;
+mod request_check;
 mod resources;
 mod restart;
 mod revision;

@@ -74,6 +74,7 @@ components:
         ServiceID: {type: string}
         Number: {type: integer}
         StackRevision: {type: integer, description: 'The revision of the stack that introduced it, as long as that one is kept.'}
+        Verdict: {$ref: '#/components/schemas/RequestVerdict', description: The request check of its latest update.}
         RestoredStackRevision: {type: integer, description: The target of the rollback of the stack that introduced it.}
         CreatedAt: {type: string, format: date-time}
         User: {type: string, description: Empty if it is unknown.}

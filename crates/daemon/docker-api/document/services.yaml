@@ -56,6 +56,7 @@ paths:
           schema: {type: string}
           description: '`previous` restores the previous spec instead. `none` is an alias of `resolveImage=true`.'
         - {name: acceptRisks, in: query, schema: {type: string}, description: An extension of Drover. Comma-separated names of risks that a rollback accepts.}
+        - {name: skipRequestCheck, in: query, schema: {type: boolean}, description: An extension of Drover. The update does not fail if its version answers worse.}
         - name: resolveImage
           in: query
           schema: {type: boolean}
@@ -177,6 +178,7 @@ components:
         PendingUpdate:
           $ref: '#/components/schemas/PendingUpdate'
           description: Present while the update to `Spec` waits for dependencies. `PreviousSpec` is in effect meanwhile.
+        Verdict: {$ref: '#/components/schemas/RequestVerdict', description: The request check of the last update.}
         ServiceStatus: {$ref: '#/components/schemas/ServiceStatus', description: Numbers of tasks; only on request.}
         JobStatus:
           $ref: '#/components/schemas/JobStatus'
@@ -184,6 +186,18 @@ components:
           $ref: '#/components/schemas/ScheduleStatus'
           description: The status of a job. Clients recognize jobs by this field.
 
+    RequestVerdict:
+      type: object
+      description: How the version of an update answers HTTP requests, compared with the previous one. An extension of Drover.
+      required: [StartedAt, Result, Failing, Requests, Errors, PreviousRequests, PreviousErrors]
+      properties:
+        StartedAt: {type: string, format: date-time, description: The start of the update.}
+        Result: {type: string, enum: [pending, passed, worse, too little evidence]}
+        Failing: {type: boolean, description: Set while requests to the version fail.}
+        Requests: {type: integer}
+        Errors: {type: integer}
+        PreviousRequests: {type: integer}
+        PreviousErrors: {type: integer}
     PendingUpdate:
       type: object
       description: The direct and indirect dependencies that keep an update from starting. An extension of Drover.

@@ -341,6 +341,7 @@ pub fn empty_service(name: &str) -> Service {
         update_status: None,
         created_by: String::new(),
         scaling_decisions: Vec::new(),
+        request_check: Default::default(),
         rebalance: None,
         schedule_status: None,
         middleware_bindings: Default::default(),

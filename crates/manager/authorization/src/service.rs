@@ -119,6 +119,8 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         traffic: _,
         schedule: _,
         has_auto_rebalance: _,
+        checks_requests: _,
+        update_probes: _,
         accepted_risks: _,
         ports: _,
         host_ips: _,

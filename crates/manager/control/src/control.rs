@@ -21,6 +21,7 @@ pub struct Control {
     /// The registry credentials of the client, for the images of services.
     pub(crate) registry_auth: Option<RegistryAuth>,
     pub(crate) is_dry_run: bool,
+    pub(crate) skips_request_check: bool,
     pub(crate) risk_facts: RiskFacts,
     pub(crate) accepted_risks: BTreeSet<Risk>,
     /// Held from the check of routes until their commit.
@@ -32,6 +33,7 @@ thread_safe::declare!(Control {
     clock,
     registry_auth,
     is_dry_run,
+    skips_request_check,
     risk_facts,
     accepted_risks,
     route_lock
@@ -46,6 +48,7 @@ impl Control {
             clock,
             registry_auth: None,
             is_dry_run: false,
+            skips_request_check: false,
             risk_facts: RiskFacts::default(),
             accepted_risks: BTreeSet::new(),
             route_lock: Arc::default(),

@@ -48,6 +48,7 @@ mod proxy_subnet;
 mod rebalance;
 mod registry_auth;
 mod registry_login;
+mod request_check;
 mod reserved_ports;
 mod restore;
 mod risk;

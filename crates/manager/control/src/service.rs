@@ -51,7 +51,8 @@ impl Control {
         let _routes = self.lock_routes(&spec, current.as_ref().map(|service| &service.spec)).await;
         let updated = self.proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
-            self.update_changes(view, service, version, spec.clone())
+            let changes = self.update_changes(view, service, version, spec.clone());
+            changes.map(|changes| self.mark_skipped_checks(view, changes))
         });
         updated.await.map(|_| ())
     }
@@ -263,6 +264,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         update_status: None,
         created_by: String::new(),
         scaling_decisions: Vec::new(),
+        request_check: Default::default(),
         rebalance: None,
         schedule_status: None,
         middleware_bindings: Default::default(),
@@ -419,6 +421,7 @@ mod tests {
             update_status: None,
             created_by: String::new(),
             scaling_decisions: Vec::new(),
+            request_check: Default::default(),
             rebalance: None,
             schedule_status: None,
             middleware_bindings: Default::default(),

@@ -15,6 +15,7 @@ mod listener;
 mod placement;
 mod port;
 mod replicas;
+mod requests;
 mod restart;
 mod summary;
 mod symptom;

@@ -51,7 +51,8 @@ pub use crate::dependencies::{interrupted_dependency, start_blockers, update_blo
 pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{
-    AwaitedImage, Copies, FetchFailure, awaited_image, has_unfinished_update, start_version,
+    AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
+    needs_verdict, start_version,
 };
 use crate::scope::Scope;
 

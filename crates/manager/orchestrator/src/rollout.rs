@@ -7,6 +7,7 @@ mod failure_check;
 mod image;
 mod overlap;
 mod progress;
+mod verdict;
 mod version;
 mod waiting_slots;
 
@@ -29,6 +30,7 @@ use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
 pub(crate) use progress::{monitor, running_since};
+pub use verdict::{enforces_verdict, needs_verdict};
 pub use version::{has_unfinished_update, start_version};
 
 /// The shortest duration of a rollback for a missing image. The docker client polls every 200 ms, and does not report a
@@ -48,7 +50,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
-    if must_wait(service_plan) {
+    if must_wait(service_plan) || verdict::awaits_baseline(service_plan.view(), &service_plan.service) {
         return;
     }
     if awaits_silent_node(service_plan, &config) {
@@ -289,6 +291,9 @@ pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, 
 fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progress: &UpdateProgress) {
     let is_resumed = progress.updated == 0 && service_plan.service.fallback.is_some();
     if is_resumed && is_unproven(service_plan, config) && monitor_earlier_tasks(service_plan, config) {
+        return;
+    }
+    if verdict::await_result(service_plan, config, progress.last_outcome) {
         return;
     }
     let now = service_plan.env.now;

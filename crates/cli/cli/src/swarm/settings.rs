@@ -77,6 +77,9 @@ pub struct Settings {
     /// Create services with the labels of swarm-cronjob as scheduled jobs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     cronjob_labels: Option<bool>,
+    /// Fail updates whose version answers HTTP requests clearly worse than the previous one
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    check_requests: Option<bool>,
     /// Refuse changes of services that add a risk, unless it is accepted
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     refuse_risks: Option<bool>,
@@ -114,6 +117,7 @@ impl Settings {
             proxy_subnet,
             trusted_proxies,
             trusted_proxy_header,
+            check_requests,
             cronjob_labels,
             refuse_risks,
             webhook_url,
@@ -144,6 +148,7 @@ impl Settings {
         for (label, value) in [
             (label::TRAEFIK_LABELS.name, traefik_labels),
             (label::TRAEFIK_STRICT.name, traefik_strict),
+            (label::CHECK_REQUESTS.name, check_requests),
             (label::CRONJOB_LABELS.name, cronjob_labels),
             (label::REFUSE_RISKS.name, refuse_risks),
             (label::DATA_PATH_ENCRYPTION.name, data_path_encryption),

@@ -9,7 +9,9 @@ use crate::yaml::{Entry, Node};
 /// Adds the labels that keys of `deploy` stand for.
 pub(super) fn add_deploy_keys(labels: &mut Labels, deploy: &Node) -> Result<(), Problem> {
     for label in label::CATALOGUE {
-        let Some(value) = label.compose_key.and_then(|key| deploy.get(key.strip_prefix("deploy.")?)) else {
+        let path = label.compose_key.and_then(|key| key.strip_prefix("deploy."));
+        let Some(value) = path.and_then(|path| path.split('.').try_fold(deploy, |node, key| node.get(key)))
+        else {
             continue;
         };
         let text =
@@ -93,6 +95,10 @@ mod tests {
                 ),
                 ("routes", option) => (format!("routes: [{{url: a.test, {option}: '{example}'}}]"), example),
                 ("ports", option) => (format!("ports: [{{target: 80, {option}: '{example}'}}]"), example),
+                ("deploy", path) if path.contains('.') => {
+                    let (table, option) = path.split_once('.').unwrap();
+                    (format!("deploy: {{{table}: {{{option}: '{example}'}}}}"), example)
+                }
                 ("deploy", option) => (format!("deploy: {{{option}: '{example}'}}"), example),
                 ("depends_on", _) => (format!("{key}: [db]"), "_db:service_started"),
                 ("devices", _) => (format!("{key}: ['{example}']"), example),

@@ -26,8 +26,8 @@ const DEPLOY_KEYS: &[Key] = &[
     supported("placement", ValueSyntax::Mapping(&PLACEMENT), "", "placement constraints and preferences"),
     supported("resources", ValueSyntax::Mapping(&RESOURCES), "", "resource limits and reservations"),
     supported("restart_policy", ValueSyntax::Mapping(&RESTART), "", "the restart policy"),
-    supported("update_config", ValueSyntax::Mapping(&ROLLOUT), "", "how updates replace tasks"),
-    supported("rollback_config", ValueSyntax::Mapping(&ROLLOUT), "", "how rollbacks replace tasks"),
+    supported("update_config", ValueSyntax::Mapping(&UPDATE), "", "how updates replace tasks"),
+    supported("rollback_config", ValueSyntax::Mapping(&ROLLBACK), "", "how rollbacks replace tasks"),
     supported(
         "autoscale",
         ValueSyntax::Scalar,
@@ -256,8 +256,22 @@ const RESTART_KEYS: &[Key] = &[
     supported("window", ValueSyntax::Scalar, "2m", "the time window in which restarts count"),
 ];
 
-static ROLLOUT: Table = table(ROLLOUT_KEYS);
-const ROLLOUT_KEYS: &[Key] = &[
+static UPDATE: Table = table(UPDATE_KEYS);
+/// Rollbacks have no request check, to which the first two keys belong.
+static ROLLBACK: Table = table(UPDATE_KEYS.split_at(2).1);
+const UPDATE_KEYS: &[Key] = &[
+    supported(
+        "check_requests",
+        ValueSyntax::Boolean,
+        "true",
+        "as `--update-check-requests` ([request checks](request-checks.md)); `docker` needs the label",
+    ),
+    supported(
+        "probes",
+        ValueSyntax::Scalars,
+        "[/]",
+        "as `--update-probes` ([request checks](request-checks.md#probes)); `docker` needs the label",
+    ),
     supported(
         "parallelism",
         ValueSyntax::Number,

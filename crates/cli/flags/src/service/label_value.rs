@@ -13,6 +13,7 @@ pub fn is_off(label: &Label, text: &str) -> bool {
         label::BALANCE_REQUESTS.name,
         label::SCHEDULE_DEADLINE.name,
         label::SCHEDULE_TIMEOUT.name,
+        label::UPDATE_PROBES.name,
     ];
     text.is_empty() || optional.contains(&label.name) && matches!(text, "none" | "off" | "false")
 }

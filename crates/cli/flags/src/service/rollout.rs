@@ -4,6 +4,9 @@ use clap::Args;
 use engine_json::{RestartPolicy, ServiceSpec, UpdateConfig};
 use format::duration;
 
+use super::label_value::set;
+use crate::Result;
+
 /// The default delay of restarts, in nanoseconds, which applies if only other restart flags are given.
 const RESTART_DELAY: i64 = 5_000_000_000;
 
@@ -23,6 +26,12 @@ pub struct RolloutFlags {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
     restart_window: Option<i64>,
 
+    /// Fail an update whose version answers HTTP requests clearly worse than the previous one
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    update_check_requests: Option<bool>,
+    /// Paths to request from both versions during an update, between commas; `none` turns it off
+    #[arg(long, value_name = "PATHS")]
+    update_probes: Option<String>,
     /// Delay between updates
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
     update_delay: Option<i64>,
@@ -74,7 +83,7 @@ struct UpdateConfigFlags<'a> {
 
 impl RolloutFlags {
     /// Applies the given flags to a spec.
-    pub(crate) fn apply(&self, spec: &mut ServiceSpec) {
+    pub(crate) fn apply(&self, spec: &mut ServiceSpec) -> Result<()> {
         self.restart(&mut spec.task_template.restart_policy);
         UpdateConfigFlags {
             parallelism: self.update_parallelism,
@@ -94,6 +103,13 @@ impl RolloutFlags {
             order: self.rollback_order.as_ref(),
         }
         .apply(&mut spec.rollback_config);
+        let checks = self.update_check_requests.map(|is_on| is_on.to_string());
+        for (label, text) in
+            [(&label::UPDATE_CHECK_REQUESTS, &checks), (&label::UPDATE_PROBES, &self.update_probes)]
+        {
+            text.as_deref().map_or(Ok(()), |text| set(&mut spec.labels, label, text))?;
+        }
+        Ok(())
     }
 
     fn restart(&self, policy: &mut Option<RestartPolicy>) {

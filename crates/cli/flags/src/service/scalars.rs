@@ -132,7 +132,7 @@ impl ScalarFlags {
         if let Some(max) = self.replicas_max_per_node {
             task.placement.get_or_insert_default().max_replicas = max;
         }
-        self.rollout.apply(spec);
+        self.rollout.apply(spec)?;
         self.scaling.apply(&mut spec.labels)
     }
 

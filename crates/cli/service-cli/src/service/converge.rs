@@ -196,6 +196,7 @@ async fn until_converged(
             ports.run(context, &mut display, poll::service_filter(&service), progress).await?;
             let warnings = Vec::from_iter(waiting);
             display.show_result(&mut context.console, &format!("Service {name}"), &warnings)?;
+            super::verdict::print(context, &service);
             warn_of_unavailable_ports(context, &service).await;
             return Ok(());
         }
@@ -353,7 +354,8 @@ pub(super) fn is_paused(service: &Service) -> bool {
 pub(crate) fn is_monitored(service: &Service) -> bool {
     let delay = service.spec.update_config.as_ref().map_or(0, |config| config.delay);
     service.update_status.as_ref().is_some_and(|status| status.state == "updating")
-        && Duration::from_nanos(delay.unsigned_abs()) < monitor_period(service)
+        && (Duration::from_nanos(delay.unsigned_abs()) < monitor_period(service)
+            || service.verdict.as_ref().is_some_and(|verdict| verdict.is_pending()))
 }
 
 /// Returns `true` if a service is returning to its previous spec.

@@ -16,6 +16,7 @@ const COLUMNS: &[(&str, &str)] = &[
     ("Outcome", "OUTCOME"),
     ("Image", "IMAGE"),
     ("Changes", "CHANGES"),
+    ("Requests", "REQUESTS"),
 ];
 
 /// Arguments of `service history`.
@@ -41,12 +42,16 @@ pub(super) async fn run(context: &mut Context, Arguments { service, options }: A
             Some((name, digest)) => format!("{name}@sha256:{}", format::short_id(digest)).into(),
             None => image.into(),
         };
+        row["Requests"] = revision.verdict.as_ref().map(|it| it.summary()).unwrap_or_default().into();
         rows.push(row);
         if options.revision == Some(revision.number) {
             details = revision::details(before, &revision.spec);
         }
     }
-    options.print(context, Listing { columns: COLUMNS, extra: &[("CreatedAt", "CREATED AT")], rows })?;
+    // Only services with HTTP requests have the last column.
+    let has_verdicts = revisions.iter().any(|revision| revision.verdict.is_some());
+    let columns = &COLUMNS[..COLUMNS.len() - usize::from(!has_verdicts)];
+    options.print(context, Listing { columns, extra: &[("CreatedAt", "CREATED AT")], rows })?;
     revision::print_indented(context, details)
 }
 

@@ -11,7 +11,7 @@ use flags::service::UpdateFlags;
 use super::create::network_id;
 use super::{
     ConvergeOptions, RegistryOptions, TagResolution, UpdateKind, converge, environment_variable,
-    fetch_existing, image, mounted_image, rollback, schedule, secret, submit_update,
+    fetch_existing, image, mounted_image, post_update, rollback, schedule, secret, update_route,
 };
 use crate::risk::{RiskOptions, RiskReport};
 
@@ -26,6 +26,9 @@ pub struct Arguments {
     /// Roll back to the previous specification
     #[arg(long)]
     rollback: bool,
+    /// Do not fail this update if its version answers requests worse, as a maintenance page does
+    #[arg(long)]
+    skip_request_check: bool,
     #[command(flatten)]
     change: UpdateFlags,
     #[command(flatten)]
@@ -106,7 +109,9 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let resolution =
         if is_forced && keeps_digest { TagResolution::Suppressed } else { TagResolution::Allowed };
     let risks = arguments.risks.check(context, std::slice::from_ref(&spec), risks).await?;
-    submit_update(context, service, &spec, kind, resolution).await?;
+    let route = update_route(service, &spec, kind, resolution);
+    let route = if arguments.skip_request_check { route.with("skipRequestCheck", "true") } else { route };
+    post_update(context, route, &spec).await?;
     schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     risks.record(context, &[spec.name.as_str()]).await;

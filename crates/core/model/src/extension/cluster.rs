@@ -26,6 +26,8 @@ pub struct ClusterExtensions {
     pub refuses_risks: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
+    /// Set if a version that answers worse fails its update, unless its service has a setting of its own.
+    pub checks_requests: bool,
     /// The action of releases that name none.
     pub release_failure_action: ReleaseFailureAction,
     pub trusted_proxies: TrustedProxies,
@@ -67,6 +69,7 @@ impl Extensions for ClusterExtensions {
                 .value(&label::RELEASE_FAILURE_ACTION, ReleaseFailureAction::parse)
                 .unwrap_or_default(),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
+            checks_requests: reader.boolean(&label::CHECK_REQUESTS),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }
     }

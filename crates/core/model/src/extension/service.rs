@@ -26,6 +26,10 @@ pub struct ServiceExtensions {
     pub schedule: ScheduleSettings,
     /// Set if surplus tasks move when a node joins or returns.
     pub has_auto_rebalance: bool,
+    /// Whether a version that answers worse fails its update; `None` for the setting of the cluster.
+    pub checks_requests: Option<bool>,
+    /// The paths that are requested from both versions during an update.
+    pub update_probes: Vec<String>,
     /// `None` without the label, in which case an update keeps those of the service.
     pub accepted_risks: Option<std::collections::BTreeSet<Risk>>,
     /// The ports of the containers that have options.
@@ -58,6 +62,10 @@ impl Extensions for ServiceExtensions {
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
             has_auto_rebalance: reader.boolean(&label::REBALANCE),
+            checks_requests: reader.value(&label::UPDATE_CHECK_REQUESTS, label::value::boolean),
+            update_probes: reader
+                .value(&label::UPDATE_PROBES, crate::request_check::parse_probes)
+                .unwrap_or_default(),
             accepted_risks: reader.parse(&label::ACCEPT_RISKS, |text| {
                 Risk::parse_list(text).map_err(|reason| LabelError::Risks { reason })
             }),

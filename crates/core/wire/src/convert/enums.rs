@@ -53,6 +53,7 @@ enums! {
     UserRole { View, Deploy, Admin }
     UpdateOrder { StopFirst, StartFirst }
     UpdateState { Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted }
+    VerdictState { Collecting, Due, TooLittleEvidence, Passed, Worse }
 }
 
 impl From<model::TaskState> for pb::TaskState {

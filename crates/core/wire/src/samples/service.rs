@@ -206,6 +206,7 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     recorded_risks: Vec::from_iter(held.then(recorded_risk)),
                     is_awaiting_dependencies: held,
                     scaling_decisions,
+                    request_check: if held { request_check() } else { model::RequestCheck::default() },
                     rebalance: rebalance.map(Box::new),
                     schedule_status,
                 }
@@ -248,6 +249,21 @@ pub(super) fn revision() -> BoxedStrategy<Revision> {
             registry_auth: auth.map(RegistryAuth),
         })
         .boxed()
+}
+
+fn request_check() -> model::RequestCheck {
+    let verdict = model::Verdict {
+        started_at: model::Timestamp(1),
+        revision: 2,
+        version: model::SpecVersion(4),
+        baseline: model::SpecVersion(3),
+        state: model::VerdictState::Worse,
+        fails_update: true,
+        is_failing: false,
+        new: model::RequestCounts { requests: 6, errors: 5 },
+        old: model::RequestCounts { requests: 80, errors: 7 },
+    };
+    model::RequestCheck { skipped_version: Some(model::SpecVersion(9)), verdicts: vec![verdict] }
 }
 
 fn recorded_risk() -> model::RecordedRisk {

@@ -67,9 +67,12 @@ async fn of_stack(app: App, Name(name): Name) -> RouteResult {
 fn list(view: &View, revisions: &[Arc<model::Revision>]) -> RouteResult {
     let stack = revisions.first().and_then(|revision| revision.spec.stack());
     let oldest = stack.map_or(1, |stack| *orchestrator::revision::stack_numbers(view, stack).start());
-    Ok(respond::ok(
-        &revisions.iter().map(|revision| json::Revision::new(revision, oldest)).collect::<Vec<_>>(),
-    ))
+    let converted = revisions.iter().map(|revision| {
+        let service = view.service(revision.id.service);
+        let verdict = service.and_then(|it| json::RequestVerdict::of_revision(it, revision.id.number));
+        json::Revision { verdict, ..json::Revision::new(revision, oldest) }
+    });
+    Ok(respond::ok(&converted.collect::<Vec<_>>()))
 }
 
 fn service_target(name: String, query: &Query) -> Result<RollbackTarget, ApiError> {

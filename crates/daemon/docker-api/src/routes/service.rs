@@ -157,6 +157,8 @@ async fn update(
     Json(spec): Json<json::ServiceSpec>,
 ) -> RouteResult {
     let control = control.with_registry_auth(auth);
+    let control =
+        if query.strict_flag("skipRequestCheck")? { control.without_request_check() } else { control };
     let based_on = query.version("service")?;
     let view = control.linearizable_view().await?;
     let service = find::service(&view, &id)?;

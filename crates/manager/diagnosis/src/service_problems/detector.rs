@@ -8,7 +8,9 @@ use problem::node_report::Reports;
 use store::{Difference, Object, View};
 
 use crate::service_problems::replicas::Replicas;
-use crate::service_problems::{image, job, listener, placement, port, restart, symptom, update, volume};
+use crate::service_problems::{
+    image, job, listener, placement, port, requests, restart, symptom, update, volume,
+};
 
 /// A detector for successive states. Its results do not depend on earlier calls.
 #[derive(Default)]
@@ -104,6 +106,7 @@ fn examine(
     found.extend(update::paused(replicas, reports).map_or(failures, |paused| vec![paused]));
     found.extend(update::blocked(replicas, now));
     found.extend(placement::problems(replicas, budget, now));
+    found.extend(requests::problem(replicas));
     found.extend(placement::stalled(replicas, now));
     found
 }

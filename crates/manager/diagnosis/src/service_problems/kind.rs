@@ -13,6 +13,7 @@ pub(crate) const NOT_RESTARTED: &str = "not-restarted";
 pub(crate) const OUT_OF_MEMORY: &str = "out-of-memory";
 pub(crate) const OVERLOADED: &str = "overloaded";
 pub(crate) const PORT_UNAVAILABLE: &str = "port-unavailable";
+pub(crate) const REQUESTS_FAILING: &str = "requests-failing";
 pub(crate) const RUN_SKIPPED: &str = "run-skipped";
 pub(crate) const START_FAILED: &str = "start-failed";
 pub(crate) const START_STALLED: &str = "start-stalled";

@@ -16,10 +16,19 @@ use crate::slots::Slots;
 /// The age up to which the end of a task counts as reported by a node on its return, and not before its silence.
 const LATE_REPORT_AGE_MAX: Duration = Duration::from_secs(2);
 
-/// Applies the failure action of an update whose tasks have failed, or whose image no node can get.
+/// Applies the failure action of an update whose tasks or requests have failed, or whose image no node can get.
 pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     check_tasks(service_plan);
+    check_requests(service_plan);
     check_images(service_plan);
+}
+
+fn check_requests(service_plan: &mut ServicePlan<'_, '_>) {
+    let Some(verdict) = service_plan.service.current_verdict().copied() else { return };
+    if verdict.fails_update && service_plan.service.is_updating() {
+        let counts = verdict.new.compared_with(verdict.old);
+        fail(service_plan, &format!("because the new version answers worse: {counts}"));
+    }
 }
 
 /// Treats an image that no node can get like the failure of all new tasks.

@@ -1,0 +1,20 @@
+//! The output of request checks.
+
+use client::Context;
+use engine_json::Service;
+
+/// Returns the line that reports the verdict of the latest update of a service, if it has one.
+pub(crate) fn line(service: &Service) -> Option<String> {
+    let verdict = service.verdict.as_ref().filter(|verdict| !verdict.is_pending())?;
+    let name = &service.spec.name;
+    Some(match verdict.failing {
+        true => format!("WARNING: request check of {name}: {verdict}; see `drover service why {name}`"),
+        false => format!("request check of {name}: {verdict}"),
+    })
+}
+
+pub(crate) fn print(context: &mut Context, service: &Service) {
+    if let Some(line) = line(service) {
+        context.console.write_error_line(&line);
+    }
+}
