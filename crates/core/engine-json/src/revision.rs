@@ -40,7 +40,7 @@ impl Revision {
             RevisionAction::AutomaticRollback => "automatic rollback",
             RevisionAction::Remove | RevisionAction::Prune => "remove",
         };
-        let outcome = match revision.outcome {
+        let outcome = match revision.outcome() {
             RevisionOutcome::Pending => "pending",
             RevisionOutcome::Succeeded => "succeeded",
             RevisionOutcome::Failed => "failed",

@@ -126,7 +126,7 @@ pub use node::{
     Platform, Plugin, PortFailure, Role, TlsInfo,
 };
 pub use one_off::OneOff;
-pub use pending_update::{BlockReason, Blocker, PendingUpdate};
+pub use pending_update::{BlockReason, Blocker, DeploymentHold, PendingUpdate};
 pub use placement::{Constraint, Operator, Placement};
 pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};

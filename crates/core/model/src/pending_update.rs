@@ -21,6 +21,15 @@ pub struct PendingUpdate {
     pub blockers: Vec<Blocker>,
 }
 
+/// The delay of a spec whose client writes the services of a stack one by one, in any order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeploymentHold {
+    /// The id of these writes, as in [`Revision::deployment`](crate::Revision::deployment).
+    pub deployment: String,
+    /// The deadline for the writes of the dependencies; absent once none is expected.
+    pub until: Option<Timestamp>,
+}
+
 /// A dependency that delays the first start or an update of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Blocker {
@@ -46,13 +55,22 @@ pub enum BlockReason {
     Missing,
     /// The release of the waiting service has ended. The blocker names that service itself.
     Cancelled,
+    /// The client of a [`DeploymentHold`] may still write it, or one of its dependencies.
+    NotDeployed,
+    /// The previous version of the waiting job runs. The blocker names that job itself.
+    StillRunning,
 }
 
 impl BlockReason {
     /// Returns `true` if the state lasts until a user acts.
     pub fn is_failure(self) -> bool {
         match self {
-            Self::NotStarted | Self::NotHealthy | Self::NotCompleted | Self::NotUpdated => false,
+            Self::NotStarted
+            | Self::NotHealthy
+            | Self::NotCompleted
+            | Self::NotUpdated
+            | Self::NotDeployed
+            | Self::StillRunning => false,
             Self::Failed | Self::Paused | Self::RolledBack | Self::Missing | Self::Cancelled => true,
         }
     }
@@ -70,6 +88,8 @@ impl fmt::Display for Blocker {
             BlockReason::Paused => ", whose update is paused",
             BlockReason::RolledBack => ", which was rolled back",
             BlockReason::Missing => " to be created",
+            BlockReason::NotDeployed => " to be deployed",
+            BlockReason::StillRunning => " to end its current run",
             BlockReason::Cancelled => " to be deployed again",
         };
         write!(f, "{}{state}", self.service)

@@ -42,6 +42,8 @@ pub struct Service {
     /// Prepares the tasks but does not start them yet, since the service depends on others that are not ready. Set by
     /// `control` when the service is created; cleared for good by `orchestrator`.
     pub is_awaiting_dependencies: bool,
+    /// Delays the first start or the pending update. Written by: `control`; cleared by `orchestrator`.
+    pub hold: Option<Box<crate::DeploymentHold>>,
     /// The latest decisions, newest first. Written by: `autoscaler`; cleared by `control` when a user sets the number of
     /// replicas.
     pub scaling_decisions: Vec<ScalingDecision>,

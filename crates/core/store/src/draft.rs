@@ -94,6 +94,12 @@ impl Draft {
                 _,
             ) => 0,
         });
+        // Each service directly follows its revisions, so that a plan which is split can keep them in one entry.
+        let is_grouped =
+            |change: &Change| matches!(change, Change::Put(Object::Service(_) | Object::Revision(_)));
+        for group in changes.chunk_by_mut(|a, b| is_grouped(a) && is_grouped(b)) {
+            group.sort_by_key(|change| (change.key().service(), matches!(change.key(), Key::Service(_))));
+        }
         Plan { changes, wakeups: self.wakeups }
     }
 }

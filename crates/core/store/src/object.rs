@@ -122,6 +122,12 @@ impl Object {
 }
 
 impl Key {
+    /// Returns the id of a service, or that of the service of a revision.
+    pub fn service(self) -> Option<ServiceId> {
+        let (Self::Service(service) | Self::Revision(RevisionId { service, .. })) = self else { return None };
+        Some(service)
+    }
+
     /// Returns the name of this kind of object.
     pub fn kind(&self) -> &'static str {
         match self {

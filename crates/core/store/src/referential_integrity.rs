@@ -1,6 +1,6 @@
 //! Referential integrity between services and the networks, secrets and configs that they refer to.
 
-use model::{PredefinedNetwork, Service, ServiceSpec, Version};
+use model::{FormatVersion, PredefinedNetwork, Service, ServiceSpec, Version};
 
 use crate::{Change, Conflict, Key, Object, View};
 
@@ -23,6 +23,15 @@ pub(crate) fn check(view: &View, change: &Change) -> Result<(), Conflict> {
                 Some(deleted) => Err(stale(deleted, None)),
                 None => Ok(()),
             }
+        }
+        // Entries refer to the spec of a revision by its id and time.
+        Change::Put(Object::Revision(revision))
+            if view.format() >= FormatVersion::V5
+                && view
+                    .revision(revision.id)
+                    .is_some_and(|it| it.at == revision.at && it.spec != revision.spec) =>
+        {
+            Err(Conflict::AlreadyExists(change.key()))
         }
         Change::Delete(key @ (Key::Network(_) | Key::Secret(_)), based_on) => {
             let is_ingress = view.ingress_network().is_some_and(|network| Key::Network(network.id) == *key);

@@ -92,6 +92,8 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         previous: None,
         fallback: None,
         pending: None,
+        revisions: model::RevisionNumbers::default(),
+        hold: None,
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,

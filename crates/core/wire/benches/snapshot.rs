@@ -65,5 +65,6 @@ fn decode_snapshot(bencher: Bencher) {
 fn entry_of_a_thousand_tasks(bencher: Bencher) {
     let changes = (0..1000).map(|n| Change::Put(task(n).into())).collect();
     let log_entry = entry::LogEntry { at: Timestamp(1), format: model::FormatVersion::CURRENT, changes };
-    bencher.bench(|| entry::decode(&entry::encode(black_box(&log_entry))));
+    let view = View::default();
+    bencher.bench(|| entry::decode(&entry::encode(black_box(&log_entry), &view), &view));
 }

@@ -1,12 +1,15 @@
 //! The encoding of Raft log entries: a batch of changes, with the time at which it was proposed.
 
-use format_version::NewerFormat;
-use model::{FormatVersion, Timestamp};
-use prost::Message;
-use store::Change;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::field::{convert_list, to_messages};
-use crate::{Error, pb};
+use format_version::NewerFormat;
+use model::{FormatVersion, Revision, Timestamp};
+use prost::Message;
+use store::{Change, Object, View};
+
+use crate::field::{convert_list, convert_message, to_messages};
+use crate::{Error, pb, spec_reference};
 
 /// A batch of changes, which every manager applies deterministically.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,12 +22,26 @@ pub struct LogEntry {
     pub changes: Vec<Change>,
 }
 
-/// Encodes an entry.
-pub fn encode(entry: &LogEntry) -> Vec<u8> {
-    pb::LogEntry::from(entry).encode_to_vec()
+/// Encodes an entry. Its services refer to the revisions of the entry, and to those of the view.
+pub fn encode(entry: &LogEntry, view: &View) -> Vec<u8> {
+    let mut message = pb::LogEntry::from(entry);
+    if entry.format >= FormatVersion::V5 {
+        let mut written = BTreeMap::new();
+        for change in &entry.changes {
+            if let Change::Put(Object::Revision(revision)) = change {
+                written.insert(revision.id, &**revision);
+            }
+        }
+        for object in written_objects(&mut message) {
+            spec_reference::insert(object, |id| {
+                written.get(&id).copied().or(view.revision(id).map(Arc::as_ref))
+            });
+        }
+    }
+    message.encode_to_vec()
 }
 
-/// Returns the encoded size of a change within an entry, in bytes.
+/// Returns the maximum encoded size of a change within an entry, in bytes.
 pub fn size_of(change: &Change) -> usize {
     // Includes the field's tag and length prefix.
     pb::Change::from(change).encoded_len() + 8
@@ -36,10 +53,42 @@ pub fn check_format(bytes: &[u8]) -> Result<(), NewerFormat> {
     FormatVersion::new(header.format_version).check().map(drop)
 }
 
-/// Decodes an entry.
-pub fn decode(bytes: &[u8]) -> Result<LogEntry, Error> {
-    let entry = pb::LogEntry::decode(bytes).map_err(|source| Error::Decode { what: "log entry", source })?;
+/// Returns `true` if an entry deletes an object, or has a task removed.
+pub fn has_removal(bytes: &[u8]) -> bool {
+    let is_removal = |kind: pb::change::Kind| match kind {
+        pb::change::Kind::Delete(_) => true,
+        pb::change::Kind::Put(object) => {
+            matches!(object.kind, Some(pb::object::Kind::Task(task)) if task.desired_state() == pb::TaskState::Remove)
+        }
+    };
+    pb::LogEntry::decode(bytes)
+        .is_ok_and(|entry| entry.changes.into_iter().filter_map(|it| it.kind).any(is_removal))
+}
+
+/// Decodes an entry that is to be applied to this view.
+pub fn decode(bytes: &[u8], view: &View) -> Result<LogEntry, Error> {
+    let mut entry =
+        pb::LogEntry::decode(bytes).map_err(|source| Error::Decode { what: "log entry", source })?;
+    if FormatVersion::new(entry.format_version).check()? >= FormatVersion::V5 {
+        let mut written = BTreeMap::new();
+        for object in written_objects(&mut entry) {
+            if let Some(pb::object::Kind::Revision(revision)) = &object.kind {
+                let revision: Revision = convert_message(pb::Revision::clone(revision), "revision")?;
+                written.insert(revision.id, revision);
+            }
+        }
+        for object in written_objects(&mut entry) {
+            spec_reference::resolve(object, |id| written.get(&id).or(view.revision(id).map(Arc::as_ref)))?;
+        }
+    }
     entry.try_into()
+}
+
+fn written_objects(entry: &mut pb::LogEntry) -> impl Iterator<Item = &mut pb::Object> {
+    entry.changes.iter_mut().filter_map(|change| match change.kind.as_mut()? {
+        pb::change::Kind::Put(object) => Some(object),
+        pb::change::Kind::Delete(_) => None,
+    })
 }
 
 impl From<&LogEntry> for pb::LogEntry {
@@ -70,6 +119,14 @@ mod tests {
 
     /// Field 1000 with the value 1, which no message has.
     const UNKNOWN_FIELD: [u8; 3] = [0xc0, 0x3e, 0x01];
+
+    fn encode(entry: &LogEntry) -> Vec<u8> {
+        super::encode(entry, &View::default())
+    }
+
+    fn decode(bytes: &[u8]) -> Result<LogEntry, Error> {
+        super::decode(bytes, &View::default())
+    }
 
     fn one_task() -> pb::Task {
         let task = samples::task().new_tree(&mut TestRunner::deterministic()).unwrap().current();

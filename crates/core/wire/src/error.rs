@@ -33,6 +33,9 @@ pub enum Error {
         /// The number of objects according to the header.
         expected: u64,
     },
+    /// A service refers to a revision that does not exist.
+    #[error("{} does not exist", store::Key::Revision(*.0))]
+    MissingRevision(model::RevisionId),
     /// The objects of a snapshot violate a constraint, such as the uniqueness of names.
     #[error("the objects of the snapshot are inconsistent")]
     Inconsistent(#[source] Conflict),
@@ -53,6 +56,7 @@ impl Error {
             | Self::Format(_)
             | Self::Rejected(_)
             | Self::Length { .. }
+            | Self::MissingRevision(_)
             | Self::Inconsistent(_) => self,
         }
     }

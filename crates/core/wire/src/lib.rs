@@ -24,6 +24,7 @@ mod redaction;
 #[cfg(test)]
 mod samples;
 pub mod snapshot;
+mod spec_reference;
 
 pub use error::Error;
 

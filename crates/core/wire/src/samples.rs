@@ -27,6 +27,7 @@ pub(crate) use cluster::cluster;
 use cluster::tls_info;
 pub(crate) use item::item;
 use node::node;
+pub(crate) use service::service_with_revisions;
 use service::{endpoint_spec, port, service};
 use task_spec::task_spec;
 

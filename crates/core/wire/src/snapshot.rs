@@ -1,11 +1,14 @@
 //! The encoding of snapshots: a header, then one object after the other, so that neither side needs a second copy of
 //! all objects.
 
-use model::FormatVersion;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{FormatVersion, Revision, RevisionId};
 use prost::Message;
 use store::{Object, View};
 
-use crate::{Error, pb};
+use crate::{Error, pb, spec_reference};
 
 /// The estimated encoded size of an object; most are tasks of about 200 bytes.
 const BYTES_PER_OBJECT: usize = 224;
@@ -22,8 +25,14 @@ pub fn encode(view: &View) -> Vec<u8> {
         format_version: version.number(),
     };
     append(&header, &mut bytes);
-    for object in view.objects() {
-        append(&pb::Object::from(&object), &mut bytes);
+    // Revisions precede the services that refer to them.
+    let others = view.objects().filter(|object| !matches!(object, Object::Revision(_)));
+    for object in view.revisions().cloned().map(Object::Revision).chain(others) {
+        let mut message = pb::Object::from(&object);
+        if version >= FormatVersion::V5 {
+            spec_reference::insert(&mut message, |id| view.revision(id).map(Arc::as_ref));
+        }
+        append(&message, &mut bytes);
     }
     bytes
 }
@@ -38,9 +47,9 @@ pub fn decode(bytes: &[u8]) -> Result<View, Error> {
         return Err(Error::field("format", "is missing"));
     }
     FormatVersion::new(format.max(format_version)).check()?;
-    let mut objects = Objects { rest, read: 0, failure: None };
+    let mut objects = Objects { rest, read: 0, failure: None, revisions: BTreeMap::new() };
     let view = View::restore(index, &mut objects);
-    let Objects { rest: _, read, failure } = objects;
+    let Objects { rest: _, read, failure, revisions: _ } = objects;
     if let Some(failure) = failure {
         return Err(failure);
     }
@@ -60,12 +69,14 @@ struct Objects<'a> {
     rest: &'a [u8],
     read: u64,
     failure: Option<Error>,
+    revisions: BTreeMap<RevisionId, Arc<Revision>>,
 }
 
 impl Objects<'_> {
     fn read(&mut self) -> Result<Object, Error> {
-        let object = pb::Object::decode_length_delimited(&mut self.rest)
+        let mut object = pb::Object::decode_length_delimited(&mut self.rest)
             .map_err(|source| Error::Decode { what: "object of a snapshot", source })?;
+        spec_reference::resolve(&mut object, |id| self.revisions.get(&id).map(Arc::as_ref))?;
         object.try_into().map_err(|error: Error| error.within(&format!("objects[{}]", self.read)))
     }
 }
@@ -80,6 +91,9 @@ impl Iterator for Objects<'_> {
         match self.read() {
             Ok(object) => {
                 self.read += 1;
+                if let Object::Revision(revision) = &object {
+                    self.revisions.insert(revision.id, Arc::clone(revision));
+                }
                 Some(object)
             }
             Err(failure) => {

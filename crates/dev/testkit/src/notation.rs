@@ -336,6 +336,8 @@ pub fn empty_service(name: &str) -> Service {
         previous: None,
         fallback: None,
         pending: None,
+        revisions: model::RevisionNumbers::default(),
+        hold: None,
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,

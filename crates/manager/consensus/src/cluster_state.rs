@@ -1,8 +1,7 @@
 //! The cluster's state as the replicated state machine.
 
 use format_version::NewerFormat;
-use model::TaskState;
-use store::{Change, Object, View};
+use store::{Conflict, View};
 
 use crate::log_clock::LogClock;
 use crate::state_machine::{SnapshotPolicy, StateMachine};
@@ -35,19 +34,17 @@ impl StateMachine for ClusterState {
 
     /// The leader plans all services in one entry, so that one such change is enough.
     fn is_removal(entry: &[u8]) -> bool {
-        let is_removal = |change: &Change| {
-            matches!(change, Change::Delete(..))
-                || matches!(change, Change::Put(Object::Task(task)) if task.desired_state == TaskState::Remove)
-        };
-        wire::entry::decode(entry).is_ok_and(|entry| entry.changes.iter().any(is_removal))
+        wire::entry::has_removal(entry)
     }
 
     fn apply(&mut self, index: u64, entry: &[u8]) -> Vec<u8> {
-        let outcome = match wire::entry::decode(entry) {
+        let outcome = match wire::entry::decode(entry, &self.view) {
             Ok(entry) => {
                 self.clock.observe(entry.at);
                 self.view.apply(index, entry.at, entry.changes).map(|()| index)
             }
+            // A concurrent write has deleted it, and the proposer decides again.
+            Err(wire::Error::MissingRevision(id)) => Err(Conflict::Missing(id.into())),
             Err(error) => {
                 // The entry is invalid in the format version that it states, so that every manager rejects it.
                 tracing::error!(index, %error, "an invalid log entry is rejected");

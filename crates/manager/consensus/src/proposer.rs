@@ -77,8 +77,13 @@ impl Proposer {
     /// Proposes changes, with a term only if this manager still leads in it.
     async fn propose_in_term(&self, term: Option<u64>, changes: Vec<Change>) -> Result<u64, UpdateError> {
         // The entry that raises the format has the former one: if it conflicts, older binaries must still read the log.
-        let format = self.view().format();
-        let entry = wire::entry::encode(&wire::entry::LogEntry { at: self.now(), format, changes });
+        let entry = {
+            let view = self.view();
+            wire::entry::encode(
+                &wire::entry::LogEntry { at: self.now(), format: view.format(), changes },
+                &view,
+            )
+        };
         let started_at = Instant::now();
         let applied = match term {
             Some(term) => self.raft.propose_from(Origin::Leader { term }, entry).await?,
@@ -97,7 +102,7 @@ impl Proposer {
     }
 
     /// Applies the changes in as many entries as their size requires, in order. The state must be valid after
-    /// each change.
+    /// each change. Adjacent changes of a service and its revisions share an entry if they fit into one.
     pub async fn propose_in_parts(&self, changes: Vec<Change>) -> Result<u64, UpdateError> {
         let mut index = 0;
         let mut part = Vec::new();
@@ -105,8 +110,10 @@ impl Proposer {
         for change in changes {
             let more = wire::entry::size_of(&change);
             if size + more > self.entry_bytes_max && !part.is_empty() {
-                index = self.propose(std::mem::take(&mut part)).await?;
-                size = ENTRY_OVERHEAD_BYTES;
+                let room = self.entry_bytes_max.saturating_sub(ENTRY_OVERHEAD_BYTES + more);
+                let rest = part.split_off(split_index(&part, &change, room));
+                size = ENTRY_OVERHEAD_BYTES + rest.iter().map(wire::entry::size_of).sum::<usize>();
+                index = self.propose(std::mem::replace(&mut part, rest)).await?;
             }
             size += more;
             part.push(change);
@@ -197,6 +204,15 @@ impl Proposer {
     pub fn raft(&self) -> &Raft<View> {
         &self.raft
     }
+}
+
+/// Returns the start of the changes that move from a full entry to that of `next`, which has this room for them.
+fn split_index(part: &[Change], next: &Change, room_bytes: usize) -> usize {
+    let Some(service) = next.key().service() else { return part.len() };
+    let start =
+        part.iter().rposition(|change| change.key().service() != Some(service)).map_or(0, |at| at + 1);
+    let fits = part[start..].iter().map(wire::entry::size_of).sum::<usize>() <= room_bytes;
+    if fits { start } else { part.len() }
 }
 
 /// Returns the outcome for a forwarded entry of a later release, which would stop this manager once it is committed.

@@ -116,7 +116,7 @@ mod tests {
                 deployment: String::new(),
                 action: model::RevisionAction::Create,
                 restored_stack_number: None,
-                outcome: model::RevisionOutcome::Succeeded,
+                state: model::RevisionState::Succeeded,
                 spec: service.spec.clone(),
                 registry_auth: None,
             };

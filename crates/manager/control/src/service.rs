@@ -269,6 +269,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
+        hold: None,
         is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
         spec,
     }
@@ -426,6 +427,7 @@ mod tests {
             schedule_status: None,
             middleware_bindings: Default::default(),
             recorded_risks: Vec::new(),
+            hold: None,
             is_awaiting_dependencies: false,
         };
         let mut view = View::default();

@@ -92,7 +92,7 @@ fn lost_image_of_a_revision_is_a_problem() {
         deployment: String::new(),
         action: model::RevisionAction::Create,
         restored_stack_number: None,
-        outcome: model::RevisionOutcome::Pending,
+        state: model::RevisionState::RollingOut,
         spec: model::ServiceSpec::clone(&service.spec),
         registry_auth: None,
     };

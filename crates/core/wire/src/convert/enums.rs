@@ -28,7 +28,10 @@ macro_rules! enums {
 enums! {
     AppArmor { Default, Disabled }
     Availability { Active, Pause, Drain }
-    BlockReason { NotStarted, NotHealthy, NotCompleted, NotUpdated, Failed, Paused, RolledBack, Missing }
+    BlockReason {
+        NotStarted, NotHealthy, NotCompleted, NotUpdated, Failed, Paused, RolledBack, Missing, Cancelled,
+        NotDeployed, StillRunning,
+    }
     EncryptionPhase { Prepared, Probing, Sending, Enforced }
     EndCause {
         Exit, OutOfMemory, Unhealthy, ImageUnavailable, NotExecutable, UnknownUser, MissingBindSource,
@@ -36,6 +39,7 @@ enums! {
     }
     EndpointMode { Vip, Dnsrr }
     FailureAction { Pause, Continue, Rollback }
+    FailureCause { Unknown, Dependency, Paused, RolledBack, Image, Tasks, JobStopped }
     NodeState { Unknown, Down, Ready, Disconnected }
     Protocol { Tcp, Udp, Sctp }
     PublishMode { Ingress, Host }

@@ -1,6 +1,6 @@
 //! Conversion of revisions.
 
-use model::{Revision, RevisionId, Timestamp};
+use model::{Failure, Revision, RevisionId, RevisionNumbers, RevisionOutcome, RevisionState, Timestamp};
 
 use crate::field::{convert_enum, convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
@@ -19,6 +19,27 @@ impl TryFrom<pb::RevisionId> for RevisionId {
     }
 }
 
+impl From<RevisionNumbers> for pb::RevisionNumbers {
+    fn from(RevisionNumbers { active, pending, previous, fallback }: RevisionNumbers) -> Self {
+        Self { active, pending, previous, fallback }
+    }
+}
+
+impl From<pb::RevisionNumbers> for RevisionNumbers {
+    fn from(pb::RevisionNumbers { active, pending, previous, fallback }: pb::RevisionNumbers) -> Self {
+        Self { active, pending, previous, fallback }
+    }
+}
+
+/// Returns `None` also for a failure without details, which format 4 can store.
+fn failure_message(state: &RevisionState) -> Option<pb::RevisionFailure> {
+    let RevisionState::Failed(Failure { cause, message }) = state else { return None };
+    (*state != RevisionState::from(RevisionOutcome::Failed)).then(|| pb::RevisionFailure {
+        cause: pb::FailureCause::from(*cause).into(),
+        message: message.clone(),
+    })
+}
+
 impl From<&Revision> for pb::Revision {
     fn from(revision: &Revision) -> Self {
         let Revision {
@@ -30,7 +51,7 @@ impl From<&Revision> for pb::Revision {
             deployment,
             action,
             restored_stack_number,
-            outcome,
+            state,
             spec,
             registry_auth,
         } = revision;
@@ -43,7 +64,10 @@ impl From<&Revision> for pb::Revision {
             deployment: deployment.clone(),
             action: pb::RevisionAction::from(*action).into(),
             restored_stack_number: *restored_stack_number,
-            outcome: pb::RevisionOutcome::from(*outcome).into(),
+            outcome: pb::RevisionOutcome::from(state.outcome()).into(),
+            is_waiting: *state == RevisionState::Waiting,
+            is_cancelled: *state == RevisionState::Cancelled,
+            failure: failure_message(state),
             spec: Some(spec.into()),
             registry_auth: to_optional_message(registry_auth),
         }
@@ -64,6 +88,9 @@ impl TryFrom<pb::Revision> for Revision {
             action,
             restored_stack_number,
             outcome,
+            is_waiting,
+            is_cancelled,
+            failure,
             spec,
             registry_auth,
         } = revision;
@@ -76,7 +103,14 @@ impl TryFrom<pb::Revision> for Revision {
             deployment,
             action: convert_enum(action, "action")?,
             restored_stack_number,
-            outcome: convert_enum(outcome, "outcome")?,
+            state: match failure {
+                Some(pb::RevisionFailure { cause, message }) => {
+                    RevisionState::Failed(Failure { cause: convert_enum(cause, "failure.cause")?, message })
+                }
+                None if is_waiting => RevisionState::Waiting,
+                None if is_cancelled => RevisionState::Cancelled,
+                None => convert_enum::<RevisionOutcome>(outcome, "outcome")?.into(),
+            },
             spec: convert_required(spec, "spec")?,
             registry_auth: convert_optional(registry_auth, "registry_auth")?,
         })

@@ -21,6 +21,8 @@ impl From<&Service> for pb::Service {
             previous,
             fallback,
             pending,
+            revisions,
+            hold,
             spec_version_max,
             endpoint,
             update_status,
@@ -42,6 +44,8 @@ impl From<&Service> for pb::Service {
             previous: previous.as_deref().map(|previous| Box::new(previous.into())),
             fallback: fallback.as_deref().map(|fallback| Box::new(fallback.into())),
             pending: pending.as_deref().map(|pending| Box::new(pending.into())),
+            revisions: (*revisions != model::RevisionNumbers::default()).then(|| (*revisions).into()),
+            hold: hold.as_deref().map(Into::into),
             spec_version_max: spec_version_max.0,
             endpoint: Some(endpoint.into()),
             update_status: to_optional_message(update_status),
@@ -70,6 +74,8 @@ impl TryFrom<pb::Service> for Service {
             previous,
             fallback,
             pending,
+            revisions,
+            hold,
             spec_version_max,
             endpoint,
             update_status,
@@ -91,6 +97,8 @@ impl TryFrom<pb::Service> for Service {
             previous: convert_optional(previous.map(|previous| *previous), "previous")?.map(Box::new),
             fallback: convert_optional(fallback.map(|fallback| *fallback), "fallback")?.map(Box::new),
             pending: convert_optional(pending.map(|pending| *pending), "pending")?.map(Box::new),
+            revisions: revisions.unwrap_or_default().into(),
+            hold: hold.map(|hold| Box::new(hold.into())),
             spec_version_max: SpecVersion(spec_version_max),
             endpoint: convert_required(endpoint, "endpoint")?,
             update_status: convert_optional(update_status, "update_status")?,
@@ -207,6 +215,7 @@ impl From<&ServiceSpec> for pb::ServiceSpec {
             task: Some(task.into()),
             update: to_optional_message(update),
             rollback: to_optional_message(rollback),
+            reference: None,
             endpoint: Some(endpoint.into()),
         }
     }
@@ -216,7 +225,10 @@ impl TryFrom<pb::ServiceSpec> for ServiceSpec {
     type Error = Error;
 
     fn try_from(spec: pb::ServiceSpec) -> Result<Self, Error> {
-        let pb::ServiceSpec { name, labels, mode, task, update, rollback, endpoint } = spec;
+        let pb::ServiceSpec { name, labels, mode, task, update, rollback, endpoint, reference } = spec;
+        if reference.is_some() {
+            return Err(Error::field("reference", "names no revision"));
+        }
         Ok(Self {
             name,
             labels: labels.into(),

@@ -1,6 +1,6 @@
 //! Conversion of update configurations and their progress.
 
-use model::{Blocker, PendingUpdate, SpecVersion, Timestamp, UpdateConfig, UpdateStatus};
+use model::{Blocker, DeploymentHold, PendingUpdate, SpecVersion, Timestamp, UpdateConfig, UpdateStatus};
 
 use crate::field::{convert_enum, convert_optional, convert_required, to_messages, to_optional_message};
 use crate::{Error, pb};
@@ -91,15 +91,27 @@ impl TryFrom<pb::PendingUpdate> for PendingUpdate {
 }
 
 impl From<&Blocker> for pb::Blocker {
-    fn from(Blocker { service, reason }: &Blocker) -> Self {
-        Self { service: service.clone(), reason: pb::BlockReason::from(*reason).into() }
+    fn from(Blocker { service, reason, revision }: &Blocker) -> Self {
+        Self { service: service.clone(), reason: pb::BlockReason::from(*reason).into(), revision: *revision }
     }
 }
 
 impl TryFrom<pb::Blocker> for Blocker {
     type Error = Error;
 
-    fn try_from(pb::Blocker { service, reason }: pb::Blocker) -> Result<Self, Error> {
-        Ok(Self { service, reason: convert_enum(reason, "reason")? })
+    fn try_from(pb::Blocker { service, reason, revision }: pb::Blocker) -> Result<Self, Error> {
+        Ok(Self { service, reason: convert_enum(reason, "reason")?, revision })
+    }
+}
+
+impl From<&DeploymentHold> for pb::DeploymentHold {
+    fn from(DeploymentHold { deployment, until }: &DeploymentHold) -> Self {
+        Self { deployment: deployment.clone(), until: until.map(|time| time.0) }
+    }
+}
+
+impl From<pb::DeploymentHold> for DeploymentHold {
+    fn from(pb::DeploymentHold { deployment, until }: pb::DeploymentHold) -> Self {
+        Self { deployment, until: until.map(Timestamp) }
     }
 }

@@ -149,8 +149,12 @@ fn pending_update() -> BoxedStrategy<model::PendingUpdate> {
         Paused,
         RolledBack,
         Missing,
+        Cancelled,
+        NotDeployed,
+        StillRunning,
     ]);
-    let blocker = ("[a-z]{1,8}", reason).prop_map(|(service, reason)| model::Blocker { service, reason });
+    let blocker = ("[a-z]{1,8}", reason, any::<Option<u32>>())
+        .prop_map(|(service, reason, revision)| model::Blocker { service, reason, revision });
     (service_spec(), spec_version(), any::<i64>().prop_map(model::Timestamp), vec(blocker, 0..3))
         .prop_map(|(spec, spec_version, since, blockers)| model::PendingUpdate {
             spec,
@@ -190,6 +194,10 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 (update_status, held, scaling_decisions, rebalance, schedule_status),
             )| {
                 Service {
+                    revisions: RevisionNumbers { active: held.then_some(2), ..Default::default() },
+                    hold: held.then(|| {
+                        Box::new(DeploymentHold { deployment: "7".into(), until: Some(meta.updated_at) })
+                    }),
                     created_by: spec.name.to_uppercase(),
                     middleware_bindings: middleware_bindings(&spec),
                     id,
@@ -230,12 +238,21 @@ pub(super) fn revision_id() -> impl Strategy<Value = RevisionId> {
 
 pub(super) fn revision() -> BoxedStrategy<Revision> {
     use RevisionAction::{AutomaticRollback, Create, Prune, Remove, Rollback, Update};
-    use RevisionOutcome::{Failed, Pending, Succeeded, Superseded};
+    use RevisionState::{Cancelled, Failed, RollingOut, Succeeded, Superseded, Waiting};
     let action = select(vec![Create, Update, Rollback, AutomaticRollback, Remove, Prune]);
-    let outcome = select(vec![Pending, Succeeded, Failed, Superseded]);
+    let paused = Failed(Failure { cause: FailureCause::Paused, message: "reason".into() });
+    let state = select(vec![
+        Waiting,
+        RollingOut,
+        Succeeded,
+        paused,
+        RevisionOutcome::Failed.into(),
+        Superseded,
+        Cancelled,
+    ]);
     let numbers = any::<(u32, Option<u32>)>();
-    (revision_id(), meta(), numbers, time(), text(), text(), action, outcome, service_spec(), maybe(text()))
-        .prop_map(|(id, meta, numbers, at, user, deployment, action, outcome, spec, auth)| Revision {
+    (revision_id(), meta(), numbers, time(), text(), text(), action, state, service_spec(), maybe(text()))
+        .prop_map(|(id, meta, numbers, at, user, deployment, action, state, spec, auth)| Revision {
             id,
             meta,
             stack_number: numbers.0,
@@ -244,7 +261,7 @@ pub(super) fn revision() -> BoxedStrategy<Revision> {
             user,
             deployment,
             action,
-            outcome,
+            state,
             spec,
             registry_auth: auth.map(RegistryAuth),
         })
@@ -269,4 +286,32 @@ fn request_check() -> model::RequestCheck {
 fn recorded_risk() -> model::RecordedRisk {
     let finding = model::RiskFinding::new(model::Risk::MissingVolume, "text", "remedy");
     model::RecordedRisk { finding, settings: "data:/data".into() }
+}
+
+/// Returns a service with four specs, and after it their revisions, which differ in the values of a reference.
+pub(crate) fn service_with_revisions() -> BoxedStrategy<Vec<store::Object>> {
+    let related = |(mut service, pending, mut revisions): (Service, model::PendingUpdate, Vec<Revision>)| {
+        let id = service.id;
+        let [active, waiting, previous, fallback] = [1, 2, 3, 4].map(|number| {
+            let revision = &mut revisions[number as usize - 1];
+            revision.id = RevisionId { service: id, number };
+            revision.spec.task.container.image = "long-name-of-an-image".repeat(50);
+            let mut spec = revision.spec.clone();
+            (spec.mode, spec.labels) = (pending.spec.mode.clone(), pending.spec.labels.clone());
+            spec.task.force_update = pending.spec.task.force_update;
+            spec.endpoint.route_format = pending.spec.endpoint.route_format;
+            spec.endpoint.shares_middlewares = pending.spec.endpoint.shares_middlewares;
+            spec
+        });
+        service.revisions =
+            RevisionNumbers { active: Some(1), pending: Some(2), previous: Some(3), fallback: Some(4) };
+        service.spec = active;
+        service.previous = Some(Box::new((previous, pending.spec_version)));
+        service.fallback = Some(Box::new((fallback, pending.spec_version)));
+        service.pending = Some(Box::new(model::PendingUpdate { spec: waiting, ..pending }));
+        std::iter::once(store::Object::from(service))
+            .chain(revisions.into_iter().map(store::Object::from))
+            .collect::<Vec<_>>()
+    };
+    (service(), pending_update(), vec(revision(), 4)).prop_map(related).boxed()
 }

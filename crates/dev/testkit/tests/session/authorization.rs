@@ -14,11 +14,14 @@ async fn manager_call_errors(server: &Server, tls: &Tls, name: &str) -> Vec<Stat
     let (mut raft, mut dispatcher) = (RaftClient::new(channel.clone()), DispatcherClient::new(channel));
     let member =
         pb::Member { raft_id: 4242, node_id: node_id(name).to_string(), address: "127.0.0.1:1".into() };
-    let entry = wire::entry::encode(&wire::entry::LogEntry {
-        at: model::Timestamp(1),
-        format: model::FormatVersion::CURRENT,
-        changes: Vec::new(),
-    });
+    let entry = wire::entry::encode(
+        &wire::entry::LogEntry {
+            at: model::Timestamp(1),
+            format: model::FormatVersion::CURRENT,
+            changes: Vec::new(),
+        },
+        &store::View::default(),
+    );
     let calls = [
         raft.propose(pb::ProposeRequest { entry: entry.into() }).await.err(),
         raft.add_member(pb::AddMemberRequest { member: Some(member) }).await.err(),

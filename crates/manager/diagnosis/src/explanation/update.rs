@@ -63,7 +63,7 @@ fn pending_finding(name: &str, pending: &PendingUpdate) -> Finding {
     Finding { tasks: Vec::new(), state, since: pending.since, reason, help, nodes: Vec::new() }
 }
 
-fn remedy(Blocker { service, reason }: &Blocker) -> String {
+fn remedy(Blocker { service, reason, revision: _ }: &Blocker) -> String {
     match reason {
         BlockReason::NotStarted
         | BlockReason::NotHealthy
@@ -75,5 +75,10 @@ fn remedy(Blocker { service, reason }: &Blocker) -> String {
             format!("look at `drover service logs {service}`, fix the cause, and deploy again")
         }
         BlockReason::Missing => format!("deploy {service}, or remove it from the dependencies"),
+        BlockReason::Cancelled => "deploy again".to_owned(),
+        BlockReason::NotDeployed => "wait until `docker stack deploy` has written all services".to_owned(),
+        BlockReason::StillRunning => {
+            format!("wait, or stop that run with `drover service update --force {service}`")
+        }
     }
 }

@@ -104,16 +104,17 @@ pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detecte
         None => return None,
     };
     blockers.retain(|blocker| blocker.reason.is_failure());
-    let Blocker { service: dependency, reason } = blockers.first()?;
+    let Blocker { service: dependency, reason, revision: _ } = blockers.first()?;
     let revision = replicas
         .view
         .service_by_name(dependency)
         .filter(|job| job.spec.mode.is_job())
         .and_then(|job| replicas.view.latest_revision(job.id));
-    let has_completed =
-        *reason == BlockReason::Failed && revision.is_some_and(|it| it.outcome == RevisionOutcome::Succeeded);
+    let has_completed = *reason == BlockReason::Failed
+        && revision.is_some_and(|it| it.outcome() == RevisionOutcome::Succeeded);
     let text = match *reason == BlockReason::Missing {
         true => format!("deploy {dependency}, or remove it from the dependencies"),
+        false if *reason == BlockReason::Cancelled => "deploy again".to_owned(),
         false if has_completed => format!("deploy again, since {dependency} has completed after all"),
         false => {
             format!("fix {dependency}, which `drover service why {dependency}` explains, and deploy again")

@@ -1,4 +1,4 @@
-use model::{EndCause, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, SpecVersion};
+use model::{EndCause, Revision, RevisionAction, RevisionId, RevisionState, Service, SpecVersion};
 use testkit::{TestCluster, notation};
 
 use super::*;
@@ -123,7 +123,7 @@ fn earlier_image_is_kept_for_a_rollback_or_if_only_the_cluster_has_it() {
             deployment: String::new(),
             action: RevisionAction::Create,
             restored_stack_number: None,
-            outcome: RevisionOutcome::Succeeded,
+            state: RevisionState::Succeeded,
             spec: service.spec.clone(),
             registry_auth: None,
         };
