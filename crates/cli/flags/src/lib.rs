@@ -17,7 +17,6 @@ pub mod env_file;
 mod invalid;
 pub mod mount;
 mod port_budget;
-pub mod project_paths;
 pub mod service;
 pub mod shell_words;
 pub mod text;

@@ -7,7 +7,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::{Context, Error, Route};
 use engine_json::{
-    DryRunRequest, ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec,
+    AbandonedPath, DryRunRequest, ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec,
 };
 use format::escape;
 
@@ -40,6 +40,8 @@ pub(crate) struct RiskReport {
     found: Vec<(String, RiskFinding)>,
     /// What the client has ruled out, although it may be recorded.
     ended: Vec<(String, RiskFinding)>,
+    /// The locations that a deployment leaves behind.
+    abandoned: Vec<AbandonedPath>,
     /// The services whose images are yet to be built, so that the risks of these are unknown.
     pub unbuilt: BTreeSet<String>,
 }
@@ -72,7 +74,7 @@ impl RiskOptions {
         mut request: DryRunRequest,
         own: &RiskReport,
     ) -> Result<RiskReport> {
-        let (mut risks, mut last) = (Vec::new(), RiskAssessment::default());
+        let (mut risks, mut abandoned, mut last) = (Vec::new(), Vec::new(), RiskAssessment::default());
         for batch in std::mem::take(&mut request.services).chunks(BATCH_SERVICES) {
             request.services = batch.to_vec();
             let response: Result<RiskAssessment, Error> =
@@ -88,9 +90,16 @@ impl RiskOptions {
                 }
                 Err(error) => return Err(error.into()),
             }
+            abandoned.append(&mut last.abandoned);
             risks.append(&mut last.risks);
         }
         let mut merged = own.merge(risks);
+        for path in &abandoned {
+            let finding = RiskFinding::try_from(path.risk.clone())?;
+            if merged.covers(&finding.warning(&path.service)) {
+                merged.found.push((path.service.clone(), finding));
+            }
+        }
         merged.found.retain(|(_, it)| !(it.risk.is_of_change() && self.accept_risk.contains(&it.risk)));
         let (accepted, open): (Vec<_>, Vec<_>) = merged
             .open
@@ -103,7 +112,7 @@ impl RiskOptions {
             "risks are refused, so nothing was changed:\n{}",
             lines(&refused).join("\n")
         );
-        Ok(RiskReport { open, accepted, stores_acceptance: last.stores_acceptance, ..merged })
+        Ok(RiskReport { open, accepted, abandoned, stores_acceptance: last.stores_acceptance, ..merged })
     }
 }
 
@@ -155,6 +164,9 @@ impl RiskReport {
         }
         for (service, finding) in self.ended.iter().filter(is_selected) {
             reports.entry(service).or_default().ended.push(finding.clone().into());
+        }
+        for path in self.abandoned.iter().filter(|it| services.contains(&it.service.as_str())) {
+            reports.entry(&path.service).or_default().abandoned.push(path.location.clone());
         }
         for (service, report) in reports {
             let route = Route::new(format!("/drover/services/{service}/risks"));

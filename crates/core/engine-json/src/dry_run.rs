@@ -25,6 +25,9 @@ pub struct DryRunRequest {
     pub removed_nodes: Vec<String>,
     /// Names of the services whose result is returned.
     pub names: Vec<String>,
+    /// For the risks of a whole stack.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deployment: Option<crate::DeploymentFacts>,
 }
 
 /// The result of a dry run for one service: the nodes on which its tasks would be scheduled.

@@ -53,6 +53,7 @@ mod route;
 mod schedule;
 mod secret;
 mod service;
+mod stack_project;
 mod stream;
 mod swarm;
 mod swarm_spec;
@@ -129,6 +130,7 @@ pub use service::{
     EmptyObject, JobStatus, Mode, Replicated, ReplicatedJob, Service, ServiceCreated, ServiceSpec,
     ServiceStatus, ServiceUpdated,
 };
+pub use stack_project::{AbandonedPath, DeploymentFacts, StackProject, WrittenPath};
 pub use stream::{Channel, Frame, InvalidFrame};
 pub use swarm::{ClusterInfo, FormatStatus, InitRequest, JoinRequest, JoinTokens, Swarm, UnlockKey};
 pub use swarm_spec::{

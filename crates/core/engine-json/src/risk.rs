@@ -12,6 +12,9 @@ pub struct RiskAssessment {
     pub refuses_risks: bool,
     /// Set if the active format has the label of acceptances.
     pub stores_acceptance: bool,
+    /// What the client reports once it has written the services.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub abandoned: Vec<crate::AbandonedPath>,
 }
 
 /// A risk of a service that is not accepted.
@@ -44,6 +47,9 @@ impl ServiceRisk {
 pub struct ReportedRisks {
     pub found: Vec<ReportedRisk>,
     pub ended: Vec<ReportedRisk>,
+    /// The locations of the stack whose risk the user has seen.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub abandoned: Vec<String>,
 }
 
 impl crate::ignored_fields::RequestBody for ReportedRisks {}

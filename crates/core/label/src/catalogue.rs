@@ -76,13 +76,13 @@ catalogue! {
     PROJECT_PATHS = Label {
         name: "drover.project_paths",
         object: Object::Service,
-        value: Type::Text("HOST_PATH=SOURCE between commas, with `%2C` for a comma and `%25` for `%`"),
+        value: Type::Text("TARGET=SOURCE between commas, in which `,`, `=` and `%` are percent-encoded"),
         since: FormatVersion::V5,
         change: Change::Immediate,
         flag: None,
         compose_key: None,
-        example: "/srv/shop/data=./data",
-        summary: "set by `stack deploy`: the [relative sources](../compose.md#files-of-the-project) of host paths",
+        example: "/var/lib/db=./data",
+        summary: "set by `stack deploy`: the [relative sources](../compose.md#files-of-the-project) of mounts",
     };
     ANONYMOUS_VOLUMES = Label {
         name: "drover.anonymous_volumes",

@@ -26,6 +26,8 @@ pub struct Cluster {
     pub join_tokens: JoinTokens,
     /// The key that managers ask for after a restart; empty unless autolock is on. Written by: `control`.
     pub unlock_key: UnlockKey,
+    /// The secret from which the salts of project archives are derived; empty until one is needed. Written by: `control`.
+    pub archive_key: crate::SecretData,
     /// The pools from which subnets are allocated. Written by: `control`.
     pub address_pools: Vec<Subnet>,
     /// The prefix length of allocated subnets. Written by: `control`.
@@ -297,6 +299,7 @@ mod tests {
             address_pools: Vec::new(),
             subnet_prefix: 24,
             data_path_port: 4789,
+            archive_key: Default::default(),
             last_subnet: None,
             last_vni: None,
             removed_nodes: BTreeMap::new(),

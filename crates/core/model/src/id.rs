@@ -130,6 +130,10 @@ id!(
     ImageTagId
 );
 id!(
+    /// The id of the record of a stack, derived from its name.
+    StackRecordId
+);
+id!(
     /// The id of a certificate, derived from its host.
     CertificateId
 );

@@ -51,6 +51,7 @@ mod scaling;
 mod schedule;
 mod secret;
 mod service;
+mod stack_record;
 mod status_text;
 mod tag_resolution;
 mod task;
@@ -107,7 +108,7 @@ pub use extension::traffic::TrafficPolicy;
 pub use format_version::FormatVersion;
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
-    NotAnId, ReleaseId, SecretId, ServiceId, TaskId, VolumeBindingId, VolumeId,
+    NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, VolumeBindingId, VolumeId,
 };
 pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, TagChange, TagTarget};
@@ -146,6 +147,7 @@ pub use run::{Run, RunNumber, RunState, RunTotals, ScheduleStatus, SkipReason, S
 pub use scaling::ScalingDecision;
 pub use secret::{Secret, SecretData, SecretKind, SecretMount, SecretSpec};
 pub use service::{Mode, NetworkAttachment, Service, ServiceSpec, TaskSpec, is_host_name};
+pub use stack_record::{PathMount, ProjectPaths, StackRecord, WrittenPath};
 pub use status_text::StatusText;
 pub use tag_resolution::{TagCandidate, TagLookup, TagSource, TagUse};
 pub use task::{ContainerStatus, Task, TaskAddress, TaskStatus};

@@ -1,6 +1,6 @@
 //! The tar format in which a file or directory of a project is sent to the cluster.
 //!
-//! [`pack`] converts a [`Tree`] to bytes that depend only on names, content and executable bits. [`list`] validates such
+//! [`pack`] converts a [`Tree`] to bytes that depend only on a salt, names, content and executable bits. [`list`] validates such
 //! bytes. The crate reads no files and stores nothing.
 
 mod list;

@@ -8,6 +8,7 @@ use image_reference::{Digest, ProjectArchive};
 use crate::{Error, list};
 
 const BLOCK_BYTES: usize = 512;
+const OWNER_NAME_BYTES: usize = 31;
 const NAME_BYTES: usize = 100;
 
 /// Entries by their paths relative to the source, which has the empty path. Every directory has an entry.
@@ -34,18 +35,27 @@ pub struct Packed {
 struct Record<'a> {
     name: &'a str,
     link: &'a str,
+    owner_name: &'a str,
     type_flag: u8,
     mode: u32,
     content: &'a [u8],
 }
 
 /// Creates the archive of a stack. Its entries belong to root, and everybody can read them.
-pub fn pack(stack: &str, tree: &Tree) -> Result<Packed, Error> {
+///
+/// The secret `salt` keeps those who see the digest from testing guesses of the content. Nodes ignore its field.
+pub fn pack(stack: &str, salt: &str, tree: &Tree) -> Result<Packed, Error> {
+    let owner_name = salt.get(..OWNER_NAME_BYTES).unwrap_or(salt);
     let mut tar = Vec::new();
     for (path, entry) in tree {
         let name = format!("{}/{path}", ProjectArchive::CONTENT);
-        let plain =
-            Record { name: name.trim_end_matches('/'), type_flag: b'0', mode: 0o755, ..Record::default() };
+        let plain = Record {
+            name: name.trim_end_matches('/'),
+            type_flag: b'0',
+            mode: 0o755,
+            owner_name,
+            ..Record::default()
+        };
         let record = match entry {
             Entry::Directory => Record { type_flag: b'5', ..plain },
             Entry::File(content) => Record { mode: 0o644, content, ..plain },
@@ -71,7 +81,13 @@ impl Record<'_> {
         let (mode, size) = (self.mode, self.content.len());
         let numbers = format!("{mode:07o}\0{0:07o}\0{0:07o}\0{size:011o}\0{0:011o}\0{1:8}", 0, "");
         let mut header = [0; BLOCK_BYTES];
-        for (offset, text) in [(0, self.name), (100, numbers.as_str()), (157, self.link), (257, "ustar  ")] {
+        for (offset, text) in [
+            (0, self.name),
+            (100, numbers.as_str()),
+            (157, self.link),
+            (257, "ustar  "),
+            (265, self.owner_name),
+        ] {
             let length = text.len().min(NAME_BYTES);
             header[offset..offset + length].copy_from_slice(&text.as_bytes()[..length]);
         }

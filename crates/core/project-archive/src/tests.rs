@@ -1,7 +1,7 @@
 use super::*;
 
 fn directory(entries: impl IntoIterator<Item = (String, Entry)>) -> Result<Packed, Error> {
-    pack("shop", &entries.into_iter().chain([(String::new(), Entry::Directory)]).collect())
+    pack("shop", "", &entries.into_iter().chain([(String::new(), Entry::Directory)]).collect())
 }
 
 /// Another digest would restart every service with shipped files.
@@ -48,9 +48,19 @@ fn project_archive_with_too_many_entries_is_refused() {
 
 #[test]
 fn project_archive_with_too_many_bytes_is_refused() {
-    let mut tar = pack("shop", &Tree::from([(String::new(), Entry::File(vec![0]))])).unwrap().tar;
+    let mut tar = pack("shop", "", &Tree::from([(String::new(), Entry::File(vec![0]))])).unwrap().tar;
     // The size becomes 8^9 instead of 1, and the checksum stays valid.
     tar.swap(125, 134);
 
     assert!(matches!(list(tar.as_slice()), Err(Error::TooLarge)));
+}
+
+#[test]
+fn digest_cannot_be_computed_without_the_salt() {
+    let tree = Tree::from([(String::new(), Entry::File("password".into()))]);
+
+    let [own, guess] = ["secret", ""].map(|salt| pack("shop", salt, &tree).unwrap());
+
+    assert_ne!(own.archive, guess.archive);
+    assert_eq!(own.files, guess.files);
 }

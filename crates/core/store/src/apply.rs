@@ -168,6 +168,7 @@ impl View {
             | Object::Task(_)
             | Object::ManifestReference(_)
             | Object::ImageTag(_)
+            | Object::StackRecord(_)
             | Object::Certificate(_)
             | Object::Revision(_)
             | Object::KeptImage(_)
@@ -277,6 +278,7 @@ impl View {
             }
             Object::Release(release) => self.releases.insert(release),
             Object::KeptImage(image) => self.kept_images.insert(image),
+            Object::StackRecord(record) => _ = self.stack_records.insert(record.id, record),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
@@ -329,6 +331,7 @@ impl View {
             }
             Key::Release(id) => self.releases.remove(id),
             Key::KeptImage(id) => self.kept_images.remove(id),
+            Key::StackRecord(id) => _ = self.stack_records.remove(&id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
             }

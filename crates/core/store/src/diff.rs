@@ -55,6 +55,7 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.image_tags.differences(&after.image_tags), &mut found);
     collect(before.manifest_references.differences(&after.manifest_references), &mut found);
     collect(before.releases.table.differences(&after.releases.table), &mut found);
+    collect(before.stack_records.differences(&after.stack_records), &mut found);
     collect(before.certificates.differences(&after.certificates), &mut found);
     found
 }

@@ -87,6 +87,7 @@ impl Draft {
                 | Key::ManifestReference(_)
                 | Key::ImageTag(_)
                 | Key::Release(_)
+                | Key::StackRecord(_)
                 | Key::Certificate(_)
                 | Key::Revision(_)
                 | Key::KeptImage(_)

@@ -24,6 +24,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         address_pools: Vec::new(),
         subnet_prefix: 24,
         data_path_port: 4789,
+        archive_key: Default::default(),
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

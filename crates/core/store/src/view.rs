@@ -6,8 +6,8 @@ use image_reference::RepositoryName;
 use model::{
     Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId, ManifestReference,
     ManifestReferenceId, Network, NetworkId, Node, NodeId, NodeState, Secret, SecretId, SecretKind, Service,
-    ServiceId, SpecVersion, Task, TaskId, TaskTemplate, TaskTemplateId, Timestamp, VolumeBinding,
-    VolumeBindingId,
+    ServiceId, SpecVersion, StackRecord, StackRecordId, Task, TaskId, TaskTemplate, TaskTemplateId,
+    Timestamp, VolumeBinding, VolumeBindingId,
 };
 
 use crate::index::Indexes;
@@ -32,6 +32,7 @@ pub struct View {
     pub(crate) secrets: Secrets,
     pub(crate) image_tags: Table<ImageTagId, ImageTag>,
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
+    pub(crate) stack_records: Table<StackRecordId, StackRecord>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
     pub(crate) kept_images: KeptImages,
@@ -51,6 +52,7 @@ thread_safe::declare!(View {
     secrets,
     manifest_references,
     image_tags,
+    stack_records,
     certificates,
     volume_bindings,
     kept_images,
@@ -120,6 +122,16 @@ impl View {
         self.certificates.get(&id)
     }
 
+    /// Returns the stored record of a stack.
+    pub fn stack_record(&self, stack: &str) -> Option<&Arc<StackRecord>> {
+        self.stack_records.get(&StackRecordId::of_stack(stack))
+    }
+
+    /// Returns the records of all stacks, ordered by id.
+    pub fn stack_records(&self) -> impl Iterator<Item = &Arc<StackRecord>> {
+        self.stack_records.rows()
+    }
+
     /// Returns all certificates, ordered by id.
     pub fn certificates(&self) -> impl Iterator<Item = &Arc<Certificate>> {
         self.certificates.rows()
@@ -174,6 +186,7 @@ impl View {
             Key::Release(id) => self.release(id).cloned().map(Object::Release),
             Key::KeptImage(id) => self.kept_image_by_id(id).cloned().map(Object::KeptImage),
             Key::Revision(id) => self.revision(id).cloned().map(Object::Revision),
+            Key::StackRecord(id) => self.stack_records.get(&id).cloned().map(Object::StackRecord),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
             }
@@ -292,6 +305,7 @@ impl View {
             .chain(self.image_tags().cloned().map(Object::ImageTag))
             .chain(self.kept_images().cloned().map(Object::KeptImage))
             .chain(self.revisions().cloned().map(Object::Revision))
+            .chain(self.stack_records().cloned().map(Object::StackRecord))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
             .chain(self.releases().cloned().map(Object::Release))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
@@ -414,6 +428,7 @@ impl View {
             secrets,
             manifest_references,
             image_tags,
+            stack_records,
             certificates,
             volume_bindings,
             kept_images,
@@ -426,6 +441,7 @@ impl View {
             + manifest_references.len()
             + image_tags.len()
             + releases.table.len()
+            + stack_records.len()
             + certificates.len()
             + kept_images.table.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs

@@ -51,6 +51,7 @@ mod routes;
 mod run;
 mod secret;
 mod service;
+mod stack_record;
 mod task;
 mod task_template;
 mod update;

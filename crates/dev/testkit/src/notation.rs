@@ -142,6 +142,7 @@ fn default_cluster() -> Cluster {
         address_pools: vec![subnet("10.0.0.0/8")],
         subnet_prefix: 24,
         data_path_port: 4789,
+        archive_key: Default::default(),
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

@@ -32,6 +32,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
         | Object::Release(_)
+        | Object::StackRecord(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)
@@ -62,6 +63,7 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
         | Object::Task(_)
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
+        | Object::StackRecord(_)
         | Object::Certificate(_)
         | Object::KeptImage(_)
         | Object::VolumeBinding(_) => refuse_kind(object),

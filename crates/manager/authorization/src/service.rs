@@ -112,6 +112,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         task:
             TaskExtensions { drain_timeout: _, drain_idle_timeout: _, fencing_timeout: _, anonymous_volumes: _ },
         dependencies: _,
+        project_paths: _,
         has_volumes_per_node: _,
         // It has an effect only together with a bind mount.
         host_directories: _,

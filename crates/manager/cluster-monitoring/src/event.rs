@@ -36,6 +36,7 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
         | Object::Release(_)
+        | Object::StackRecord(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)

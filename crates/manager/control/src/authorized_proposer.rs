@@ -24,8 +24,9 @@ impl AuthorizedProposer {
         E: From<UpdateError> + From<Denied>,
     {
         let decide = |view: &View| {
-            let changes = decide(view)?;
+            let mut changes = decide(view)?;
             self.authorize_changes(view, &changes)?;
+            changes.extend(crate::record_paths(view, &changes));
             Ok(self.with_revisions(view, changes))
         };
         self.inner.update(decide).await

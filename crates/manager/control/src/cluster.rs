@@ -71,6 +71,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         address_pools,
         subnet_prefix,
         data_path_port,
+        archive_key: Default::default(),
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

@@ -79,8 +79,9 @@ impl DryRun {
     }
 
     fn apply(&mut self, changes: impl IntoIterator<Item = Change>) -> Result<(), Error> {
-        let changes = Vec::from_iter(changes);
+        let mut changes = Vec::from_iter(changes);
         self.control.proposer.authorize_changes(&self.view, &changes)?;
+        changes.extend(crate::record_paths(&self.view, &changes));
         Ok(self.view.apply(self.view.index() + 1, (self.control.clock)(), changes)?)
     }
 }

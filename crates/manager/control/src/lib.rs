@@ -64,6 +64,7 @@ mod schedule_spec;
 mod secret;
 mod service;
 mod spec_change;
+mod stack_record;
 mod traefik;
 mod traefik_warning;
 mod unsupported;
@@ -99,12 +100,15 @@ pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
 pub use registry_login::Grants;
 pub use restore::{NewManager, restored_view};
-pub use risk::{OpenRisk, RiskFacts, UnpushedBuild, risk_warnings, risks};
+pub use risk::{
+    DeploymentFacts, OpenRisk, RiskFacts, UnpushedBuild, abandoned_by_deployment, risk_warnings, risks,
+};
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
 pub use routes::label_format;
 pub use service::spec_warnings;
+pub use stack_record::{abandon_paths, record_paths, stack_record};
 pub use user::NewUserCredentials;
 pub use volume_binding::BindRequest;
 pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};

@@ -5,11 +5,13 @@ mod enforcement;
 mod placement;
 mod report;
 mod volume;
+mod written_path;
 
 use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 pub(crate) use enforcement::with_acceptance;
+pub use written_path::{DeploymentFacts, abandoned_by_deployment};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -19,6 +21,8 @@ pub struct RiskFacts {
     /// Those of them that only the new image has.
     pub added_by_image: Vec<String>,
     pub unpushed_builds: Vec<UnpushedBuild>,
+    /// Set if the change is part of the deployment of a whole stack.
+    pub deployment: Option<DeploymentFacts>,
 }
 
 /// A build that the service may not get, since the registry has another image for its tag.
@@ -73,10 +77,11 @@ pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<
 }
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
-    let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds } = facts;
+    let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds, deployment } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
     found.extend(placement::risks(view, spec));
+    found.extend(written_path::risks(view, spec, deployment.as_ref()));
     if spec.may_lose_anonymous_data() {
         let targets = spec.anonymous_targets(anonymous_data);
         found.extend(
@@ -89,8 +94,11 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     }
     found.extend(unpushed_builds.iter().map(outdated_image));
     let recorded = view.service_by_name(&spec.name).into_iter().flat_map(|service| &service.recorded_risks);
-    found
-        .extend(recorded.filter(|recorded| applies(recorded, spec)).map(|recorded| recorded.finding.clone()));
+    found.extend(
+        recorded
+            .filter(|it| applies(it, spec) && !written_path::has_ended(view, spec, &it.finding))
+            .map(|recorded| recorded.finding.clone()),
+    );
     found.sort_by(|a, b| (a.risk, &a.text).cmp(&(b.risk, &b.text)));
     found.dedup();
     found

@@ -118,5 +118,6 @@ pub(super) fn request(plan: &DeploymentPlan) -> DryRunRequest {
         availability: BTreeMap::new(),
         removed_nodes: Vec::new(),
         names: Vec::new(),
+        deployment: None,
     }
 }

@@ -8,11 +8,10 @@ mod conversion;
 mod decision;
 mod facts;
 mod host_directories;
-mod inventory;
 mod missing_paths;
 mod names;
 mod orphans;
-mod previous_paths;
+mod record;
 mod report;
 mod tree;
 
@@ -23,7 +22,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use client::{Context, Route, percent_encode};
 use compose::{Problems, Stack};
-use engine_json::{ClusterInfo, Info, ProjectArchives, ProjectFile, Service, ServiceSpec};
+use engine_json::{ClusterInfo, DeploymentFacts, Info, ProjectArchives, ProjectFile, Service, ServiceSpec};
 use image_reference::ProjectArchive;
 use model::FormatVersion;
 use serde_json::{Value, json};
@@ -45,6 +44,8 @@ pub(super) struct ProjectFiles {
     risks: Vec<(String, MountRisk)>,
     /// The ids of the nodes with the data of host paths that are not bound yet.
     bindings: BTreeMap<String, String>,
+    /// See [`DeploymentFacts::host_data`].
+    host_data: Vec<String>,
 }
 
 struct LocalArchive {
@@ -77,7 +78,7 @@ impl ProjectFiles {
         missing_paths::report(context, stack, info).await;
         let project = stack.project_mounts.clone();
         let Some(first) = project.mounts.first() else {
-            return Ok(Self::without_mounts(context, stack, current, removed, info).await);
+            return Ok(Self::default());
         };
         let Some(facts) = gather_if_supported(context, stack, current, removed, info).await? else {
             let text = "files of the project are not shipped before the active format of the cluster is 5, and a task \
@@ -103,9 +104,7 @@ impl ProjectFiles {
         for service in &mut stack.services {
             let running = current.service(&service.spec.name).map(|running| &running.spec);
             host_directories::add_label(&mut service.spec, running, &facts, &data);
-            if let Some(record) = host_directories::record(&facts, &decisions, &service.spec.name) {
-                service.spec.labels.insert(label::PROJECT_PATHS.name.to_owned(), record);
-            }
+            record::add_label(&mut service.spec, &facts, &decisions);
         }
         warnings.extend(report::warnings(&facts, &decisions));
         warnings.sort();
@@ -113,32 +112,25 @@ impl ProjectFiles {
         warnings.retain(|warning| seen.insert(warning.what.clone()));
         warn(context, &warnings);
         files.risks.extend(check::risks(&facts, &decisions, &data));
-        Ok(Self { bindings: host_directories::first_bindings(&data), ..files })
+        Ok(Self {
+            bindings: host_directories::first_bindings(&data),
+            host_data: record::host_data(&facts),
+            ..files
+        })
     }
 
-    /// Checks, with at most one request, that a stack without mounts of the project leaves no data of earlier ones.
-    async fn without_mounts(
-        context: &mut Context,
-        stack: &Stack,
-        current: &StackState,
-        removed: &[Service],
-        info: &Info,
-    ) -> Self {
-        let has_mounts = stack.services.iter().any(|it| facts::mounts_of(&it.spec).next().is_some());
-        if !has_mounts || info.swarm.cluster.as_ref().is_some_and(|it| !has_project_files(it)) {
-            return Self::default();
+    /// Returns what managers need to find the data that a deployment of these services leaves behind.
+    pub(super) fn deployment(&self, specs: &[ServiceSpec]) -> DeploymentFacts {
+        DeploymentFacts {
+            services: specs.iter().map(|spec| spec.name.clone()).collect(),
+            written: specs
+                .iter()
+                .flat_map(facts::mounts_of)
+                .filter(|mount| !mount.read_only)
+                .filter_map(|mount| model::Mount::try_from(mount.clone()).ok()?.location())
+                .collect(),
+            host_data: self.host_data.clone(),
         }
-        let mut files = Self::default();
-        match facts::gather(context, stack, current, removed).await {
-            Ok(facts) => files.risks = check::risks(&facts, &[], &[]),
-            Err(error) if error.downcast_ref::<client::Error>().is_some_and(client::Error::is_not_found) => {}
-            Err(error) => {
-                context.console.write_error_line(&format!(
-                    "warning: cannot check for earlier data of the stack: {error:#}"
-                ));
-            }
-        }
-        files
     }
 
     /// Adds the risks of the mounts of a service to a report.

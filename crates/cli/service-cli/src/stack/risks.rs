@@ -25,6 +25,7 @@ pub(super) async fn assess(
     let mut request = dry_run::request(plan);
     let kept = plan.services.iter().filter(|change| !change.is_written());
     request.services.extend(kept.map(|change| change.spec.clone()));
+    request.deployment = Some(plan.files.deployment(&request.services));
     plan.risks = options.assess(context, request, &plan.risks).await?;
     for change in &mut plan.services {
         for risk in plan.risks.acceptances(&change.spec.name) {

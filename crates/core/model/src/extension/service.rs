@@ -21,6 +21,8 @@ pub struct ServiceExtensions {
     pub has_volumes_per_node: bool,
     /// Read through [`ServiceSpec::bound_directories`](crate::ServiceSpec::bound_directories).
     pub host_directories: HostDirectories,
+    /// Read through [`ServiceSpec::path_mounts`](crate::ServiceSpec::path_mounts).
+    pub project_paths: crate::ProjectPaths,
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
     pub schedule: ScheduleSettings,
@@ -46,8 +48,6 @@ impl Extensions for ServiceExtensions {
     const OBJECT: label::Object = label::Object::Service;
 
     fn read(reader: &mut Reader<'_>) -> Self {
-        // Only clients use the value.
-        let _paths = reader.value(&label::PROJECT_PATHS, HostDirectories::parse);
         Self {
             ports: port::read(reader),
             host_ips: port::read_host_ips(reader),
@@ -57,6 +57,9 @@ impl Extensions for ServiceExtensions {
                 .is_some(),
             host_directories: reader
                 .value(&label::HOST_DIRECTORIES, HostDirectories::parse)
+                .unwrap_or_default(),
+            project_paths: reader
+                .value(&label::PROJECT_PATHS, crate::ProjectPaths::parse)
                 .unwrap_or_default(),
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
             autoscale: autoscale::read(reader),

@@ -30,8 +30,7 @@ fn check_types<E: Extensions + fmt::Debug>() {
             Type::Text(_) => &[],
         };
 
-        // Managers only validate the paths, which clients record for themselves.
-        assert!(has_effect::<E>(label) || *label == label::PROJECT_PATHS, "{}", label.name);
+        assert!(has_effect::<E>(label), "{}", label.name);
         for text in spellings.iter().chain([&label.example]) {
             assert_eq!(with::<E>(label, text).validate(), Ok(()));
         }

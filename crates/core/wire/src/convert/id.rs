@@ -2,7 +2,8 @@
 
 use model::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
-    ReleaseId, SecretId, ServiceId, SpecVersion, TaskId, TaskTemplateId, VolumeBindingId, VolumeId,
+    ReleaseId, SecretId, ServiceId, SpecVersion, StackRecordId, TaskId, TaskTemplateId, VolumeBindingId,
+    VolumeId,
 };
 use store::Key;
 
@@ -29,6 +30,7 @@ macro_rules! id {
 
 id!(
     AttachmentId,
+    StackRecordId,
     CertificateId,
     ClusterId,
     KeptImageId,
@@ -72,6 +74,7 @@ impl From<Key> for pb::Key {
             Key::Network(id) => Kind::Network(id.into()),
             Key::Secret(id) => Kind::Secret(id.into()),
             Key::Revision(id) => Kind::Revision(id.into()),
+            Key::StackRecord(id) => Kind::StackRecord(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
             Key::Release(id) => Kind::Release(id.into()),
             Key::KeptImage(id) => Kind::KeptImage(id.into()),
@@ -98,6 +101,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Network(id) => Self::Network(id.into()),
             Kind::Secret(id) => Self::Secret(id.into()),
             Kind::Revision(id) => Self::Revision(convert_message(id, "revision")?),
+            Kind::StackRecord(id) => Self::StackRecord(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
             Kind::Release(id) => Self::Release(id.into()),
             Kind::KeptImage(id) => Self::KeptImage(id.into()),

@@ -33,6 +33,7 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
                 address_pools,
                 subnet_prefix,
                 data_path_port,
+                archive_key: model::SecretData(vec![subnet_prefix]),
                 last_subnet,
                 last_vni,
                 removed_nodes,

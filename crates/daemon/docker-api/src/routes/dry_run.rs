@@ -25,7 +25,15 @@ async fn dry_run(
     Version(version): Version,
     Json(request): Json<json::DryRunRequest>,
 ) -> RouteResult {
-    let json::DryRunRequest { removed, networks, services, availability, removed_nodes, names } = request;
+    let json::DryRunRequest {
+        removed,
+        networks,
+        services,
+        availability,
+        removed_nodes,
+        names,
+        deployment: _,
+    } = request;
     let mut trial = app.control()?.dry_run().await?;
     for name in &removed {
         trial.remove_service(name)?;

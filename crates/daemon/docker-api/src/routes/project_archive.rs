@@ -4,7 +4,7 @@ use authorization::Operation;
 use axum::body::Body;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use engine_json::ProjectArchives;
+use engine_json::{ProjectArchives, StackProject};
 use image_reference::{Digest, ProjectArchive};
 use model::FormatVersion;
 
@@ -18,9 +18,18 @@ type ArchivePath = Result<Path<(String, String)>, PathRejection>;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
+        .get(Permission::Validate, "/drover/stacks/{name}/project", project)
         .post(Permission::Validate, "/drover/stacks/{name}/archives/missing", missing)
         .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}", files)
         .put(Permission::Write, "/drover/stacks/{name}/archives/{digest}", upload)
+}
+
+async fn project(app: App, Name(stack): Name) -> RouteResult {
+    authorize(&app, &stack)?;
+    // Users cannot write the key of the cluster.
+    let salt = app.control()?.with_principal(None).archive_salt(&stack).await?;
+    let record = control::stack_record(&app.control()?.linearizable_view().await?, &stack);
+    Ok(respond::ok(&StackProject { salt, paths: record.paths.into_iter().map(Into::into).collect() }))
 }
 
 /// Copies the archives to this manager: the copy of another node could expire before the services are written.

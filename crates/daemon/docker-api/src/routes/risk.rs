@@ -1,6 +1,6 @@
 //! The risks of changes to services, before anything is written.
 
-use control::{OpenRisk, RiskFacts};
+use control::{DeploymentFacts, OpenRisk, RiskFacts};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
 use model::{Risk, RiskFinding, Service, ServiceSpec};
@@ -27,6 +27,7 @@ pub(super) async fn facts(
             .await
             .unwrap_or_default(),
         anonymous_data,
+        deployment: None,
     }
 }
 
@@ -55,15 +56,21 @@ pub(super) async fn assess(
         let is_allowed = trial.put_service(spec.clone()).is_ok();
         steps.push(Step { before, spec, is_allowed });
     }
-    let lookups: Vec<_> = steps.iter().map(|step| step.risks(&app)).collect();
+    let deployment = request.deployment.map(|json::DeploymentFacts { services, written, host_data }| {
+        DeploymentFacts { services, written, host_data }
+    });
+    let lookups: Vec<_> = steps.iter().map(|step| step.risks(&app, deployment.as_ref())).collect();
     let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
     let mut view = trial.into_view();
     for step in &steps {
         step.apply_pending(&mut view);
     }
     let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
-    let mut risks = Vec::new();
+    let (mut risks, mut abandoned) = (Vec::new(), Vec::new());
     for (step, mut open) in steps.iter().zip(found) {
+        if let Some(facts) = &deployment {
+            step.add_abandoned(facts, &mut open, &mut abandoned);
+        }
         if let Some(mut writers) = step.two_writers(&view) {
             // A cluster that refuses risks checks each write, even if a later one ends the risk.
             open.retain(|it| it.finding.risk != Risk::TwoWriters || (refuses_risks && it.is_new));
@@ -76,7 +83,7 @@ pub(super) async fn assess(
         }
     }
     let stores_acceptance = view.format() >= model::FormatVersion::V5;
-    Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance }))
+    Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance, abandoned }))
 }
 
 /// The write of one service in a dry run.
@@ -87,10 +94,33 @@ struct Step {
 }
 
 impl Step {
-    async fn risks(&self, app: &App) -> Vec<OpenRisk> {
+    async fn risks(&self, app: &App, deployment: Option<&DeploymentFacts>) -> Vec<OpenRisk> {
         let Self { before, spec, is_allowed } = self;
         let facts = if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() };
-        control::risks(before, spec, &facts)
+        control::risks(before, spec, &RiskFacts { deployment: deployment.cloned(), ..facts })
+    }
+
+    /// Adds the locations that the deployment leaves behind. Only the first service keeps the risk of each.
+    fn add_abandoned(
+        &self,
+        facts: &DeploymentFacts,
+        open: &mut Vec<OpenRisk>,
+        all: &mut Vec<json::AbandonedPath>,
+    ) {
+        for (location, finding) in control::abandoned_by_deployment(&self.before, &self.spec, facts) {
+            if all.iter().all(|it| it.location != location) {
+                all.push(json::AbandonedPath {
+                    service: self.spec.name.clone(),
+                    location,
+                    risk: finding.into(),
+                });
+            } else if control::risks(&self.before, &self.spec, &RiskFacts::default())
+                .iter()
+                .all(|it| it.finding != finding)
+            {
+                open.retain(|it| it.finding != finding);
+            }
+        }
     }
 
     /// Makes a pending spec of the service its current one.
@@ -131,5 +161,8 @@ pub(super) async fn report(
     let [found, ended] = [request.found, request.ended]
         .map(|risks| risks.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>());
     app.control()?.report_risks(&id, &found?, &ended?).await?;
+    if !request.abandoned.is_empty() {
+        app.control()?.report_abandoned(&id, &request.abandoned).await?;
+    }
     Ok(respond::empty())
 }

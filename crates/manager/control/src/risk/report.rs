@@ -1,5 +1,8 @@
 //! The risks that only clients can see.
 
+use std::sync::Arc;
+
+use authorization::Operation;
 use model::{RecordedRisk, RiskFinding, Service};
 use store::{Change, View};
 
@@ -11,6 +14,18 @@ const RECORDS_MAX: usize = 32;
 const FINDING_BYTES_MAX: usize = 2048;
 
 impl Control {
+    /// Records that the user has seen the risks of these locations of the stack of a service.
+    pub async fn report_abandoned(&self, name: &str, locations: &[String]) -> Result<(), Error> {
+        // Users cannot write records themselves.
+        let updated = self.proposer.inner.update(|view: &View| {
+            let service = find::service(view, name)?;
+            self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
+            let change = service.spec.stack().and_then(|stack| crate::abandon_paths(view, stack, locations));
+            Ok::<_, Error>(Vec::from_iter(change))
+        });
+        updated.await.map(drop)
+    }
+
     /// Records risks of the requested spec of a service, and removes those that have ended. Its tasks do not change.
     pub async fn report_risks(
         &self,

@@ -136,6 +136,7 @@ impl<'a> Collector<'a> {
                 Object::VolumeBinding(binding) => _ = self.changed_volumes.insert(&binding.name),
                 Object::ManifestReference(_)
                 | Object::ImageTag(_)
+                | Object::StackRecord(_)
                 | Object::Revision(_)
                 | Object::Release(_) => {}
             }

@@ -6,11 +6,10 @@ use std::path::Path;
 use engine_json::{NodePaths, PathKind, PathStorage, Risk, RiskFinding};
 
 use super::decision::{Decided, Decision, location_in, writes};
-use super::facts::{Facts, Running, RunningService, Source, has, has_other_content, lacks, status};
+use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps, rebase, status};
 use super::host_directories::DataPath;
-use super::previous_paths::rebase;
+use super::orphans;
 use super::report::node_names;
-use super::{inventory, orphans};
 
 /// The result of checking a mount for a risk.
 #[derive(Debug, PartialEq)]
@@ -36,7 +35,7 @@ pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>])
         let mut checked = inner_paths(facts, decided, &all);
         checked.extend(unbound_file(facts, decided, data));
         checked.extend([shipped_data(facts, decided, &all), disjoint_nodes(facts, decided, &all, data)]);
-        checked.extend(inventory::ended(facts, source).into_iter().map(MountRisk::RuledOut));
+        checked.extend(foreign_writer(facts, decided, data));
         for risk in checked {
             add(&source.mount.service, risk);
         }
@@ -76,9 +75,6 @@ pub(super) fn risks(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>])
                 if is_kept { MountRisk::Present(finding) } else { MountRisk::New(finding) },
             );
         }
-    }
-    for (service, finding) in inventory::abandoned(facts, decisions) {
-        add(service, MountRisk::New(finding));
     }
     risks
 }
@@ -163,19 +159,22 @@ fn disjoint_nodes(facts: &Facts, own: &Decided, all: &[Decided], data: &[DataPat
 /// Reports a written host path of a service outside of the files that may be the source in another checkout. It is not
 /// mounted, since it may as well be unrelated.
 fn unrecorded_writer(facts: &Facts, own: &Decided) -> Option<RiskFinding> {
-    let (mount, location) = (&own.0.mount, inventory::location(facts, own));
+    let mount = &own.0.mount;
     if !mount.is_relative || mount.ship.is_some() {
         return None;
     }
-    let orphans = facts.orphans.iter().filter_map(|name| facts.services.get(name));
-    let host = orphans.filter(|it| it.record.is_none()).flat_map(RunningService::written_locations).find(
-        |host| {
-            let mut suffixes = mount.source.ancestors().map(|dir| facts.names.suffix(dir));
-            host.is_absolute()
-                && location.as_ref().is_none_or(|it| !it.starts_with(host))
-                && suffixes.any(|it| it.file_name().is_some() && host.ends_with(it))
-        },
-    )?;
+    let mut unnamed = facts
+        .project
+        .paths
+        .iter()
+        .filter(|it| it.source.is_empty() && !it.is_abandoned && facts.orphans.contains(&it.service))
+        .map(|it| Path::new(&it.location));
+    let host = unnamed.find(|host| {
+        let mut suffixes = mount.source.ancestors().map(|dir| facts.names.suffix(dir));
+        host.is_absolute()
+            && !matches!(&own.1, Decision::HostPath(path) if path.starts_with(host))
+            && suffixes.any(|it| it.file_name().is_some() && host.ends_with(it))
+    })?;
     let (name, host) = (facts.names.relative(&mount.source), host.display());
     let text = format!("{name} does not get what a service that is not in the files writes to {host}");
     Some(RiskFinding::new(
@@ -183,6 +182,33 @@ fn unrecorded_writer(facts: &Facts, own: &Decided) -> Option<RiskFinding> {
         text,
         "add that service to the files, or mount the absolute path",
     ))
+}
+
+/// Checks that a read-only mount gets the data of the host directories that other stacks have bound.
+fn foreign_writer(facts: &Facts, own: &Decided, data: &[DataPath<'_>]) -> Option<MountRisk> {
+    let (source, mount) = (&own.0, &own.0.mount);
+    let host = if let Decision::HostPath(path) = &own.1 { Some(path) } else { None };
+    let path = host.unwrap_or(&mount.source);
+    let is_own = |dir: &Path| {
+        data.iter().any(|it| it.path == dir)
+            || facts.project.paths.iter().any(|it| Path::new(&it.location) == dir)
+    };
+    let mut copies = facts
+        .bindings
+        .iter()
+        .filter(|it| overlaps(path, Path::new(&it.name)) && !is_own(Path::new(&it.name)));
+    let is_missed = copies.any(|copy| match host {
+        Some(_) => facts.eligible(source).iter().any(|node| node.node_id != copy.node_id),
+        None => mount.ship.is_none(),
+    });
+    let name = facts.names.relative(&mount.source);
+    let finding = RiskFinding::new(
+        Risk::MissingDirectory,
+        format!("{name} may not show what another stack writes to that host path"),
+        "for that data, add a constraint for its node (`drover volume ls --all-nodes`) and `bind: {x-ship: false}`; for \
+         the files of this computer, set `x-ship: true`",
+    );
+    mount.is_read_only.then(|| of_pair(facts, own, is_missed.then_some(own), finding))
 }
 
 /// Checks that a single replica cannot leave the node on which it has written a file.

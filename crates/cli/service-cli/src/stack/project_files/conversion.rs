@@ -268,7 +268,8 @@ impl<'a> Converter<'a> {
     }
 
     fn pack_tree(&mut self, path: &Path, content: &Tree) -> Result<ProjectArchive> {
-        let Packed { archive, tar, files } = project_archive::pack(&self.files.stack, content)?;
+        let Packed { archive, tar, files } =
+            project_archive::pack(&self.files.stack, &self.facts.project.salt, content)?;
         let local = LocalArchive { source: self.facts.names.relative(path), tar: tar.into(), files };
         self.files.archives.insert(archive.clone(), local);
         Ok(archive)

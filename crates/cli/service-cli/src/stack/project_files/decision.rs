@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use engine_json::PathKind;
 
-use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps};
-use super::previous_paths::{self, rebase};
+use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps, rebase};
+use super::record::{self, Recorded};
 use super::{orphans, tree};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +23,14 @@ pub(super) enum Decision {
 }
 
 impl Decision {
+    /// Returns the location of `path`, if it is in the source with this location.
+    pub(super) fn narrowed(&self, source: &Path, path: &Path) -> Option<Self> {
+        if let Self::HostPath(dir) = self {
+            return rebase(path, source, dir).map(Self::HostPath);
+        }
+        path.starts_with(source).then(|| self.clone())
+    }
+
     pub(super) fn volume(&self, facts: &Facts, source: &Source) -> Option<String> {
         match self {
             Self::Volume(root) => Some(facts.names.volume(root)),
@@ -40,15 +48,12 @@ pub(super) fn writes((source, decision): &Decided) -> bool {
 
 /// Returns the location of a path of the project in a mount that contains it.
 pub(super) fn location_in((source, decision): &Decided, path: &Path) -> Option<Decision> {
-    if let Decision::HostPath(dir) = decision {
-        return rebase(path, &source.mount.source, dir).map(Decision::HostPath);
-    }
-    path.starts_with(&source.mount.source).then(|| decision.clone())
+    decision.narrowed(&source.mount.source, path)
 }
 
 /// Returns the decisions for all mounts, each directory before the paths in it.
 pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
-    let used = previous_paths::used_paths(facts);
+    let recorded = record::paths(facts);
     let mut sources: Vec<&Source> = facts.sources.iter().collect();
     // Among the mounts of one path, the others follow the writer with the strongest reason.
     sources.sort_by_cached_key(|it| {
@@ -68,20 +73,27 @@ pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
             .chain(&decided)
             .filter(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source))
             .max_by_key(|it| it.0.mount.source.components().count());
-        let kept = previous_paths::host_path(facts, &used, source)
-            .and_then(|path| kept_host_path(facts, source, path));
-        let decision = decide_one(facts, source, writer, kept);
+        let decision = decide_one(facts, source, writer, record::around(&recorded, source));
         decided.push((source.clone(), decision));
     }
     decided
 }
 
 /// `writer` is the innermost written path that contains the source.
-fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided>, kept: Option<PathBuf>) -> Decision {
+fn decide_one(
+    facts: &Facts,
+    source: &Source,
+    writer: Option<&Decided>,
+    recorded: Option<&Recorded<'_>>,
+) -> Decision {
     let path = &source.mount.source;
-    let is_running = kept.as_ref().is_some_and(|kept| facts.runs_with(source, kept));
+    let running = record::running_host_path(facts, source).and_then(|it| kept_host_path(facts, source, it));
     let is_data = writer.is_some() || !source.mount.is_read_only || source.kind == PathKind::Missing;
-    let kept = kept.map(Decision::HostPath);
+    let is_current = recorded.is_some_and(|it| !it.written.is_abandoned);
+    // A writer has taken the recorded location of its path, unless the file says otherwise.
+    let recorded = recorded
+        .filter(|it| is_data && writer.is_none_or(|writer| !writer.0.mount.source.starts_with(&it.source)));
+    let recorded = recorded.and_then(|it| recorded_location(facts, source, it));
     let shared = writer.and_then(|writer| location_in(writer, path));
     let shared =
         shared.filter(|it| source.mount.is_relative || !matches!(it, Decision::HostPath(dir) if dir != path));
@@ -90,13 +102,14 @@ fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided>, kept: Op
         |it: &Decision| it.volume(facts, source).map(Running::Volume).as_ref() == facts.running(source);
     let may_ship = writer.is_none_or(|it| source.mount.is_read_only && matches!(it.1, Decision::Volume(_)));
     let candidates = [
-        kept.clone().filter(|_| is_running),
+        running.map(Decision::HostPath),
         shared.clone().filter(|_| writer.is_some_and(|it| it.0.mount.source == *path)),
         volume.clone().filter(is_mounted),
         (may_ship && stays_shipped(facts, source)).then_some(Decision::Shipped),
-        kept.filter(|_| is_data),
+        recorded.clone().or_else(|| shared.clone()).filter(|_| is_current),
         volume,
         shared,
+        recorded,
     ];
     let mut candidates = candidates.into_iter().flatten();
     match source.mount.ship {
@@ -109,6 +122,23 @@ fn decide_one(facts: &Facts, source: &Source, writer: Option<&Decided>, kept: Op
             .find(|it| matches!(it, Decision::HostPath(_)))
             .unwrap_or_else(|| Decision::HostPath(path.clone())),
     }
+}
+
+/// Returns the location of a source in a recorded path, if that still exists and suits the mount.
+fn recorded_location(facts: &Facts, source: &Source, recorded: &Recorded<'_>) -> Option<Decision> {
+    let (mount, location) = (&source.mount, recorded.location_of(&source.mount.source)?);
+    let is_suitable = match &location {
+        Decision::HostPath(host) => {
+            (mount.is_relative || *host == mount.source) && kept_host_path(facts, source, host).is_some()
+        }
+        Decision::Volume(root) => {
+            source.kind != PathKind::File || recorded.source == mount.source && *root != mount.source
+        }
+        Decision::FileVolume => source.kind != PathKind::Directory,
+        Decision::Shipped => false,
+    };
+    let exists = location.volume(facts, source).is_none_or(|name| facts.has_volume(&name));
+    (is_suitable && exists).then_some(location)
 }
 
 /// Returns an earlier host path, unless no node has it. What no service writes follows a new checkout on the nodes, as
@@ -133,7 +163,8 @@ fn stays_shipped(facts: &Facts, source: &Source) -> bool {
 /// If so, a missing source fails the deployment instead of replacing them with an empty directory.
 pub(super) fn has_shipped_files(facts: &Facts, source: &Source) -> bool {
     let Some(Running::Shipped(old)) = facts.running(source) else { return false };
-    project_archive::pack(&facts.names.stack, &tree::empty()).is_ok_and(|empty| empty.archive != *old)
+    project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty())
+        .is_ok_and(|empty| empty.archive != *old)
 }
 
 /// Returns the project volume that has the source already: the mounted one, or the innermost one below `writer`.

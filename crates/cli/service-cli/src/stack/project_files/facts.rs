@@ -9,6 +9,7 @@ use compose::{ProjectMount, Stack};
 use engine_json::container::{VolumeCopy, VolumeCopyList};
 use engine_json::{
     HostPathQuery, HostPaths, HostPathsRequest, Mount, NodePaths, PathKind, PathStatus, Service, ServiceSpec,
+    StackProject,
 };
 use http::StatusCode;
 use image_reference::{Digest, ProjectArchive};
@@ -24,16 +25,14 @@ pub(super) const BATCH_SIZE: usize = 500;
 pub(super) struct Facts {
     pub names: Names,
     pub sources: Vec<Source>,
-    /// All nodes; none if the user may not mount host paths, or if there are no sources.
+    /// All nodes; none if the user may not mount host paths.
     pub nodes: Vec<NodePaths>,
     /// The names of the volumes that nodes have.
     pub volumes: BTreeSet<String>,
-    /// Those of them whose copies are all known to be empty.
-    pub empty_volumes: BTreeSet<String>,
+    /// The record of the stack.
+    pub project: StackProject,
     /// The running services that are neither in the files nor pruned.
     pub orphans: BTreeSet<String>,
-    /// What the services of the files mount besides the sources, by name.
-    pub other_mounts: BTreeMap<String, RunningService>,
     /// The project volumes that running services mount, with the values of their source labels.
     pub mounted_volumes: BTreeMap<String, String>,
     /// The running services, by name.
@@ -48,35 +47,11 @@ pub(super) struct Facts {
 pub(super) struct RunningService {
     /// By target.
     pub mounts: BTreeMap<PathBuf, Running>,
-    /// The items of [`label::PROJECT_PATHS`].
-    pub record: Option<Vec<String>>,
-    /// The subpaths of volumes, by target.
-    pub subpaths: BTreeMap<PathBuf, PathBuf>,
+    pub sources: model::ProjectPaths,
     /// The targets of the read-only mounts.
     pub read_only: BTreeSet<PathBuf>,
     /// See [`Source::is_single`].
     pub is_single: bool,
-}
-
-impl RunningService {
-    pub(super) fn written_locations(&self) -> Vec<PathBuf> {
-        self.mounts
-            .keys()
-            .filter(|it| !self.read_only.contains(*it))
-            .filter_map(|it| self.location(it))
-            .collect()
-    }
-
-    /// Returns the host path at a target, or the name of the volume followed by the subpath.
-    pub(super) fn location(&self, target: &Path) -> Option<PathBuf> {
-        match self.mounts.get(target)? {
-            Running::HostPath(path) => Some(path.clone()),
-            Running::Shipped(_) => None,
-            Running::Volume(name) => Some(
-                self.subpaths.get(target).map_or_else(|| PathBuf::from(name), |it| Path::new(name).join(it)),
-            ),
-        }
-    }
 }
 
 /// The facts about one mount.
@@ -150,6 +125,11 @@ pub(super) fn has_other_content(node: &NodePaths, source: &Source) -> bool {
     status.has_content && (status.digest.is_none() || status.digest != source.digest)
 }
 
+/// Returns the path that is to `new` what `path` is to `old`.
+pub(super) fn rebase(path: &Path, old: &Path, new: &Path) -> Option<PathBuf> {
+    Some(new.components().chain(path.strip_prefix(old).ok()?.components()).collect())
+}
+
 pub(super) fn overlaps(a: &Path, b: &Path) -> bool {
     a.starts_with(b) || b.starts_with(a)
 }
@@ -197,8 +177,7 @@ pub(super) async fn gather(
     orphans.retain(|name| removed.iter().all(|it| it.spec.name != *name));
     let mut facts = Facts {
         orphans,
-        empty_volumes: empty_volumes(&copies.volumes),
-        other_mounts: other_mounts(stack),
+        project: context.engine.get(Route::new(format!("/drover/stacks/{}/project", stack.name))).await?,
         names,
         sources,
         nodes: Vec::new(),
@@ -212,30 +191,8 @@ pub(super) async fn gather(
         bindings: copies.volumes.into_iter().filter(|copy| model::is_host_directory(&copy.name)).collect(),
         targets: targets.collect(),
     };
-    if !facts.sources.is_empty() {
-        facts.nodes = ask_all_nodes(context, super::previous_paths::possible_paths(&facts)).await?;
-    }
+    facts.nodes = ask_all_nodes(context, super::record::possible_paths(&facts)).await?;
     Ok(facts)
-}
-
-fn empty_volumes(copies: &[VolumeCopy]) -> BTreeSet<String> {
-    let mut names: BTreeSet<String> = copies.iter().map(|copy| copy.name.clone()).collect();
-    for copy in copies.iter().filter(|copy| copy.status != "empty") {
-        names.remove(&copy.name);
-    }
-    names
-}
-
-fn other_mounts(stack: &Stack) -> BTreeMap<String, RunningService> {
-    let mut services = BTreeMap::new();
-    for service in &stack.services {
-        let mut own = running_service(&service.spec);
-        for mount in stack.project_mounts.mounts.iter().filter(|it| it.service == service.spec.name) {
-            own.mounts.remove(Path::new(&mount.target));
-        }
-        services.insert(service.spec.name.clone(), own);
-    }
-    services
 }
 
 async fn ask_all_nodes(context: &Context, paths: BTreeSet<String>) -> Result<Vec<NodePaths>> {
@@ -282,17 +239,12 @@ fn is_single_spec(spec: &ServiceSpec, scaled: &ServiceSpec) -> bool {
         && !spec.labels.contains_key(label::VOLUMES.name)
 }
 
-fn running_service(spec: &ServiceSpec) -> RunningService {
-    let subpath = |mount: &Mount| {
-        let options = mount.volume_options.as_ref().filter(|it| !it.subpath.is_empty())?;
-        Some((PathBuf::from(&mount.target), PathBuf::from(&options.subpath)))
-    };
+pub(super) fn running_service(spec: &ServiceSpec) -> RunningService {
     RunningService {
         is_single: is_single_spec(spec, spec),
-        subpaths: mounts_of(spec).filter_map(subpath).collect(),
         read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
-        record: flags::project_paths::items(&spec.labels),
+        sources: model::ServiceLabels::from(spec.labels.clone()).extensions().project_paths.clone(),
     }
 }
 

@@ -8,7 +8,6 @@ use model::HostDirectories;
 
 use super::decision::{Decided, Decision, writes};
 use super::facts::{Facts, Source, overlaps, status};
-use super::previous_paths::record_item;
 
 /// A written host path on the local disks of nodes.
 pub(super) struct DataPath<'a> {
@@ -89,16 +88,6 @@ pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<
 /// Returns the ids of the nodes to bind paths to.
 pub(super) fn first_bindings(data: &[DataPath<'_>]) -> BTreeMap<String, String> {
     data.iter().filter_map(|it| Some((it.path.display().to_string(), it.first_node()?.to_owned()))).collect()
-}
-
-/// Returns the value of [`label::PROJECT_PATHS`]. It is not added to a service whose host paths stay the same.
-pub(super) fn record(facts: &Facts, decisions: &[Decided], service: &str) -> Option<String> {
-    let mut own: Vec<_> = decisions.iter().filter_map(host_mount).collect();
-    own.retain(|(source, _)| source.mount.service == service && source.mount.is_relative);
-    let old = facts.services.get(service).and_then(|it| it.record.as_ref());
-    let items: BTreeSet<String> = own.iter().map(|(source, path)| record_item(facts, source, path)).collect();
-    let is_needed = own.iter().any(|(source, path)| old.is_some() || !facts.runs_with(source, path));
-    is_needed.then(|| Vec::from_iter(items).join(","))
 }
 
 /// Lists the written paths that a service mounts, unless its file has the label.

@@ -63,25 +63,16 @@ impl Names {
         format!("{}-file", self.volume(path))
     }
 
-    /// Returns `true` if a name has the form of a project volume of this stack.
-    pub(super) fn is_volume(&self, name: &str) -> bool {
-        self.readable_part(name.strip_suffix("-file").unwrap_or(name)).is_some()
-    }
-
-    /// Returns the directory of a project volume, if its name is sufficient for that.
-    pub(super) fn path_of(&self, name: &str) -> Option<PathBuf> {
-        let words = self.readable_part(name)?;
-        let paths = ["/", "-", "_"].map(|separator| self.dir.join(words.replace('-', separator)));
-        paths.into_iter().find(|path| self.volume(path) == name)
-    }
-
-    fn readable_part<'n>(&self, name: &'n str) -> Option<&'n str> {
-        let rest = name.strip_prefix(self.stack.as_str())?.strip_prefix('_')?;
-        let (words, hash) = rest.split_at_checked(rest.len().checked_sub(8)?)?;
-        let is_valid = hash.chars().all(|c| c.is_ascii_hexdigit())
-            && words.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
-            && (words.is_empty() || words.ends_with('-') || words.len() == PATH_CHARACTERS_MAX);
-        is_valid.then(|| words.trim_end_matches('-'))
+    /// The inverse of [`Self::relative`]. The home directory is known only if the files mount a path in it.
+    pub(super) fn absolute(&self, relative: &str) -> Option<PathBuf> {
+        let (base, rest) = match relative.strip_prefix("~/") {
+            Some(rest) => (self.homes.values().next()?.as_path(), rest),
+            None => {
+                let rest = relative.trim_start_matches("../");
+                (self.dir.ancestors().nth((relative.len() - rest.len()) / "../".len())?, rest)
+            }
+        };
+        Some(base.join(rest).components().collect())
     }
 
     fn in_home<'p>(&self, path: &'p Path) -> Option<&'p Path> {

@@ -1,0 +1,181 @@
+//! The risks for the data at the written paths of a stack, according to its record.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use model::{FormatVersion, PathMount, Risk, RiskFinding, ServiceSpec, WrittenPath};
+use store::View;
+
+use crate::stack_record::{specs, stack_record};
+use crate::volume_binding::nodes_with_files;
+
+/// What only the client knows about the deployment of a whole stack.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DeploymentFacts {
+    /// The names of all services of the files.
+    pub services: Vec<String>,
+    /// The locations of their writable mounts.
+    pub written: Vec<String>,
+    /// The recorded host paths at which a node may have content.
+    pub host_data: Vec<String>,
+}
+
+/// A write that changes the mounts of a service of a stack.
+struct MountChange<'a> {
+    view: &'a View,
+    stack: &'a str,
+    spec: &'a ServiceSpec,
+    current: Option<&'a ServiceSpec>,
+    /// The paths that are not abandoned yet.
+    paths: Vec<WrittenPath>,
+    /// The mounts that are new, or have another location or source.
+    added: Vec<PathMount<'a>>,
+}
+
+pub(super) fn risks(
+    view: &View,
+    spec: &ServiceSpec,
+    deployment: Option<&DeploymentFacts>,
+) -> Vec<RiskFinding> {
+    let Some(change) = MountChange::new(view, spec) else { return Vec::new() };
+    let mut left: Vec<&WrittenPath> = change.paths.iter().filter(|path| change.unmounts(path)).collect();
+    left.extend(change.added.iter().flat_map(|mount| change.other_locations(mount)));
+    left.retain(|path| has_data(view, path) && !change.ends_binding(path));
+    left.extend(deployment.into_iter().flat_map(|facts| change.unused(facts)));
+    left.into_iter().map(finding).collect()
+}
+
+/// Returns those risks of a spec that only the whole deployment shows, by their locations.
+pub fn abandoned_by_deployment(
+    view: &View,
+    spec: &ServiceSpec,
+    facts: &DeploymentFacts,
+) -> BTreeMap<String, RiskFinding> {
+    let Some(change) = MountChange::new(view, spec) else { return BTreeMap::new() };
+    change.unused(facts).into_iter().map(|path| (path.location.clone(), finding(path))).collect()
+}
+
+/// Returns `true` if a recorded risk concerns a volume that has been removed.
+pub(super) fn has_ended(view: &View, spec: &ServiceSpec, recorded: &RiskFinding) -> bool {
+    let mut paths =
+        spec.stack().and_then(|stack| view.stack_record(stack)).into_iter().flat_map(|it| &it.paths);
+    paths.any(|path| path.volume().is_some() && finding(path) == *recorded && !has_data(view, path))
+}
+
+impl<'a> MountChange<'a> {
+    fn new(view: &'a View, spec: &'a ServiceSpec) -> Option<Self> {
+        let stack = spec.stack().filter(|_| view.format() >= FormatVersion::V5)?;
+        let service = view.service_by_name(&spec.name);
+        let current = service.map(|service| service.requested_spec());
+        let mounts = &spec.task.container.mounts;
+        let is_unchanged = match service {
+            Some(service) => {
+                service.spec == *spec || service.requested_spec().task.container.mounts == *mounts
+            }
+            None => mounts.is_empty() && view.stack_record(stack).is_none(),
+        };
+        if is_unchanged {
+            return None;
+        }
+        let is_added = |new: &PathMount<'_>| {
+            current.into_iter().flat_map(|it| it.path_mounts()).all(|old| {
+                (&old.mount.target, &old.location) != (&new.mount.target, &new.location)
+                    || old.source.zip(new.source).is_some_and(|(old, new)| old != new)
+            })
+        };
+        let mut paths = stack_record(view, stack).paths;
+        paths.retain(|path| !path.is_abandoned);
+        Some(Self { view, stack, spec, current, paths, added: spec.path_mounts().filter(is_added).collect() })
+    }
+
+    /// Returns `true` if the service has written to a path, possibly before its removal, and no longer gets it.
+    fn unmounts(&self, path: &WrittenPath) -> bool {
+        path.service == self.spec.name && !self.spec.shows(path)
+    }
+
+    /// Returns `true` if the rules for bindings report the path, with its node.
+    fn ends_binding(&self, path: &WrittenPath) -> bool {
+        let binding = self.view.volume_binding(path.volume().unwrap_or(&path.location));
+        let is_bound = |spec: &ServiceSpec| {
+            spec.binds_volumes()
+                && spec.shows(path)
+                && (path.volume().is_some() || spec.is_bound_to_directory(&path.location))
+        };
+        self.current.is_some_and(is_bound)
+            && self.spec.mounts().all(|mount| !Path::new(&mount.source).starts_with(&path.location))
+            && !self.spec.shows(path)
+            && binding
+                .is_some_and(|it| it.copies.values().any(|copy| copy.replicas.contains_key(&path.service)))
+    }
+
+    /// Returns the innermost paths around the source of a mount, if they have it at another location.
+    fn other_locations(&self, mount: &PathMount<'_>) -> Vec<&WrittenPath> {
+        let (Some(source), Some(location)) = (mount.source, &mount.location) else { return Vec::new() };
+        let mut around: Vec<_> =
+            self.paths.iter().filter_map(|path| Some((path, location_of(path, source)?))).collect();
+        let longest = around.iter().map(|(path, _)| path.source.len()).max();
+        around
+            .retain(|(path, recorded)| Some(path.source.len()) == longest && recorded != Path::new(location));
+        around.into_iter().map(|(path, _)| path).collect()
+    }
+
+    /// Returns the paths with data that no service writes after a deployment, and that this write may replace.
+    fn unused(&self, facts: &DeploymentFacts) -> Vec<&WrittenPath> {
+        let mut orphans = specs(self.view, self.stack);
+        orphans.retain(|_, spec| !facts.services.contains(&spec.name));
+        let is_replaced = |path: &&WrittenPath| {
+            if path.source.is_empty() && path.volume().is_none() {
+                let has_cause = self.unmounts(path) || self.added.iter().any(|it| it.source.is_some());
+                return has_cause && !self.spec.shows(path) && facts.host_data.contains(&path.location);
+            }
+            let overlaps = |source: &str| {
+                location_of(path, source).is_some() || Path::new(&path.source).starts_with(source)
+            };
+            // The write of a service of the files reports what it unmounts.
+            let is_removed = !facts.services.contains(&path.service);
+            let is_cause = |mount: &PathMount<'_>| match mount.location {
+                Some(_) => is_removed,
+                None => mount.source.is_some_and(overlaps),
+            };
+            self.added.iter().any(is_cause) && !self.unmounts(path) && has_data(self.view, path)
+        };
+        let is_unused = |path: &&WrittenPath| {
+            !facts.written.iter().any(|location| path.is_in(location))
+                && !orphans.values().flat_map(|spec| spec.written_paths()).any(|it| path.is_in(&it.location))
+        };
+        self.paths.iter().filter(is_replaced).filter(is_unused).collect()
+    }
+}
+
+/// Returns the location of a source that is in a written path.
+fn location_of(path: &WrittenPath, source: &str) -> Option<PathBuf> {
+    let rest = Path::new(source).strip_prefix(&path.source).ok()?;
+    (!path.source.is_empty() && !rest.starts_with("..")).then(|| Path::new(&path.location).join(rest))
+}
+
+/// A host path without a source may be a socket, or exist on no node.
+fn has_data(view: &View, path: &WrittenPath) -> bool {
+    match path.volume() {
+        Some(name) => view.volume_binding(name).is_some() || nodes_with_files(view, name).next().is_some(),
+        None => !path.source.is_empty(),
+    }
+}
+
+fn finding(path: &WrittenPath) -> RiskFinding {
+    let location = &path.location;
+    let source = if path.source.is_empty() { "its earlier path" } else { path.source.as_str() };
+    let mount = format!("mount {source} without `:ro`, with `drover stack deploy`");
+    let (kind, remedy) = match path.volume() {
+        None => ("host path", "if that data is needed, mount the absolute path without `:ro`".to_owned()),
+        Some(name) if name == location => (
+            "volume",
+            format!(
+                "{mount}; or, to delete all of it, run `drover rm $(drover ps -aq --filter volume={name}); drover \
+                 volume rm {name}` on its node"
+            ),
+        ),
+        Some(_) => ("volume path", format!("{mount}, or move its files first")),
+    };
+    let text = format!("it does not get all that the stack has written to the {kind} {location}");
+    RiskFinding::new(Risk::AbandonedData, text, remedy)
+}

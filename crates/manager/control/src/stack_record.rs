@@ -1,0 +1,87 @@
+//! Keeps the record of each stack in step with its services; pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{FormatVersion, ServiceId, ServiceSpec, StackRecord, StackRecordId};
+use store::{Change, Key, Object, View};
+
+/// The number of removed stacks whose records are kept.
+const REMOVED_STACKS_MAX: usize = 1000;
+
+/// Returns the record of a stack. It includes what no user's write has stored: services of earlier formats, and
+/// automatic rollbacks.
+pub fn stack_record(view: &View, stack: &str) -> StackRecord {
+    let mut record =
+        view.stack_record(stack).map_or_else(|| StackRecord::new(stack), |it| StackRecord::clone(it));
+    record.update(&Vec::from_iter(specs(view, stack).into_values()));
+    record
+}
+
+/// Returns the changes of records that belong in the same entry as these changes.
+pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
+    let mut written: BTreeMap<ServiceId, Option<&ServiceSpec>> = BTreeMap::new();
+    for change in changes {
+        if let Change::Put(Object::Service(service)) = change {
+            written.insert(service.id, Some(service.requested_spec()));
+        } else if let Change::Delete(Key::Service(id), _) = change {
+            written.insert(*id, None);
+        }
+    }
+    let former = written.keys().filter_map(|id| Some(view.service(*id)?.requested_spec()));
+    let mut stacks: BTreeSet<&str> = BTreeSet::new();
+    for spec in former.chain(written.values().flatten().copied()) {
+        stacks.extend(
+            spec.stack()
+                .filter(|it| spec.written_paths().next().is_some() || view.stack_record(it).is_some()),
+        );
+    }
+    let mut result = Vec::new();
+    for stack in &stacks {
+        let mut after = specs(view, stack);
+        after.retain(|id, _| !written.contains_key(id));
+        after.extend(
+            written
+                .iter()
+                .filter_map(|(id, spec)| Some((*id, spec.filter(|it| it.stack() == Some(*stack))?))),
+        );
+        let mut record = stack_record(view, stack);
+        record.update(&Vec::from_iter(after.into_values()));
+        result.extend(put(view, stack, record));
+    }
+    if result.iter().any(|change| view.get(change.key()).is_none()) {
+        result.extend(expired(view, &stacks));
+    }
+    result
+}
+
+/// Returns the change after which the data at these locations causes no further risk.
+pub fn abandon_paths(view: &View, stack: &str, locations: &[String]) -> Option<Change> {
+    let mut record = stack_record(view, stack);
+    record.abandon(locations);
+    put(view, stack, record)
+}
+
+pub(crate) fn specs<'v>(view: &'v View, stack: &str) -> BTreeMap<ServiceId, &'v ServiceSpec> {
+    let all = view.services().map(|service| (service.id, service.requested_spec()));
+    all.filter(|(_, spec)| spec.stack() == Some(stack)).collect()
+}
+
+fn put(view: &View, stack: &str, mut record: StackRecord) -> Option<Change> {
+    record.truncate();
+    let stored = view.stack_record(stack).map(|it| it.paths.as_slice()).unwrap_or_default();
+    (view.format() >= FormatVersion::V5 && record.paths != stored).then(|| Change::Put(record.into()))
+}
+
+/// Removes the least recently changed records of removed stacks.
+fn expired(view: &View, written: &BTreeSet<&str>) -> Vec<Change> {
+    let mut records: Vec<_> = view.stack_records().collect();
+    if records.len() <= REMOVED_STACKS_MAX {
+        return Vec::new();
+    }
+    let stacks = view.services().filter_map(|service| service.spec.stack()).chain(written.iter().copied());
+    let present: BTreeSet<StackRecordId> = stacks.map(StackRecordId::of_stack).collect();
+    records.retain(|record| !present.contains(&record.id));
+    records.sort_by_key(|record| record.meta.version.0);
+    records.truncate(records.len().saturating_sub(REMOVED_STACKS_MAX));
+    records.iter().map(|record| Change::Delete(Key::StackRecord(record.id), record.meta.version)).collect()
+}
