@@ -160,6 +160,7 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         privileged: settings.privileged,
         seccomp: settings.seccomp.clone(),
         no_new_privileges: settings.no_new_privileges,
+        verifies_program: false,
         apparmor: settings.apparmor.clone(),
         masked_paths: settings.masked_paths.clone(),
         read_only_paths: settings.read_only_paths.clone(),

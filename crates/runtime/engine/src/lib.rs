@@ -37,6 +37,7 @@ mod networks;
 mod overlays;
 mod port_forward;
 mod probe;
+mod program_source;
 mod project_volumes;
 mod prune;
 mod reattach;

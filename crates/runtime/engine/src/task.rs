@@ -165,6 +165,13 @@ impl Engine {
         });
         let in_memory_mounts = self.containers().create_in_memory_files(&record.id, files.collect()).await?;
         let (host, images) = (self.host_files().await, self.mounted_image_layers(&record)?);
+        // A program that cannot start is rejected before its new volumes or host directories are bound.
+        let has_new_volumes = self.has_provisional_volumes(&record).await;
+        let may_bind = has_new_volumes
+            || record
+                .mounts
+                .iter()
+                .any(|mount| matches!(mount.source, MountSource::Bind { .. }) && !mount.read_only);
         let build_spec = |mounts: &[Mount], network_namespace: NetworkNamespace| {
             let spec = spec::build(&SpecInput {
                 id: &record.id,
@@ -183,6 +190,7 @@ impl Engine {
             });
             spec.map(|mut spec| {
                 spec.mounts.extend(in_memory_mounts.iter().cloned());
+                spec.verifies_program = may_bind && !crate::program_source::may_be_mounted(&spec, mounts);
                 spec
             })
         };
@@ -195,8 +203,11 @@ impl Engine {
             self.populate_volumes(&record).await?;
             self.prepare_slot_directories(&record).await?;
             self.prepare_project_paths(&record).await?;
-            self.containers().redefine(&build_spec(&record.mounts, network_namespace)?).await?;
-            self.check_before_binding(&record.id).await?;
+            let spec = build_spec(&record.mounts, network_namespace)?;
+            self.containers().redefine(&spec).await?;
+            if has_new_volumes && spec.verifies_program {
+                self.containers().create_process(&record.id).await?;
+            }
         } else {
             self.containers().create(&build_spec(&record.mounts, network_namespace)?).await?;
         }

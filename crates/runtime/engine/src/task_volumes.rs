@@ -37,13 +37,10 @@ impl Engine {
             .await
     }
 
-    /// Fails now instead of at its start if a defined container with provisional volumes lacks its user or its program.
-    pub(crate) async fn check_before_binding(&self, id: &ContainerId) -> Result<(), Error> {
-        let (volumes, creator) = (self.volumes().clone(), id.to_string());
-        if run_blocking(move || volumes.has_provisional(&creator)).await {
-            self.containers().create_process(id).await?;
-        }
-        Ok(())
+    /// Returns `true` if a container has created volumes that are still provisional.
+    pub(crate) async fn has_provisional_volumes(&self, record: &Record) -> bool {
+        let (volumes, creator) = (self.volumes().clone(), record.id.to_string());
+        !record.mounts.is_empty() && run_blocking(move || volumes.has_provisional(&creator)).await
     }
 
     /// Confirms or abandons provisional volumes by the result of the creation of their container, and returns it.

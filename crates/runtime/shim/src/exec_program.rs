@@ -1,12 +1,16 @@
 //! Look-up and execution of a program, with Docker's exit codes and error messages.
 
-use std::ffi::CString;
+use std::ffi::{CStr, CString};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::unistd::{AccessFlags, access, execve};
+use nix::sys::prctl::set_no_new_privs;
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::{AccessFlags, Pid, access, execve};
 
+use crate::kernel;
 use crate::protocol::Failure;
 
 /// The exit code for a file that cannot be executed.
@@ -58,6 +62,47 @@ pub(crate) fn execute(program: &Path, args: &[String], env: &[String]) -> Failur
         };
     };
     let Err(errno) = execve(&path, &args, &env);
+    exec_failure(program, errno)
+}
+
+/// Fails as [`execute`] would if the program has an unknown format or lacks its interpreter. It runs none of its code.
+///
+/// Only the kernel knows the formats, including those of `binfmt_misc`. So a traced child executes the program, and is
+/// killed at the stop that precedes its first instruction. Without permission to fork or trace, the check passes.
+pub(crate) fn verify(program: &Path) -> Result<(), Failure> {
+    let Ok(path) = CString::new(program.as_os_str().as_encoded_bytes()) else { return Ok(()) };
+    // SAFETY: this is a copy of the shim, which has one thread.
+    let child = match unsafe { kernel::fork() } {
+        Ok(0) => std::process::exit(execute_traced(&path) as i32),
+        Ok(child) => Pid::from_raw(child),
+        Err(_) => return Ok(()),
+    };
+    loop {
+        match waitpid(child, None) {
+            Ok(WaitStatus::Exited(_, code @ (libc::ENOENT | libc::ENOEXEC))) => {
+                return Err(exec_failure(program, Errno::from_raw(code)));
+            }
+            Ok(WaitStatus::Stopped(..)) if kill(child, Signal::SIGKILL).is_ok() => {}
+            Err(Errno::EINTR) => {}
+            Ok(_) | Err(_) => return Ok(()),
+        }
+    }
+}
+
+fn execute_traced(path: &CStr) -> Errno {
+    // A blocked SIGTRAP would not stop the program.
+    kernel::reset_signals();
+    // SAFETY: this request reads none of its further arguments.
+    let is_traced = unsafe { libc::ptrace(libc::PTRACE_TRACEME, 0, 0usize, 0usize) } == 0;
+    // A set-user-ID program would lose the parent death signal.
+    if !is_traced || kernel::die_with_parent().is_err() || set_no_new_privs().is_err() {
+        return Errno::EPERM;
+    }
+    let Err(errno) = execve::<_, &CStr>(path, &[path], &[]);
+    errno
+}
+
+fn exec_failure(program: &Path, errno: Errno) -> Failure {
     let cause = io::Error::from(errno).to_string();
     let cause = cause.split(" (os error").next().unwrap_or_default().to_lowercase();
     let code = if errno == Errno::ENOENT { CODE_NOT_FOUND } else { CODE_NOT_EXECUTABLE };

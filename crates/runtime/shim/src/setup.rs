@@ -53,6 +53,9 @@ pub(crate) fn run_init(setup: InitSetup<'_>, reporter: &mut SetupReporter) -> Re
     close_descriptors(reporter)?;
     create_session(process.spec)?;
     let program = restrict_privileges(process)?;
+    if process.spec.verifies_program {
+        exec_program::verify(&program)?;
+    }
     reporter.report_ready().map_err(failed("report to the shim"))?;
     // The kernel compiles the filter while the daemon attaches clients. A custom profile might forbid the wait.
     let loaded = matches!(process.spec.seccomp, Seccomp::Default).then(|| credentials::load_filter(process));

@@ -91,6 +91,9 @@ pub struct Spec {
     pub seccomp: Seccomp,
     /// Sets `no_new_privs`: programs cannot gain privileges, such as by set-user-ID files.
     pub no_new_privileges: bool,
+    /// Lets the creation of the init process fail, instead of its start, if the kernel cannot load the program.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub verifies_program: bool,
     /// The AppArmor profile; `unconfined` means none. The daemon replaces `None` by the default one, if any.
     pub apparmor: Option<String>,
     /// Paths that are hidden; `None` means [`MASKED_PATHS`].

@@ -113,6 +113,17 @@ pub fn unknown_command_is_refused_with_dockers_error_message(host: &TestHost) {
     assert_eq!(start_error(&["/bin/broken"]), ("exec /bin/broken: exec format error".into(), 126));
 }
 
+pub fn verified_program_is_refused_at_creation_or_runs_as_init(host: &TestHost) {
+    let verified = |id, script| Spec { verifies_program: true, ..host.script(id, script) };
+    let broken = Spec { args: vec!["/bin/broken".into()], ..verified("broken", "") };
+
+    let error = host.runtime.block_on(host.handle().create(&broken)).unwrap_err();
+    let (_, output) = host.output(&verified("once", "echo $$"));
+
+    assert!(error.to_string().contains("exec /bin/broken: exec format error"), "{error}");
+    assert_eq!(output.trim(), "1");
+}
+
 pub fn exited_container_starts_again_with_its_files(host: &TestHost) {
     let (_, output) = host.output(&host.script("again", "cat /kept; echo saved > /kept"));
     assert!(output.contains("No such file"), "{output}");

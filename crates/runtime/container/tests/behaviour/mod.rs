@@ -38,6 +38,7 @@ pub const TESTS: &[Test] = tests![
     lifecycle::shim_killed_while_no_daemon_runs_is_noticed,
     lifecycle::exit_while_no_daemon_runs_is_recorded,
     lifecycle::unknown_command_is_refused_with_dockers_error_message,
+    lifecycle::verified_program_is_refused_at_creation_or_runs_as_init,
     lifecycle::exited_container_starts_again_with_its_files,
     lifecycle::created_container_can_be_removed,
     lifecycle::invalid_specs_leave_nothing_behind,

@@ -118,6 +118,10 @@ pub const TESTS: &[Test] = &[
     ),
     ("task_containers_are_managed_by_their_service", tasks::task_containers_are_managed_by_their_service),
     ("task_without_its_bound_copy_creates_nothing", tasks::task_without_its_bound_copy_creates_nothing),
+    (
+        "missing_program_leaves_no_volume_unless_it_is_in_one",
+        tasks::missing_program_leaves_no_volume_unless_it_is_in_one,
+    ),
     ("only_live_tasks_keep_the_options_of_a_volume", tasks::only_live_tasks_keep_the_options_of_a_volume),
     ("tasks_may_share_the_hosts_network", tasks::tasks_may_share_the_hosts_network),
     (

@@ -133,6 +133,18 @@ pub fn task_without_its_bound_copy_creates_nothing(host: &TestHost) {
     assert!(host.block_on(engine.list(DiskUsageQuery::Skip)).is_empty());
 }
 
+pub fn missing_program_leaves_no_volume_unless_it_is_in_one(host: &TestHost) {
+    let create = |number: u32, program: &str| {
+        let mut task = host.block_on(task_without_network(host, number, ""));
+        task.config.cmd = Some(vec![program.to_owned()]);
+        let is_created = host.block_on(host.engine().create_task(task)).is_ok();
+        (is_created, host.block_on(host.engine().volume_service().list(DiskUsageQuery::Skip)).unwrap().len())
+    };
+
+    assert_eq!(create(1, "/missing"), (false, 0));
+    assert_eq!(create(2, "/store/installed-by-a-dependency"), (true, 1));
+}
+
 pub fn only_live_tasks_keep_the_options_of_a_volume(host: &TestHost) {
     let create = |number: u32, size: &str| {
         let mut task = host.block_on(task_without_network(host, number, "grep /store /proc/mounts"));
