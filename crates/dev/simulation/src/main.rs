@@ -26,6 +26,7 @@ mod mutants;
 mod network;
 mod operator;
 mod probes;
+mod releases;
 mod scenario;
 mod schedules;
 mod tunnel;
@@ -115,6 +116,8 @@ enum Workload {
     Endpoints,
     /// Crashes, updates and reboots while a service is scaled beyond the capacity of the cluster
     Capacity,
+    /// Overlapping and failing releases of a stack, a round per six operations, while clients and leaders are killed
+    Releases,
     /// Builds, updates and rollbacks, while leaders, nodes, images and the access to a registry are lost
     Images,
     /// By seed, the loss of a build, of a node, or of a registry before an update
@@ -142,6 +145,7 @@ impl Workload {
             Self::Wan => "wan",
             Self::Maintenance => "maintenance",
             Self::Capacity => "capacity",
+            Self::Releases => "releases",
             Self::Endpoints => "endpoints",
             Self::Images => "images",
             Self::ImageLoss => "image-loss",

@@ -11,7 +11,7 @@ use crate::controllers::Procedure;
 use crate::host::HostId;
 use crate::{
     Workload, capacity, clock, controllers, convergence, endpoints, faults, history, images, invariants,
-    maintenance, network, operator, probes, schedules, volume, wan, workload,
+    maintenance, network, operator, probes, releases, schedules, volume, wan, workload,
 };
 
 /// The time in which a cluster must converge after the last fault. The longest backoff of a node is a minute.
@@ -65,6 +65,7 @@ pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
         }
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Maintenance => maintenance::run(&mut cluster, operation_count / 3),
+        Workload::Releases => releases::run(&mut cluster, seed, operation_count / 6),
         Workload::Capacity => capacity::run(&mut cluster, seed),
         Workload::Endpoints => endpoints::run(&mut cluster),
         Workload::Images => images::run(&mut cluster),
@@ -93,6 +94,7 @@ fn form(cluster: &mut Cluster, workload: Workload) {
         Workload::Schedules
             | Workload::Maintenance
             | Workload::Capacity
+            | Workload::Releases
             | Workload::Images
             | Workload::ImageLoss
             | Workload::ImageLossFormat4

@@ -57,6 +57,11 @@ fn endpoints_serve_only_while_they_listen_and_overload_keeps_the_capacity() {
 }
 
 #[test]
+fn releases_queue_and_have_final_outcomes() {
+    assert_seeds_pass(2, &["--model=cluster", "--workload=releases"]);
+}
+
+#[test]
 fn maintenance_uses_no_attempt_repeats_no_job_and_keeps_unreplaced_tasks() {
     assert_seeds_pass(2, &["--model=cluster", "--workload=maintenance"]);
 }
@@ -97,6 +102,11 @@ mod long_runs {
     #[test]
     fn distant_nodes_have_no_failure_in_six_seeds() {
         assert_seeds_pass(6, &["--model=cluster", "--workload=wan"]);
+    }
+
+    #[test]
+    fn releases_keep_their_invariants_in_fifty_seeds() {
+        assert_seeds_pass(50, &["--model=cluster", "--workload=releases"]);
     }
 
     #[test]
