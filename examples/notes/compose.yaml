@@ -1,3 +1,6 @@
+x-drover-release:
+  failure_action: rollback        # a failed release is undone as a whole
+
 services:
   web:
     build: .
@@ -13,7 +16,7 @@ services:
       start_interval: 1s
     deploy:
       replicas: 3
-      update_config: {order: start-first, monitor: 2s}
+      update_config: {order: start-first, monitor: 2s, check_requests: true}
 
   migrate:                        # a job, because web waits for its completion
     build: .

@@ -86,6 +86,7 @@ mod rebalancing;
 mod registry;
 mod registry_login;
 mod registry_private;
+mod release_queue;
 mod release_series;
 mod remote_containers;
 mod request_fields;

@@ -47,7 +47,7 @@ pub fn prepare_example(lab: &Lab) -> tempfile::TempDir {
     copy_example()
 }
 
-fn prepare_cluster(lab: &Lab) {
+pub fn prepare_cluster(lab: &Lab) {
     let [drover, _] = Client::both(lab, "m1");
     for (image, public_name) in IMAGES {
         drover.load(image);
@@ -57,7 +57,7 @@ fn prepare_cluster(lab: &Lab) {
     drover.run("swarm update --dispatcher-heartbeat 3s").success();
 }
 
-fn copy_example() -> tempfile::TempDir {
+pub fn copy_example() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for file in fs::read_dir(example_dir()).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use crate::manual::{example_dir, prepare_example};
+use crate::manual::{copy_example, example_dir, prepare_cluster, prepare_example};
 use crate::support::{Lab, eventually};
 
 /// Each request costs the application a new connection to PostgreSQL.
@@ -26,19 +26,25 @@ def crash(handler, get=Handler.do_GET):
     get(handler)
 Handler.do_GET = crash
 ";
+const ANSWER_500: &str =
+    "Handler.do_GET = lambda handler: handler.respond(500, f'release {TITLE} is broken')";
+/// The number of requests that a version which always answers 500 may fail.
+const FAILED_REQUESTS_MAX: usize = 20;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Defect {
     Migration,
     CrashAtStart,
     CrashLater,
+    ServerError,
 }
 
 fn defect(release: u32) -> Option<Defect> {
     match release {
-        3 | 12 => Some(Defect::Migration),
+        3 | 12 | 27 => Some(Defect::Migration),
         6 | 15 => Some(Defect::CrashAtStart),
         9 | 18 => Some(Defect::CrashLater),
+        21 | 24 | 30 => Some(Defect::ServerError),
         _ => None,
     }
 }
@@ -55,6 +61,61 @@ fn twenty_releases_lose_no_request() {
     assert!(served.len() > 10, "{served:?}");
 }
 
+#[test]
+fn thirty_judged_releases_of_two_clients_end_on_a_good_one() {
+    let dirs = [copy_example(), copy_example()];
+    let [first, second] = dirs.each_ref().map(tempfile::TempDir::path);
+    let lab = Lab::start_hiding("judged-series", 1, 1, &[first, second]);
+    prepare_cluster(&lab);
+    lab.sh("m1", "echo password | drover secret create db-password -").success();
+    deploy_judged(&lab, first, 0);
+    let hosts = [lab.address("m1"), lab.address("w1")];
+    hosts.iter().for_each(|host| wait_for_release(*host, 0));
+    let (stop, stopped) = mpsc::channel();
+    let load = std::thread::spawn(move || send_requests(&hosts, &stopped));
+
+    for release in (1..=30).step_by(2) {
+        std::thread::scope(|scope| {
+            scope.spawn(|| deploy_judged(&lab, first, release));
+            deploy_judged(&lab, second, release + 1);
+        });
+        let history =
+            lab.sh("m1", "drover stack history --format '{{.Outcome}} {{.Message}}' notes").success();
+        let good =
+            history.lines().rev().find_map(|line| line.strip_prefix("succeeded ")?.parse::<u32>().ok());
+        let good = good.filter(|good| *good >= release && defect(*good).is_none());
+        wait_for_release(hosts[0], good.unwrap_or_else(|| panic!("{history}")));
+    }
+
+    drop(stop);
+    let responses = load.join().unwrap();
+    assert!(responses.iter().flatten().all(|(release, _)| defect(*release) != Some(Defect::Migration)));
+    let mut errors: Vec<String> =
+        responses.iter().filter_map(|it| Some(it.as_ref().err()?.to_string())).collect();
+    println!("{} requests, {} failed", responses.len(), errors.len());
+    for release in 1..=30 {
+        let count =
+            errors.extract_if(.., |error| error.contains(&format!("release {release} is broken"))).count();
+        assert!(count <= FAILED_REQUESTS_MAX, "release {release} has failed {count} requests");
+    }
+    assert!(errors.is_empty(), "{errors:?}");
+}
+
+/// Deploys a release with the settings of the tutorial, and checks its exit status.
+fn deploy_judged(lab: &Lab, dir: &Path, release: u32) {
+    write_release(dir, release);
+    let line = format!("drover stack deploy --build --detach=false -m {release} -c compose.yaml notes");
+    let output = lab.workstation("m1", dir, &line);
+    let cause = match defect(release) {
+        None => return drop(output.success()),
+        Some(Defect::Migration) => "job notes_migrate has failed",
+        Some(Defect::CrashAtStart | Defect::CrashLater | Defect::ServerError) => {
+            "service notes_web has failed"
+        }
+    };
+    output.fails_with(&[cause, "was rolled back to revision"]);
+}
+
 /// Deploys these releases after release 0, and returns those that have answered requests.
 fn check_releases(test: &str, releases: &[u32]) -> BTreeSet<u32> {
     let lab = Lab::start(test, 1, 1);
@@ -64,7 +125,10 @@ fn check_releases(test: &str, releases: &[u32]) -> BTreeSet<u32> {
         write_release(dir.path(), release);
         lab.drover(
             "m1",
-            &format!("stack deploy --build --detach=false -c {}/compose.yaml notes", dir.path().display()),
+            &format!(
+                "stack deploy --build --detach=false --failure-action pause -c {}/compose.yaml notes",
+                dir.path().display()
+            ),
         )
     };
     deploy(0).success();
@@ -84,6 +148,7 @@ fn check_releases(test: &str, releases: &[u32]) -> BTreeSet<u32> {
             Some(Defect::CrashAtStart | Defect::CrashLater) => {
                 output.fails_with(&["crashed on purpose", "update paused"])
             }
+            Some(Defect::ServerError) => output.fails_with(&["update paused"]),
         };
         // The other failures are followed by the next release at once.
         if [9, 12, 15, 18].contains(&release) {
@@ -118,12 +183,13 @@ fn write_release(dir: &Path, release: u32) {
         }
         fs::write(dir.join(file), text).unwrap();
     };
-    // Only a version that crashes needs to be monitored, and its crash ends that period.
+    // Only a version that fails needs to be monitored, and its failure ends that period.
     let (statement, code, monitor) = match defect(release) {
         None => ("", "", "100ms"),
         Some(Defect::Migration) => ("SELECT 1 / 0;", "", "100ms"),
         Some(Defect::CrashAtStart) => ("", "raise SystemExit('crashed on purpose')", "1m"),
         Some(Defect::CrashLater) => ("", CRASH_LATER, "1m"),
+        Some(Defect::ServerError) => ("", ANSWER_500, "1m"),
     };
     edit(
         "schema.sql",
@@ -137,8 +203,8 @@ fn write_release(dir: &Path, release: u32) {
             (SERVE, format!("{code}\n{SERVE}")),
         ],
     );
-    let updates = format!("monitor: {monitor}}}");
-    edit("compose.yaml", &[("monitor: 2s}", updates)]);
+    let updates = format!("monitor: {monitor},");
+    edit("compose.yaml", &[("monitor: 2s,", updates)]);
 }
 
 /// Waits until all three replicas answer with a release, and no other release answers in between.

@@ -21,7 +21,7 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
         ("compose.yaml", STACK),
         ("safe.yaml", SAFE),
         ("build.yaml", BUILD),
-        ("Dockerfile", "FROM scratch\nCOPY build.yaml /"),
+        ("Dockerfile", "FROM scratch\nCOPY build.yaml /\nVOLUME /files"),
     ] {
         fs::write(dir.path().join(name), text).unwrap();
     }
@@ -33,9 +33,14 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     };
 
     deploy("--refuse-risks --build -c build.yaml").fails_with(&["nothing was changed", "risk two-writers"]);
+    deploy("--refuse-risks --build -c build.yaml -c safe.yaml").fails_with(&["risk anonymous-volume"]);
     assert_eq!(drover.run("service ls -q").success(), "");
     assert_eq!(drover.run("images -q localhost/app").success(), "");
     assert!(!drover.run("network ls").success().contains("shop_default"));
+
+    let plan = "drover stack plan --build --refuse-risks --accept-risk anonymous-volume -c build.yaml shop";
+    lab.workstation("m1", dir.path(), plan).success();
+    assert_ne!(drover.run("images -q localhost/app").success(), "");
 
     let output = deploy("2>&1").prints(&["Creating service shop_db", "risk two-writers"]);
     assert!(output.trim_end().ends_with("--accept-risk two-writers"), "{output}");

@@ -21,4 +21,4 @@ mod stack;
 mod values;
 
 pub use command::{Arguments, run};
-pub use stack::{BuiltImage, build_stack};
+pub use stack::{BuiltImage, Tagging, build_stack, tag_images};

@@ -23,10 +23,19 @@ pub struct BuiltImage {
     pub platform: Platform,
 }
 
+/// When built images get their names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tagging {
+    WithBuild,
+    /// By [`tag_images`], or before a build that can find its base only by the tag.
+    Deferred,
+}
+
 /// Executes builds one after the other, with output on standard error. Returns the images by all their names.
 pub async fn build_stack(
     context: &mut Context,
     builds: &[Build],
+    tagging: Tagging,
     is_quiet: bool,
 ) -> Result<BTreeMap<String, BuiltImage>> {
     let style = if is_quiet { Style::QuietStderr } else { Style::Stderr };
@@ -36,7 +45,7 @@ pub async fn build_stack(
         if !is_quiet {
             context.console.write_error_line(&format!("Building {name}"));
         }
-        let image = build_image(context, build, &images, style).await;
+        let image = build_image(context, build, &images, tagging, style).await;
         // The exit status is that of the deployment, not that of a step.
         let image = image.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
         // `arm` without a variant is too unspecific to be matched against nodes.
@@ -52,13 +61,34 @@ pub async fn build_stack(
     Ok(images)
 }
 
+/// Gives built images their names.
+pub async fn tag_images(context: &Context, images: &BTreeMap<String, BuiltImage>) -> Result<()> {
+    for (name, image) in images {
+        let target: Reference = name.parse()?;
+        let route = Route::new(format!("/images/{}/tag", client::percent_encode_path(&image.reference)))
+            .with("repo", target.familiar_name())
+            .with("tag", target.tag().unwrap_or_default());
+        context.engine.post_empty(route).await.with_context(|| format!("failed to tag {name}"))?;
+    }
+    Ok(())
+}
+
 async fn build_image(
     context: &mut Context,
     build: &Build,
     images: &BTreeMap<String, BuiltImage>,
+    tagging: Tagging,
     style: Style,
 ) -> Result<ImageInspect> {
-    let id = build::run(context, &request(build.clone(), images)?, read_context(build)?, style).await?;
+    let mut request = request(build.clone(), images)?;
+    if tagging == Tagging::Deferred {
+        request.outputs.names.clear();
+        let needs_tag = |used: &UsedImage| used.context.is_none() && images.contains_key(&used.image);
+        if read_context(build)?.parse().is_none() || used_images(build)?.iter().any(needs_tag) {
+            tag_images(context, images).await?;
+        }
+    }
+    let id = build::run(context, &request, read_context(build)?, style).await?;
     let id = id.context("the daemon has reported no image")?;
     Ok(context.engine.get(Route::new(format!("/images/{id}/json"))).await?)
 }

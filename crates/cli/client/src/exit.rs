@@ -17,6 +17,9 @@ pub struct ExitError {
 }
 
 impl ExitError {
+    /// The exit code after SIGINT, as shells report it.
+    pub const INTERRUPTED: u8 = 130;
+
     /// Returns an error without a message, if it has already been printed, or if the exit code is that of a program.
     pub fn silent(code: u8) -> Self {
         Self { code, message: String::new() }

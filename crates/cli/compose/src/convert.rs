@@ -80,6 +80,10 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
     labels::warn_of_objects(&project.node, &mut diagnostics);
     let networks = network::all(&services, &namespace, &validator, &mut diagnostics);
     let project_mounts = project.mounts(name, host, &mut diagnostics);
+    let failure_action =
+        project.node.get("x-drover-release").and_then(|release| release.get("failure_action"));
+    let failure_action =
+        failure_action.and_then(|node| diagnostics.record_error(node.choice(&["pause", "rollback"])));
     diagnostics.finish()?;
     let mut builds = Vec::new();
     if project.request.builds == BuildMode::Execute {
@@ -95,6 +99,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         configs,
         services,
         builds,
+        failure_action,
         project_mounts,
         definitions,
         warnings: diagnostics.warnings,

@@ -125,8 +125,22 @@ const FILE_KEYS: &[Key] = &[
         "",
         "configs, named `STACK_NAME`; changed content creates another version",
     ),
+    supported(
+        "x-drover-release",
+        ValueSyntax::Mapping(&RELEASE),
+        "",
+        "settings of the release as a whole; Docker ignores them",
+    ),
     unsupported("models", "language models are not supported"),
 ];
+
+static RELEASE: Table = table(RELEASE_KEYS);
+const RELEASE_KEYS: &[Key] = &[supported(
+    "failure_action",
+    ValueSyntax::Scalar,
+    "rollback",
+    "`pause`, or `rollback` of the whole stack",
+)];
 
 const fn supported(
     name: &'static str,

@@ -28,6 +28,8 @@ pub struct Stack {
     pub services: Vec<Service>,
     /// The images to build, each after those that it needs.
     pub builds: Vec<Build>,
+    /// What follows a failed release: `pause` or `rollback`. Without it, the cluster decides.
+    pub failure_action: Option<String>,
     pub project_mounts: ProjectMounts,
     /// The location of each object that the files define, used or not, by its name in the cluster.
     pub definitions: BTreeMap<(ObjectKind, String), Location>,

@@ -11,5 +11,7 @@ pub mod service;
 pub mod stack;
 pub mod task;
 
+pub use service::converge::until_interrupted;
+
 #[cfg(test)]
 mod fake;

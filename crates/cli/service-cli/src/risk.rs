@@ -44,6 +44,8 @@ pub(crate) struct RiskReport {
     abandoned: Vec<AbandonedPath>,
     /// The services whose images are yet to be built, so that the risks of these are unknown.
     pub unbuilt: BTreeSet<String>,
+    /// Set if the command or the cluster refuses risks.
+    pub are_refused: bool,
 }
 
 impl RiskOptions {
@@ -112,7 +114,15 @@ impl RiskOptions {
             "risks are refused, so nothing was changed:\n{}",
             lines(&refused).join("\n")
         );
-        Ok(RiskReport { open, accepted, abandoned, stores_acceptance: last.stores_acceptance, ..merged })
+        let are_refused = self.refuse_risks || last.refuses_risks;
+        Ok(RiskReport {
+            open,
+            accepted,
+            abandoned,
+            are_refused,
+            stores_acceptance: last.stores_acceptance,
+            ..merged
+        })
     }
 }
 

@@ -1,22 +1,27 @@
 //! `stack`: stacks, which are deployed from compose files.
 
+mod cancel;
 mod config;
 mod deploy;
 mod dry_run;
 mod export;
 mod files;
+mod format4;
+mod git;
 mod history;
 mod images;
 mod logs;
 mod ls;
 mod middleware_order;
-mod migrations;
+mod objects;
 mod plan;
 mod port_transfer;
 mod prepare;
+mod progress;
 mod project_files;
 mod prune;
 mod ps;
+mod release;
 mod restart_hint;
 mod retry;
 mod risks;
@@ -42,6 +47,8 @@ pub use web::{WebCommand, WebProject};
 /// Commands that manage stacks.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// End the queued and running releases of a stack
+    Cancel(cancel::Arguments),
     /// Print the merged and interpolated compose files
     Config(config::Arguments),
     /// Deploy a new stack or update an existing stack
@@ -67,11 +74,14 @@ pub enum Command {
     Rollback(rollback::Arguments),
     /// List the services of a stack
     Services(services::Arguments),
+    /// Wait for the outcome of a release
+    Wait(wait::Arguments),
 }
 
 impl Command {
     pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Cancel(arguments) => cancel::run(context, arguments).await,
             Self::Config(arguments) => config::run(context, arguments).await,
             Self::Deploy(arguments) => deploy::run(context, *arguments).await,
             Self::Export(arguments) => export::run(context, arguments).await,
@@ -83,6 +93,7 @@ impl Command {
             Self::Rm(arguments) => rm::run(context, arguments).await,
             Self::Rollback(arguments) => rollback::run(context, arguments).await,
             Self::Services(arguments) => services::run(context, arguments).await,
+            Self::Wait(arguments) => wait::run(context, arguments).await,
         }
     }
 }

@@ -12,8 +12,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::resolve;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The exit code of a process that SIGINT has ended.
-const INTERRUPTED: u8 = 130;
 
 /// Arguments of `node drain`.
 #[derive(Debug, Args)]
@@ -55,7 +53,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             }
             Err(_elapsed) => (1, "timed out"),
         },
-        Ok(()) = tokio::signal::ctrl_c() => (INTERRUPTED, "interrupted"),
+        Ok(()) = tokio::signal::ctrl_c() => (ExitError::INTERRUPTED, "interrupted"),
     };
     let mut lines = vec![format!("{cause}: node {name} cannot be rebooted yet")];
     lines.extend(waiting.iter().map(|reason| format!("  waiting for {reason}")));

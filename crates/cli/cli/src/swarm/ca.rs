@@ -65,12 +65,15 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.detach {
         return Ok(());
     }
-    let swarm = wait(context, arguments.quiet).await?;
-    if swarm.data_path_encryption.is_some() {
-        let output = if arguments.quiet { Output::Quiet } else { Output::Progress };
-        encryption::wait(context, Goal::KeysReplaced, output).await?;
-    }
-    if arguments.quiet { Ok(()) } else { show(context, &swarm) }
+    service_cli::until_interrupted(context, "drover info", tokio::signal::ctrl_c(), async |context| {
+        let swarm = wait(context, arguments.quiet).await?;
+        if swarm.data_path_encryption.is_some() {
+            let output = if arguments.quiet { Output::Quiet } else { Output::Progress };
+            encryption::wait(context, Goal::KeysReplaced, output).await?;
+        }
+        if arguments.quiet { Ok(()) } else { show(context, &swarm) }
+    })
+    .await
 }
 
 /// Waits until every node has a certificate of the new root, and trusts only that root.

@@ -57,7 +57,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         .map(|is_on| if is_on { Goal::Enabled } else { Goal::Disabled });
     let rotation = arguments.rotate_data_path_keys.then_some(Goal::KeysReplaced);
     for goal in switch.into_iter().chain(rotation).filter(|_| !arguments.detach) {
-        encryption::wait(context, goal, Output::Progress).await?;
+        service_cli::until_interrupted(context, "drover info", tokio::signal::ctrl_c(), async |context| {
+            encryption::wait(context, goal, Output::Progress).await
+        })
+        .await?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use client::{Context, Route};
+use client::{Context, ExitError, Route};
 use engine_json::{Explanation, Finding, Replicated, Service, Task, UpdateConfig};
 
 use super::ConvergeOptions;
@@ -141,8 +141,8 @@ async fn wait_for(
 }
 
 /// Waits with `wait` until the user interrupts it, even during a request. The operation continues in the cluster, where
-/// `status_command` shows it.
-pub(crate) async fn until_interrupted(
+/// `status_command` shows it. Its result is unknown, so an interruption is an error.
+pub async fn until_interrupted(
     context: &mut Context,
     status_command: &str,
     interrupt: impl Future<Output = io::Result<()>>,
@@ -152,10 +152,8 @@ pub(crate) async fn until_interrupted(
         result = wait(context) => return result,
         Ok(()) = interrupt => {}
     }
-    context.console.write_error_line(&format!(
-        "\nOperation continuing in background.\nUse `{status_command}` to check progress."
-    ));
-    Ok(())
+    let message = format!("\nOperation continuing in background.\nUse `{status_command}` to check progress.");
+    Err(ExitError { code: ExitError::INTERRUPTED, message }.into())
 }
 
 async fn until_converged(

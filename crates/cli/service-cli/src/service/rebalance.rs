@@ -8,6 +8,7 @@ use client::{Context, Error, Route, for_each_name, percent_encode_path};
 use engine_json::{Rebalance, TaskMove};
 
 use super::ConvergeOptions;
+use super::converge::until_interrupted;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for which errors of the manager are retried, since it may be electing a leader.
@@ -24,6 +25,14 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let status_command = format!("drover service ps {}", arguments.services.join(" "));
+    until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
+        rebalance_each(context, &arguments).await
+    })
+    .await
+}
+
+async fn rebalance_each(context: &mut Context, arguments: &Arguments) -> Result<()> {
     for_each_name(context, &arguments.services, async |context, name| {
         context.engine.post_empty(route(name)).await?;
         match arguments.waiting.is_detached() {

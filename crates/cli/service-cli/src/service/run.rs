@@ -9,7 +9,7 @@ use container_cli::one_off::{self, OneOffFlags};
 use engine_json::{Run, RunCreated, Service};
 use format::{escape, short_id};
 
-use super::converge::{last_output, poll};
+use super::converge::{last_output, poll, until_interrupted};
 use super::{fetch_existing, schedule};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,10 +42,18 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.detach {
         return Ok(context.console.write_line(&number.to_string())?);
     }
+    let status_command = format!("drover service ps {}", service.spec.name);
+    until_interrupted(context, &status_command, tokio::signal::ctrl_c(), async |context| {
+        wait(context, &service, number, arguments.quiet).await
+    })
+    .await
+}
+
+async fn wait(context: &mut Context, service: &Service, number: u32, is_quiet: bool) -> Result<()> {
     let name = &service.spec.name;
     let mut shown = String::new();
     loop {
-        let run = fetch(context, &service, number).await;
+        let run = fetch(context, service, number).await;
         let run = run.with_context(|| format!("the result of run {number} of {name} is unknown"))?;
         let line = describe(name, &run);
         let status = exit_status(&run);
@@ -57,7 +65,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             }
             return Err(ExitError { code, message: line }.into());
         }
-        if !arguments.quiet && line != shown {
+        if !is_quiet && line != shown {
             context.console.write_line(&line)?;
         }
         if status.is_some() {

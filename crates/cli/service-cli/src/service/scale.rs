@@ -2,7 +2,7 @@
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
-use client::{Context, combine_failures, retry_on_conflict};
+use client::{Context, ExitError, combine_failures, retry_on_conflict};
 use engine_json::{Service, ServiceSpec};
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
@@ -56,6 +56,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
                 }
             };
             if let Err(error) = result {
+                if error.is::<ExitError>() {
+                    failures.iter().for_each(|failure| context.console.write_error_line(failure));
+                    return Err(error);
+                }
                 failures.push(format!("{name}: {error:#}"));
             }
         }

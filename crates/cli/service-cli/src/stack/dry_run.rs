@@ -12,7 +12,7 @@ use super::prepare::{DeploymentPlan, ServiceChange};
 /// The maximum number of refused services that are looked for.
 const REFUSALS_MAX: usize = 20;
 /// The size limit of a daemon for requests, which about 2,000 services reach.
-const REQUEST_BYTES_MAX: usize = 2 << 20;
+pub(super) const REQUEST_BYTES_MAX: usize = 2 << 20;
 
 /// Returns on which nodes the tasks of all services would run.
 pub(super) async fn forecast(context: &Context, plan: &DeploymentPlan) -> Result<Vec<DryRunResult>> {

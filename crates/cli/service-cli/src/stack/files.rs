@@ -35,6 +35,11 @@ pub(super) struct ComposeFileOptions {
 }
 
 impl ComposeFileOptions {
+    /// Returns the directory of the first file, which is empty for the current one.
+    pub(super) fn directory(&self) -> Option<&Path> {
+        self.files.first()?.parent()
+    }
+
     /// Loads the project, and prints its warnings.
     pub(super) async fn project(
         &self,

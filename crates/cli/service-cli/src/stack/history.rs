@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use clap::Args;
 use client::Context;
-use engine_json::Revision;
+use engine_json::{Release, ReleaseState, Revision, Time};
 use format::Listing;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::release;
 use crate::revision::{self, HistoryOptions, Subject};
 
 const COLUMNS: &[(&str, &str)] = &[
@@ -18,8 +19,13 @@ const COLUMNS: &[(&str, &str)] = &[
     ("Action", "ACTION"),
     ("Outcome", "OUTCOME"),
     ("Changes", "CHANGES"),
+    ("Commit", "COMMIT"),
+    ("Message", "MESSAGE"),
+    ("Reason", "REASON"),
 ];
-/// A revision of a stack has the first of these outcomes that one of its changes has.
+const EXTRA_COLUMNS: &[(&str, &str)] = &[("CreatedAt", "CREATED AT"), ("ID", "ID")];
+const TEXT_CHARACTERS_MAX: usize = 60;
+/// Without a release, a revision of a stack has the first of these outcomes that one of its changes has.
 const OUTCOMES: [&str; 4] = ["failed", "pending", "superseded", "succeeded"];
 
 /// Arguments of `stack history`.
@@ -36,12 +42,62 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if revisions.is_empty() {
         bail!("nothing found in stack: {}", arguments.stack);
     }
-    let groups = revisions.chunk_by(|a, b| a.stack_revision == b.stack_revision);
-    let rows = groups.filter_map(|changes| row(context, &arguments, changes)).collect();
-    arguments
-        .options
-        .print(context, Listing { columns: COLUMNS, extra: &[("CreatedAt", "CREATED AT")], rows })?;
+    let releases = release::list(context, &arguments.stack).await?.unwrap_or_default();
+    let rows = rows(context, &arguments, &revisions, &releases);
+    arguments.options.print(context, Listing { columns: COLUMNS, extra: EXTRA_COLUMNS, rows })?;
     arguments.options.revision.map_or(Ok(()), |number| print_services(context, &revisions, number))
+}
+
+/// Returns a row for each revision, and for each release that has made none and has not succeeded.
+fn rows(
+    context: &Context,
+    arguments: &Arguments,
+    revisions: &[Revision],
+    releases: &[Release],
+) -> Vec<Value> {
+    let options = &arguments.options;
+    let mut rows: Vec<(Time, Value)> = Vec::new();
+    for changes in revisions.chunk_by(|a, b| a.stack_revision == b.stack_revision) {
+        let Some(row) = row(context, arguments, changes) else { continue };
+        let release = releases.iter().find(|release| release.revision == changes[0].stack_revision);
+        let time = release.map_or(changes[0].created_at, |release| release.created_at);
+        rows.push((time, with_release(row, release, options)));
+    }
+    for release in releases.iter().filter(|it| it.revision.is_none() && it.state != ReleaseState::Succeeded) {
+        let created_at = release.created_at;
+        let position = rows.iter().take_while(|(time, _)| *time <= created_at).count();
+        if position > 0 || !release.state.has_ended() {
+            let action =
+                release.restored_revision.map_or("update".to_owned(), |to| format!("rollback to {to}"));
+            let age = format::duration::human(context.console.now().since(created_at));
+            let row = json!({"Revision": "-", "CreatedAt": created_at, "CreatedSince": format!("{age} ago"),
+                "User": release.user, "Action": action, "Changes": "", "Requests": ""});
+            rows.insert(position, (created_at, with_release(row, Some(release), options)));
+        }
+    }
+    rows.into_iter().map(|(_, row)| row).collect()
+}
+
+/// Adds the fields of a release, which are empty for the changes of other commands.
+fn with_release(mut row: Value, release: Option<&Release>, options: &HistoryOptions) -> Value {
+    if let Some(Release { state, .. }) = release {
+        row["Outcome"] =
+            Value::from(if *state == ReleaseState::Running { "pending" } else { state.as_str() });
+    }
+    let Release { id, commit, message, failed_service, reason, waits_for, .. } =
+        release.cloned().unwrap_or_default();
+    let reason = match (failed_service.as_str(), waits_for.as_str()) {
+        ("", "") => reason,
+        ("", awaited) => format!("waits for {awaited}"),
+        (service, _) => format!("{service}: {reason}"),
+    };
+    let is_complete = options.no_trunc || options.revision.is_some();
+    for (field, text) in [("ID", id), ("Commit", commit), ("Message", message), ("Reason", reason)] {
+        let text = format::escape::line(&text).into_owned();
+        row[field] =
+            Value::from(if is_complete { text } else { format::ellipsize(&text, TEXT_CHARACTERS_MAX) });
+    }
+    row
 }
 
 fn row(context: &Context, Arguments { stack, options }: &Arguments, changes: &[Revision]) -> Option<Value> {

@@ -7,6 +7,7 @@ use clap::ValueEnum;
 use client::{Context, Error};
 use compose::IMAGE_LABEL;
 use engine_json::{RiskFinding, ServiceSpec};
+use image_reference::Reference;
 
 use crate::risk::RiskReport;
 use crate::service::image::{PinnedImage, UnresolvedImage, familiar, has_name, image_of, query_registry};
@@ -53,6 +54,19 @@ impl ImageResolver {
     pub(super) fn before_builds(mode: ResolveImage, builds: &[compose::Build]) -> Self {
         let unbuilt = builds.iter().flat_map(|build| build.names.clone()).collect();
         Self { unbuilt, ..Self::new(mode, BTreeMap::new()) }
+    }
+
+    /// Returns a resolver for built images that have no tags yet. It names them by their digests alone, so that
+    /// managers do not compare them with the present images of these tags.
+    pub(super) fn before_tagging(mode: ResolveImage, mut built: BTreeMap<String, BuiltImage>) -> Self {
+        for image in built.values_mut() {
+            if let Ok(reference) = image.reference.parse::<Reference>()
+                && let Some(digest) = reference.digest()
+            {
+                image.reference = format!("{}@{digest}", reference.familiar_name());
+            }
+        }
+        Self::new(mode, built)
     }
 
     /// Pins the images of a service's containers and mounts.

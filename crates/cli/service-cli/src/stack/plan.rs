@@ -29,7 +29,8 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let is_for_scripts = arguments.json || arguments.format.is_some();
-    let plan = arguments.options.plan(context, is_for_scripts).await?;
+    let project = arguments.options.load(context, is_for_scripts).await?;
+    let plan = arguments.options.plan(context, &project, is_for_scripts).await?;
     let mut filters = stack_filter(&arguments.options.stack);
     filters.add("desired-state", "running");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;

@@ -1,8 +1,10 @@
 //! The plan of a deployment: the difference between the compose files and the cluster.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use anyhow::{Result, bail};
+use build_cli::{BuiltImage, Tagging};
 use clap::Args;
 use client::{Console, Context, Route, percent_encode_path};
 use compose::{BuildMode, FileReference, Network, ObjectKind, Stack};
@@ -13,12 +15,13 @@ use engine_json::{
 
 use super::files::ComposeFileOptions;
 use super::images::{ImageResolver, ResolveImage};
+use super::objects::KnownObjects;
 use super::project_files::ProjectFiles;
 use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::upload::Upload;
 use super::versions::SecretVersions;
-use super::{dry_run, port_transfer, retry, risks, write_order};
+use super::{dry_run, git, port_transfer, retry, risks, write_order};
 use crate::difference::{Difference, diff_json, without_ids};
 use crate::revision;
 use crate::risk::{RiskOptions, RiskReport};
@@ -45,6 +48,13 @@ pub(super) struct DeployOptions {
     resolve_image: ResolveImage,
     #[command(flatten)]
     risks: RiskOptions,
+}
+
+/// The input of a plan.
+pub(super) struct BuiltProject {
+    stack: Stack,
+    info: Info,
+    built: BTreeMap<String, BuiltImage>,
 }
 
 /// The changes that a deployment makes.
@@ -91,8 +101,13 @@ impl DeploymentPlan {
 }
 
 impl DeployOptions {
-    /// Computes the difference between the compose files and the cluster, and checks that the manager would accept it.
-    pub(super) async fn plan(&self, context: &mut Context, is_quiet: bool) -> Result<DeploymentPlan> {
+    /// Returns the Git commit of the directory with the first compose file.
+    pub(super) async fn commit(&self) -> Option<String> {
+        git::commit(self.files.directory()?).await
+    }
+
+    /// Loads the compose files, and builds their images.
+    pub(super) async fn load(&self, context: &mut Context, is_quiet: bool) -> Result<BuiltProject> {
         let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
         let stack = match &self.upload {
             Some(upload) => upload.stack(context, &self.stack)?,
@@ -105,15 +120,60 @@ impl DeployOptions {
                  node to swarm and try again"
             );
         }
-        if !stack.builds.is_empty() {
-            // Builds move tags of the cluster, so errors come first. The second comparison prints the warnings.
-            let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
-            let mut silent = Context { engine: context.engine.clone(), console };
-            let images = ImageResolver::before_builds(self.resolve_image, &stack.builds);
-            self.compare(&mut silent, stack.clone(), &info, images).await?;
+        let built = self.build_images(context, &stack, &info, is_quiet).await?;
+        Ok(BuiltProject { stack, info, built })
+    }
+
+    /// Builds move tags of the cluster, so errors and refused risks come first.
+    async fn build_images(
+        &self,
+        context: &mut Context,
+        stack: &Stack,
+        info: &Info,
+        is_quiet: bool,
+    ) -> Result<BTreeMap<String, BuiltImage>> {
+        if stack.builds.is_empty() {
+            return Ok(BTreeMap::new());
         }
-        let built = build_cli::build_stack(context, &stack.builds, is_quiet).await?;
-        let plan = self.compare(context, stack, &info, ImageResolver::new(self.resolve_image, built)).await?;
+        let images = || ImageResolver::before_builds(self.resolve_image, &stack.builds);
+        if !self.check(context, stack, info, images).await?.risks.are_refused {
+            return build_cli::build_stack(context, &stack.builds, Tagging::WithBuild, is_quiet).await;
+        }
+        let built = build_cli::build_stack(context, &stack.builds, Tagging::Deferred, is_quiet).await?;
+        self.check(context, stack, info, || ImageResolver::before_tagging(self.resolve_image, built.clone()))
+            .await?;
+        build_cli::tag_images(context, &built).await?;
+        Ok(built)
+    }
+
+    /// Plans without output, since the final plan prints the same warnings.
+    async fn check(
+        &self,
+        context: &Context,
+        stack: &Stack,
+        info: &Info,
+        images: impl Fn() -> ImageResolver,
+    ) -> Result<DeploymentPlan> {
+        let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
+        let mut silent = Context { engine: context.engine.clone(), console };
+        let mut known = KnownObjects::fetch(context, &self.stack).await?;
+        loop {
+            let result = self.compare(&mut silent, stack.clone(), info, images()).await;
+            if result.is_ok() || !known.should_retry(context).await {
+                return result;
+            }
+        }
+    }
+
+    /// Computes the difference between a project and the cluster, and checks that the manager would accept it.
+    pub(super) async fn plan(
+        &self,
+        context: &mut Context,
+        project: &BuiltProject,
+        is_quiet: bool,
+    ) -> Result<DeploymentPlan> {
+        let images = ImageResolver::new(self.resolve_image, project.built.clone());
+        let plan = self.compare(context, project.stack.clone(), &project.info, images).await?;
         if !is_quiet {
             for change in &plan.services {
                 schedule::print_preview(context, &change.spec, change.current.as_ref());

@@ -5,7 +5,7 @@ use clap::Args;
 use client::Context;
 use engine_json::{DryRunRequest, RollbackPlan};
 
-use super::wait;
+use super::format4;
 use crate::revision::Subject;
 use crate::risk::{RiskOptions, RiskReport};
 use crate::service::converge::until_interrupted;
@@ -68,7 +68,7 @@ async fn execute(context: &mut Context, arguments: Arguments, plan: RollbackPlan
         context,
         &format!("drover stack ps {stack}"),
         tokio::signal::ctrl_c(),
-        async |context| wait::until_rolled_back(context, &stack, names, quiet).await,
+        async |context| format4::until_rolled_back(context, &stack, names, quiet).await,
     )
     .await
 }

@@ -1,5 +1,7 @@
 //! Requests and output of the `stack` commands.
 
+mod releases;
+
 use client::fake::{CommandOutput, Responses, responses};
 use engine_json::ServiceSpec;
 use serde_json::{Value, json};

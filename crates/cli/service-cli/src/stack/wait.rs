@@ -1,389 +1,263 @@
-//! Waits for the services of a stack to converge.
+//! `stack wait`, and the wait of other commands for their release. Managers decide its outcome.
+
+mod failure;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use anyhow::{Result, bail};
-use client::{Context, Route};
-use engine_json::{Service, Task, Time};
+use anyhow::{Context as _, Result, bail};
+use clap::Args;
+use client::Context;
+use engine_json::{Release, ReleaseAction, ReleaseService, ReleaseState, Service};
 
-use super::prepare::ServiceChange;
-use super::restart_hint::RestartHints;
-use super::stack_filter;
+use super::prepare::DeploymentPlan;
+use super::progress::{self, Awaited, Convergence, Expectation, POLL, StackProgress};
+use super::release;
+use crate::revision;
 use crate::service::converge::failure::Failures;
-use crate::service::converge::image::{AwaitedImages, wait_for_copies};
-use crate::service::converge::readiness::PortWait;
-use crate::service::converge::{
-    ProgressDisplay, Stability, check_update_failure, dependencies, has_added_replicas, has_no_eligible_node,
-    has_rollback, has_same_update, is_completed, is_monitored, is_rolling_back, last_output, monitor_period,
-    poll, warn_of_unavailable_ports,
-};
-use crate::service::progress::{LineStatus, Progress, TaskLine, service_progress, waiting_replicas_warning};
+use crate::service::converge::{ProgressDisplay, is_rolling_back, last_output, poll, until_interrupted};
+use crate::service::verdict;
 
-/// The polling interval.
-const POLL: Duration = Duration::from_millis(200);
-
-/// The services for which a command waits, by name.
-struct Awaited<'a>(BTreeMap<String, Expectation<'a>>);
-
-/// What a command expects of a service.
-#[derive(Clone, Copy)]
-enum Expectation<'a> {
-    /// The spec of the files. `before` is the service before the deployment.
-    Deployed {
-        before: Option<&'a Service>,
-    },
-    RolledBack,
+/// Arguments of `stack wait`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// The name of the stack
+    stack: String,
+    /// The revision or id of a release; by default, the latest one of a user
+    release: Option<String>,
+    /// Suppress progress output
+    #[arg(short, long)]
+    quiet: bool,
 }
 
-impl Awaited<'_> {
-    fn first_missing(&self, services: &[Service]) -> Option<&String> {
-        let present: BTreeSet<_> = services.iter().map(|service| &service.spec.name).collect();
-        self.0.keys().find(|name| !present.contains(name))
+pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let Arguments { stack, release: name, quiet } = arguments;
+    let releases = release::select(context, &stack, name.as_deref()).await?;
+    // The success of an automatic rollback must not hide the failure that has caused it.
+    let latest = releases.iter().rfind(|it| releases.iter().all(|failed| failed.rollback_id != it.id));
+    until_ended(context, &stack, &latest.context("the stack has no release")?.id, quiet).await
+}
+
+/// Waits for a release, and fails unless it succeeds.
+pub(super) async fn until_ended(context: &mut Context, stack: &str, id: &str, is_quiet: bool) -> Result<()> {
+    until_interrupted(context, &resume_command(stack, id), tokio::signal::ctrl_c(), async |context| {
+        let release = release::fetch(context, stack, id).await?;
+        ReleaseWait::new(stack, None, is_quiet).run(context, release, Goal::Ended).await
+    })
+    .await
+}
+
+pub(super) fn resume_command(stack: &str, id: &str) -> String {
+    format!("drover stack wait {stack} {id}")
+}
+
+/// The state of a release for which a command waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Goal {
+    Written,
+    Ended,
+}
+
+/// The wait for one release.
+pub(super) struct ReleaseWait<'a> {
+    stack: &'a str,
+    /// The plan, if this command has deployed the release.
+    plan: Option<&'a DeploymentPlan>,
+    is_quiet: bool,
+    /// The services whose writes are reported.
+    reported: BTreeSet<String>,
+    /// The unchanged services that have yet to be examined.
+    kept: BTreeSet<String>,
+    awaited: Awaited<'a>,
+    progress: StackProgress<'a>,
+}
+
+impl<'a> ReleaseWait<'a> {
+    pub(super) fn new(stack: &'a str, plan: Option<&'a DeploymentPlan>, is_quiet: bool) -> Self {
+        let (awaited, progress) = (Awaited(BTreeMap::new()), StackProgress::new(stack, is_quiet));
+        Self { stack, plan, is_quiet, reported: BTreeSet::new(), kept: BTreeSet::new(), awaited, progress }
     }
 
-    /// Returns `true` if the command does not wait for replicas of a [selected](Self::select) service that have no room:
-    /// it has added none, or its update or rollback has completed.
-    fn accepts_waiting_replicas(&self, service: &Service) -> bool {
-        let is_settled = service.update_status.is_none() || is_completed(service);
-        match self.0.get(&service.spec.name) {
-            Some(Expectation::Deployed { before }) => before.is_some_and(|before| {
-                let is_updated =
-                    is_completed(service) && (!is_completed(before) || !has_same_update(before, service));
-                is_updated || is_settled && !has_added_replicas(before, service)
-            }),
-            Some(Expectation::RolledBack) => is_settled,
-            None => false,
-        }
-    }
-
-    /// Returns an awaited service, without the status of a rollback that has led to the expected spec.
-    fn select(&self, mut service: Service) -> Option<Service> {
-        let is_rollback_expected = match *self.0.get(&service.spec.name)? {
-            Expectation::Deployed { before } => {
-                before.is_some_and(|before| has_rollback(before) && has_same_update(before, &service))
+    /// Notes the services that were written since the last call. A deployment prints them, and records their risks.
+    pub(super) async fn report_writes(&mut self, context: &mut Context, release: &Release) -> Result<()> {
+        let mut written = Vec::new();
+        for service in &release.services {
+            let name = &service.name;
+            let Some(line) = write_line(service).filter(|_| self.reported.insert(name.clone())) else {
+                continue;
+            };
+            if self.plan.is_some() {
+                context.console.write_line(&line)?;
+                // Redrawing would overwrite the line.
+                self.progress.display = ProgressDisplay::new(self.is_quiet);
             }
-            Expectation::RolledBack => true,
-        };
-        service.update_status.take_if(|status| is_rollback_expected && status.state == "rollback_completed");
-        Some(service)
-    }
-}
-
-/// Waits for the changed services of a deployment. It also waits for those whose earlier deployment has failed or not
-/// ended, since its repetition must not count as a success.
-pub(super) async fn until_deployed(
-    context: &mut Context,
-    stack: &str,
-    changes: &[&ServiceChange],
-    changed: &[String],
-    is_quiet: bool,
-) -> Result<()> {
-    let kept = changes.iter().filter(|change| !changed.contains(&change.spec.name));
-    let unfinished =
-        unfinished(context, stack, kept.filter_map(|change| change.current.as_ref()).collect()).await?;
-    if changed.is_empty() && unfinished.is_empty() {
-        return Ok(());
-    }
-    let awaited = changes
-        .iter()
-        .map(|change| (change.spec.name.clone(), Expectation::Deployed { before: change.current.as_ref() }))
-        .filter(|(name, _)| changed.contains(name) || unfinished.contains(name));
-    until_converged(context, stack, &Awaited(awaited.collect()), is_quiet).await
-}
-
-/// Waits for the services that a rollback has restored.
-pub(super) async fn until_rolled_back(
-    context: &mut Context,
-    stack: &str,
-    names: Vec<String>,
-    is_quiet: bool,
-) -> Result<()> {
-    let awaited = names.into_iter().map(|name| (name, Expectation::RolledBack));
-    until_converged(context, stack, &Awaited(awaited.collect()), is_quiet).await
-}
-
-/// Warns of updates that have not started, and may never start although the command exits with 0.
-pub(super) async fn warn_of_pending_updates(context: &mut Context, stack: &str, changes: &[ServiceChange]) {
-    if !changes
-        .iter()
-        .any(|change| change.current.is_some() && change.spec.labels.contains_key(label::DEPENDS_ON.name))
-    {
-        return;
-    }
-    let services: Vec<Service> = context.engine.get(services_route(stack)).await.unwrap_or_default();
-    for service in &services {
-        if let Some(reason) = dependencies::wait_reason(service) {
-            let name = &service.spec.name;
-            context.console.write_error_line(&format!(
-                "WARNING: {name}: {reason}; add --detach=false to wait for the result"
-            ));
-        }
-    }
-}
-
-fn services_route(stack: &str) -> Route {
-    Route::new("/services").with_filters(&stack_filter(stack))
-}
-
-fn has_unfinished_update(service: &Service) -> bool {
-    let state = service.update_status.as_ref().map(|status| status.state.as_str());
-    matches!(state, Some("updating" | "paused" | "rollback_paused"))
-}
-
-/// Returns the names of the unchanged services that have not converged.
-async fn unfinished(context: &Context, stack: &str, kept: Vec<&Service>) -> Result<Vec<String>> {
-    if kept.is_empty() {
-        return Ok(Vec::new());
-    }
-    let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
-    let is_unfinished = |service: &&Service| {
-        let own: Vec<Task> = tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
-        !is_settled(service, &own, &active, context.console.now())
-    };
-    Ok(kept.into_iter().filter(is_unfinished).map(|service| service.spec.name.clone()).collect())
-}
-
-/// Returns `true` if waiting for a service cannot reveal a failure of an earlier deployment.
-fn is_settled(service: &Service, tasks: &[Task], active: &BTreeSet<String>, now: Time) -> bool {
-    let in_state = |state: &'static str| tasks.iter().filter(move |task| task.status.state == state);
-    // A program that keeps exiting also runs for a moment in between.
-    let is_monitored = in_state("failed").chain(in_state("complete")).next().is_some()
-        && in_state("running").any(|task| now.since(task.status.timestamp) < monitor_period(service));
-    let is_stable = !is_monitored && service_progress(service, tasks, active, false).is_converged;
-    !has_unfinished_update(service) && is_stable
-}
-
-/// Returns the tasks of the current versions, and the ids of the nodes that are not down.
-async fn tasks_and_active_nodes(context: &Context, stack: &str) -> Result<(Vec<Task>, BTreeSet<String>)> {
-    Ok((poll::current_tasks(context, stack_filter(stack)).await?, poll::active_nodes(context).await?))
-}
-
-/// Waits until the named services run and have been stable for the monitor period of their update settings. If
-/// the tasks of a slot keep failing, prints the last log lines and returns an error.
-async fn until_converged(
-    context: &mut Context,
-    stack: &str,
-    awaited: &Awaited<'_>,
-    is_quiet: bool,
-) -> Result<()> {
-    let mut display = ProgressDisplay::new(is_quiet);
-    let mut stability = Stability::default();
-    let mut failures = Failures::default();
-    let mut hints = RestartHints::default();
-    let mut deployed = BTreeMap::new();
-    let mut images = AwaitedImages::default();
-    loop {
-        let services: Vec<Service> = poll::retry(|| context.engine.get(services_route(stack))).await?;
-        let services: Vec<Service> =
-            services.into_iter().filter_map(|service| awaited.select(service)).collect();
-        if let Some(name) = awaited.first_missing(&services) {
-            bail!("service {name} was removed before this deployment had converged");
-        }
-        let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
-        hints.print(context, &tasks).await;
-        check_failures(context, &services, &tasks, &mut failures).await?;
-        for service in &services {
-            check_not_superseded(
-                deployed.entry(service.spec.name.clone()).or_insert_with(|| service.clone()),
-                service,
-            )?;
-        }
-        let services = without_idle(context, services, &tasks).await?;
-        let updated = services.iter().filter(|service| awaited.accepts_waiting_replicas(service));
-        let warnings: Vec<_> =
-            updated.filter_map(|service| waiting_replicas_warning(service, &tasks, &active)).collect();
-        let mut progress = summary(&services, &tasks, &active, warnings.len());
-        progress.lines.extend(images.lines(context, &services, &tasks).await);
-        display.draw(&mut context.console, &progress)?;
-        if let Some(failure) = progress.failure.take().or(images.failure.take()) {
-            bail!(failure);
-        }
-        let stable_period = services
-            .iter()
-            .filter(|service| service.job_status.is_none())
-            .map(monitor_period)
-            .max()
-            .unwrap_or_default();
-        if stability.detect_failure(&services, &progress) {
-            display.set_footer(&mut context.console, "verify: Detected task failure")?;
-        } else if let Some(remaining) = stability.remaining(stable_period) {
-            if remaining.is_zero() && !services.iter().any(is_monitored) {
-                let progress = |tasks: &[Task]| summary(&services, tasks, &active, warnings.len());
-                let ports = PortWait::new(&services, tasks);
-                ports.run(context, &mut display, stack_filter(stack), progress).await?;
-                display.show_result(&mut context.console, &format!("Stack {stack}"), &warnings)?;
-                for service in &services {
-                    warn_of_unavailable_ports(context, service).await;
+            match service.action {
+                ReleaseAction::Create => {
+                    self.awaited.0.insert(name.clone(), Expectation::Deployed { before: None });
                 }
-                let names: Vec<&str> = awaited.0.keys().map(String::as_str).collect();
-                wait_for_copies(context, &names, is_quiet).await;
-                return Ok(());
+                ReleaseAction::Update => self.await_existing(name),
+                ReleaseAction::Keep => {
+                    self.kept.insert(name.clone());
+                }
+                ReleaseAction::Remove | ReleaseAction::Cancel | ReleaseAction::Undecided => continue,
             }
-            display.show_stabilizing(&mut context.console, remaining)?;
+            written.push(name.as_str());
         }
-        tokio::time::sleep(POLL).await;
+        if let Some(plan) = self.plan {
+            plan.risks.record(context, &written).await;
+        }
+        Ok(())
+    }
+
+    fn await_existing(&mut self, name: &str) {
+        let deployed = self.plan.map(|plan| Expectation::Deployed { before: plan.current.service(name) });
+        self.awaited.0.insert(name.to_owned(), deployed.unwrap_or(Expectation::Existing));
+    }
+
+    /// Adds the unchanged services that lack replicas to the awaited ones.
+    async fn await_unfinished(&mut self, context: &Context) -> Result<()> {
+        let names = std::mem::take(&mut self.kept);
+        if names.is_empty() {
+            return Ok(());
+        }
+        let services = progress::services(context, self.stack).await?;
+        let kept = services.iter().filter(|it| it.job_status.is_none() && names.contains(&it.spec.name));
+        for name in progress::unfinished(context, self.stack, kept.collect()).await? {
+            self.await_existing(&name);
+        }
+        Ok(())
+    }
+
+    /// Displays the progress until the goal is reached. Fails if the release ends without a success.
+    pub(super) async fn run(&mut self, context: &mut Context, release: Release, goal: Goal) -> Result<()> {
+        let release = self.follow(context, release, goal).await?;
+        self.print_verdicts(context, &release).await;
+        let (stack, name) = (self.stack, release::name(&release));
+        match release.state {
+            ReleaseState::Succeeded if goal == Goal::Ended => {
+                self.until_replicas_run(context, &release).await
+            }
+            ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(()),
+            ReleaseState::Failed => bail!(self.explain_failure(context, &release).await?),
+            ReleaseState::Cancelled | ReleaseState::Superseded => {
+                bail!(
+                    "release {name} of stack {stack} was {}{}",
+                    release.state.as_str(),
+                    failure::cause(&release)
+                )
+            }
+        }
+    }
+
+    /// Prints the request checks from the revisions of a release, since its services may have later ones by now.
+    async fn print_verdicts(&mut self, context: &mut Context, release: &Release) {
+        let Some(number) = release.revision else { return };
+        let revisions = revision::recorded(context, self.stack).await.unwrap_or_default();
+        for revision in revisions.into_iter().filter(|it| it.stack_revision == Some(number)) {
+            let service = Service { spec: revision.spec, verdict: revision.verdict, ..Service::default() };
+            if let Some(line) = verdict::line(&service) {
+                context.console.write_error_line(&line);
+                self.progress.display = ProgressDisplay::new(self.is_quiet);
+            }
+        }
+    }
+
+    async fn follow(&mut self, context: &mut Context, mut release: Release, goal: Goal) -> Result<Release> {
+        loop {
+            self.report_writes(context, &release).await?;
+            self.await_unfinished(context).await?;
+            if release.state.has_ended() || goal == Goal::Written && release::is_written(&release) {
+                return Ok(release);
+            }
+            if !self.awaited.0.is_empty() {
+                self.progress.poll(context, &self.awaited).await?;
+                self.progress.draw(context, &self.awaited).await?;
+            }
+            if release.state == ReleaseState::Queued {
+                self.progress.display.set_footer(&mut context.console, &release::waiting_line(&release))?;
+            }
+            tokio::time::sleep(POLL).await;
+            release = release::fetch(context, self.stack, &release.id).await?;
+        }
+    }
+
+    /// Polls the services of an ended release, except for those that a later one has changed.
+    async fn poll_own_services(&mut self, context: &mut Context, own: &Release) -> Result<()> {
+        self.progress.poll(context, &self.awaited).await?;
+        let releases = poll::retry(|| release::list(context, self.stack)).await?.unwrap_or_default();
+        let later = releases.iter().skip_while(|release| release.id != own.id).skip(1);
+        for service in later.flat_map(|release| &release.services) {
+            if !matches!(service.action, ReleaseAction::Keep | ReleaseAction::Undecided) {
+                self.awaited.0.remove(&service.name);
+            }
+        }
+        self.progress.services.retain(|service| self.awaited.0.contains_key(&service.spec.name));
+        Ok(())
+    }
+
+    /// Waits for the replicas that a release has only added, or that had no node: scaling is no part of its outcome.
+    async fn until_replicas_run(&mut self, context: &mut Context, release: &Release) -> Result<()> {
+        if self.awaited.0.is_empty() && self.plan.is_some() {
+            return Ok(());
+        }
+        let mut failures = Failures::default();
+        loop {
+            self.poll_own_services(context, release).await?;
+            // Such an update is that of another command.
+            self.progress.services.retain(|service| !progress::has_unfinished_update(service));
+            for service in self.progress.services.iter().filter(|service| service.job_status.is_none()) {
+                if let Some(failure) = failures.record(service, &self.progress.tasks) {
+                    last_output::print(context, &service.spec.name, failure.task).await;
+                    bail!("the release is deployed, but {}", failure.describe(service));
+                }
+            }
+            match self.progress.draw(context, &self.awaited).await? {
+                Convergence::Stable => break,
+                Convergence::Monitored if self.plan.is_none() => break,
+                Convergence::Incomplete | Convergence::Monitored => tokio::time::sleep(POLL).await,
+                Convergence::Impossible(failure) => bail!("the release is deployed, but {failure}"),
+            }
+        }
+        self.progress.finish(context, &self.awaited).await
+    }
+
+    /// Returns the error message for a failed release. Its rollbacks come first, so that the stack is stable afterwards.
+    async fn explain_failure(&mut self, context: &mut Context, release: &Release) -> Result<String> {
+        let stack = self.stack;
+        // Hints about the last tasks precede their output.
+        self.poll_own_services(context, release).await?;
+        failure::print_output(context, release).await;
+        self.progress.display = ProgressDisplay::new(self.is_quiet);
+        while self.progress.services.iter().any(is_rolling_back) {
+            self.progress.draw(context, &self.awaited).await?;
+            tokio::time::sleep(POLL).await;
+            self.poll_own_services(context, release).await?;
+        }
+        let services: Vec<Service> = progress::services(context, stack).await?;
+        let message = failure::describe(release, &services);
+        if release.rollback_id.is_empty() {
+            return Ok(message);
+        }
+        let rollback = release::fetch(context, stack, &release.rollback_id).await?;
+        let target = rollback.restored_revision.unwrap_or_default();
+        context.console.write_line(&format!(
+            "The release has failed: rolling back stack {stack} to revision {target}"
+        ))?;
+        let rollback = Self::new(stack, None, self.is_quiet).follow(context, rollback, Goal::Ended).await?;
+        Ok(if rollback.state == ReleaseState::Succeeded {
+            format!("{message}\nstack {stack} was rolled back to revision {target}")
+        } else {
+            let (state, cause) = (rollback.state.as_str(), failure::cause(&rollback));
+            format!("{message}\nthe rollback to revision {target} has ended as {state}{cause}")
+        })
     }
 }
 
-/// Fails with the last output of a service that has failed. It reports the cause rather than the services that wait for it.
-async fn check_failures(
-    context: &mut Context,
-    services: &[Service],
-    tasks: &[Task],
-    failures: &mut Failures,
-) -> Result<()> {
-    for service in services.iter().filter(|service| service.pending_update.is_none()) {
-        let name = &service.spec.name;
-        if let Err(error) = check_update_failure(service) {
-            last_output::print_cause(context, service).await;
-            bail!("{error}; see `drover service why {name}`{}", dependencies::consequences(services));
-        }
-        if let Some(failure) = failures.record(service, tasks) {
-            last_output::print(context, name, failure.task).await;
-            bail!("{}{}", failure.describe(service), dependencies::consequences(services));
-        }
-    }
-    // The outcome of a rollback comes first, so that the stack is stable when the command ends.
-    if services.iter().any(is_rolling_back) {
-        return Ok(());
-    }
-    dependencies::check(context, services, failures).await
-}
-
-/// Fails if somebody has replaced the version that is awaited, since the success of another version proves nothing.
-fn check_not_superseded(deployed: &Service, current: &Service) -> Result<()> {
-    if deployed.spec.task_template != current.spec.task_template && !is_rolling_back(current) {
-        bail!(
-            "service {} was updated by another command before this deployment had converged",
-            current.spec.name
-        );
-    }
-    Ok(())
-}
-
-/// Leaves out global services for which no node is eligible, since they get no task to wait for.
-async fn without_idle(context: &Context, services: Vec<Service>, tasks: &[Task]) -> Result<Vec<Service>> {
-    let mut awaited = Vec::new();
-    for service in services {
-        if !has_no_eligible_node(context, &service, tasks).await {
-            awaited.push(service);
-        } else if service.job_status.is_some() {
-            bail!("job {} cannot run: no node is eligible", service.spec.name);
-        }
-    }
-    Ok(awaited)
-}
-
-/// Returns the progress of all services, with one line for each. `waiting_count` of them are updated, and lack only room.
-fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>, waiting_count: usize) -> Progress {
-    let mut lines = Vec::new();
-    let (mut converged, mut failure) = (0, None);
-    for service in services {
-        if let Some(reason) = dependencies::wait_reason(service) {
-            lines.push(TaskLine {
-                label: service.spec.name.clone(),
-                stage: LineStatus::Failing(reason.to_owned()),
-            });
-            continue;
-        }
-        let service_tasks: Vec<Task> =
-            tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
-        let Progress { overall, lines: of_tasks, is_converged, failure: job_failure } =
-            service_progress(service, &service_tasks, nodes, false);
-        // The old tasks may be stable, but the deployment fails once the rollback is complete.
-        let is_converged = is_converged && !is_rolling_back(service);
-        converged += usize::from(is_converged);
-        let failure_message =
-            job_failure.map(|reason| format!("job {} cannot complete: {reason}", service.spec.name));
-        failure = failure.or(failure_message);
-        let is_running =
-            |stage: &LineStatus| matches!(stage, LineStatus::InState(state) if state == "running");
-        let failing_line = of_tasks.iter().find(|line| matches!(line.stage, LineStatus::Failing(_)));
-        let unfinished_line = failing_line.or_else(|| of_tasks.iter().find(|line| !is_running(&line.stage)));
-        let stage = match unfinished_line {
-            Some(line) if !is_converged => line.stage.clone(),
-            _ if is_converged && service.job_status.is_some() => LineStatus::InState("complete".into()),
-            _ => LineStatus::InState(if is_converged { "running" } else { "starting" }.into()),
-        };
-        let counts = overall.split_once(": ").map_or("", |(_, counts)| counts);
-        lines.push(TaskLine { label: format!("{}: {counts}", service.spec.name), stage });
-    }
-    Progress {
-        overall: format!("overall progress: {converged} out of {} services", services.len()),
-        lines,
-        is_converged: converged + waiting_count == services.len(),
-        failure,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn deployment_fails_if_another_version_replaces_its_own() {
-        let service = |image: &str, replicas: u32| -> Service {
-            let task = serde_json::json!({"ContainerSpec": {"Image": image}});
-            let spec =
-                serde_json::json!({"TaskTemplate": task, "Mode": {"Replicated": {"Replicas": replicas}}});
-            serde_json::from_value(serde_json::json!({"Spec": spec})).unwrap()
-        };
-
-        assert!(check_not_superseded(&service("a", 1), &service("a", 2)).is_ok());
-        assert!(check_not_superseded(&service("a", 1), &service("b", 1)).is_err());
-    }
-
-    #[test]
-    fn restarted_task_counts_only_after_the_monitor_period() {
-        let service = serde_json::json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});
-        let service: Service = serde_json::from_value(service).unwrap();
-        let tasks: [Task; 2] = [("failed", "shutdown"), ("running", "running")].map(|(state, desired)| {
-            let status = serde_json::json!({"State": state, "Timestamp": "1970-01-01T00:00:10Z"});
-            let task =
-                serde_json::json!({"Slot": 1, "NodeID": "a", "DesiredState": desired, "Status": status});
-            serde_json::from_value(task).unwrap()
-        });
-        let is_settled_at = |seconds: i64| {
-            is_settled(
-                &service,
-                &tasks,
-                &["a".to_owned()].into(),
-                Time::from_nanoseconds(seconds * 1_000_000_000),
-            )
-        };
-
-        assert_eq!([12, 16].map(is_settled_at), [false, true]);
-    }
-
-    #[test]
-    fn only_a_rollback_that_began_before_the_deployment_is_no_failure() {
-        let service = |state: &str, year: u32| -> Service {
-            let status = serde_json::json!({"State": state, "StartedAt": format!("{year}-01-01T00:00:00Z")});
-            serde_json::from_value(serde_json::json!({"UpdateStatus": status})).unwrap()
-        };
-        for (before, after, year, is_ok) in [
-            ("rollback_started", "rollback_completed", 2020, true),
-            ("rollback_started", "rollback_completed", 2021, false),
-            ("rollback_started", "rollback_paused", 2020, false),
-            ("updating", "rollback_completed", 2020, false),
-        ] {
-            let earlier = service(before, 2020);
-            let awaited = Awaited([(String::new(), Expectation::Deployed { before: Some(&earlier) })].into());
-
-            let selected = awaited.select(service(after, year)).unwrap();
-
-            assert_eq!(check_update_failure(&selected).is_ok(), is_ok, "{before} {after} {year}");
-        }
-    }
-
-    #[test]
-    fn service_that_is_gone_at_the_first_poll_is_missing() {
-        let awaited = Awaited([("shop_web".into(), Expectation::RolledBack)].into());
-        let mut service = Service::default();
-        service.spec.name = "shop_web".into();
-
-        assert_eq!(awaited.first_missing(&[]).unwrap(), "shop_web");
-        assert_eq!(awaited.first_missing(&[service]), None);
+fn write_line(ReleaseService { name, id, action, .. }: &ReleaseService) -> Option<String> {
+    match action {
+        ReleaseAction::Create => Some(format!("Creating service {name}")),
+        ReleaseAction::Update => Some(format!("Updating service {name} (id: {id})")),
+        ReleaseAction::Keep => Some(format!("Keeping service {name} (id: {id})")),
+        ReleaseAction::Remove => Some(format!("Removing service {name}")),
+        ReleaseAction::Cancel | ReleaseAction::Undecided => None,
     }
 }

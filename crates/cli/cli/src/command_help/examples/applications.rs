@@ -8,6 +8,14 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Recover the compose file of shop", "drover stack export shop > compose.yaml")],
     },
     Examples {
+        commands: &["stack wait"],
+        lines: &[("Wait for the outcome of the latest release of shop", "drover stack wait shop")],
+    },
+    Examples {
+        commands: &["stack cancel"],
+        lines: &[("End the running and queued releases of shop", "drover stack cancel shop")],
+    },
+    Examples {
         commands: &["stack history"],
         lines: &[("Show what revision 7 has changed", "drover stack history --revision 7 shop")],
     },

@@ -102,7 +102,7 @@ fn has_unlimited_restarts(service: &Service) -> bool {
     policy.is_none_or(|policy| policy.condition != "none" && policy.max_attempts.unwrap_or(0) == 0)
 }
 
-pub(super) fn has_failed(task: &Task) -> bool {
+pub(crate) fn has_failed(task: &Task) -> bool {
     matches!(task.status.state.as_str(), "failed" | "rejected")
 }
 

@@ -36,12 +36,17 @@ pub(crate) async fn print(context: &mut Context, service_name: &str, task: &Task
 /// Prints the last log lines of the task that has made the update or the run of a service fail.
 pub(crate) async fn print_cause(context: &mut Context, service: &Service) {
     if let Ok(Some(task)) = find_cause(context, service).await {
-        print(context, &service.spec.name, &task).await;
-        // The status of an update names at most the id of the task.
-        if service.update_status.is_some() && has_failed(&task) {
-            let (name, error) = (&service.spec.name, escape::line(&task.status.err));
-            context.console.write_error_line(&format!("a task of {name} has failed: {error}"));
-        }
+        print_with_error(context, service, &task).await;
+    }
+}
+
+/// Prints the last log lines of a task, and its error if it belongs to an update.
+pub(crate) async fn print_with_error(context: &mut Context, service: &Service, task: &Task) {
+    print(context, &service.spec.name, task).await;
+    // The status of an update names at most the id of the task.
+    if service.update_status.is_some() && has_failed(task) {
+        let (name, error) = (&service.spec.name, escape::line(&task.status.err));
+        context.console.write_error_line(&format!("a task of {name} has failed: {error}"));
     }
 }
 

@@ -33,7 +33,7 @@ fn is_transient(error: &Error) -> bool {
     }
 }
 
-pub(super) async fn service(context: &Context, name: &str) -> Result<Service, Error> {
+pub(crate) async fn service(context: &Context, name: &str) -> Result<Service, Error> {
     retry(|| fetch(context, name)).await
 }
 
@@ -42,14 +42,14 @@ pub(super) async fn explanation(context: &Context, name: &str) -> Result<Explana
         .await
 }
 
-pub(super) fn service_filter(service: &Service) -> Filters {
+pub(crate) fn service_filter(service: &Service) -> Filters {
     let mut filters = Filters::default();
     filters.add("service", &service.id);
     filters
 }
 
 /// Returns the matching tasks of all versions.
-pub(super) async fn tasks(context: &Context, filters: Filters) -> Result<Vec<Task>, Error> {
+pub(crate) async fn tasks(context: &Context, filters: Filters) -> Result<Vec<Task>, Error> {
     retry(|| context.engine.get(Route::new("/tasks").with_filters(&filters))).await
 }
 

@@ -137,7 +137,7 @@ async fn interrupt_ends_the_waiting_even_if_the_daemon_does_not_respond() {
 
     assert_eq!(
         (outcome.code, outcome.err.as_str()),
-        (0, "\nOperation continuing in background.\nUse `drover service ps web` to check progress.\n")
+        (130, "\nOperation continuing in background.\nUse `drover service ps web` to check progress.\n")
     );
 }
 

@@ -6,9 +6,9 @@ use anyhow::Result;
 use client::Context;
 use engine_json::{Service, ServiceSpec};
 
-use super::prepare::{DeploymentPlan, ServiceChange};
-use super::shared_volumes::volume_names;
-use super::{dry_run, write_order};
+use crate::stack::prepare::{DeploymentPlan, ServiceChange};
+use crate::stack::shared_volumes::volume_names;
+use crate::stack::{dry_run, write_order};
 
 /// Returns the migrations and their changed dependencies; none if they cannot run beside the services to be removed.
 pub(super) async fn before_pruning<'a>(

@@ -1,0 +1,121 @@
+//! The requests on the releases of a stack.
+
+use std::hash::{BuildHasher, RandomState};
+
+use anyhow::{Context as _, Result, bail};
+use client::{Context, Error, Route, percent_encode};
+use engine_json::{Release, ReleaseAction, ReleaseRequest, ReleaseState};
+use format::escape;
+use http::StatusCode;
+
+use super::dry_run::REQUEST_BYTES_MAX;
+use crate::service::converge::poll;
+
+pub(super) const UNSUPPORTED: &str =
+    "the cluster has no releases until it is upgraded to the active format 5";
+
+fn route(stack: &str, suffix: &str) -> Route {
+    Route::new(format!("/drover/stacks/{}/releases{suffix}", percent_encode(stack)))
+}
+
+pub(super) fn new_id() -> String {
+    let [high, low] = [0_u8, 1].map(|half| u128::from(RandomState::new().hash_one(half)));
+    model::ReleaseId::from_bits((high << 64) | low).to_string()
+}
+
+/// Returns the releases of a stack, oldest first, or `None` if the cluster stores none.
+pub(super) async fn list(context: &Context, stack: &str) -> Result<Option<Vec<Release>>, Error> {
+    match context.engine.get(route(stack, "")).await {
+        // Earlier daemons do not have the route, and refuse it to users.
+        Err(Error::ErrorResponse {
+            status: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN | StatusCode::NOT_IMPLEMENTED,
+            ..
+        }) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Returns the release with this revision or id, or without a name all releases. Fails if there is none.
+pub(super) async fn select(context: &Context, stack: &str, name: Option<&str>) -> Result<Vec<Release>> {
+    let mut releases: Vec<Release> = match context.engine.get(route(stack, "")).await {
+        Err(Error::ErrorResponse { status: StatusCode::NOT_FOUND | StatusCode::NOT_IMPLEMENTED, .. }) => {
+            bail!(UNSUPPORTED)
+        }
+        result => result?,
+    };
+    if let Some(name) = name {
+        releases.retain(|it| it.id == name || it.revision.is_some_and(|number| number.to_string() == name));
+    }
+    if releases.is_empty() {
+        let name = name.map(|name| format!(" {name}")).unwrap_or_default();
+        bail!("stack {stack} has no release{name}");
+    }
+    Ok(releases)
+}
+
+pub(super) async fn fetch(context: &Context, stack: &str, id: &str) -> Result<Release> {
+    match poll::retry(|| context.engine.get(route(stack, &format!("/{id}")))).await {
+        Err(error) if error.is_not_found() => {
+            bail!("stack {stack} was removed before this deployment had converged")
+        }
+        result => result.with_context(|| unknown_outcome(stack, id)),
+    }
+}
+
+fn unknown_outcome(stack: &str, id: &str) -> String {
+    format!("the outcome is unknown until `{}` shows it", super::wait::resume_command(stack, id))
+}
+
+/// Commits a release, or returns `None` if it is too large. Its id makes it safe to repeat the request.
+pub(super) async fn create(
+    context: &Context,
+    stack: &str,
+    request: &ReleaseRequest,
+) -> Result<Option<Release>> {
+    if serde_json::to_vec(request)?.len() > REQUEST_BYTES_MAX {
+        return Ok(None);
+    }
+    let answer = poll::retry(|| async {
+        let result: Result<Release, Error> = context.engine.post(route(stack, ""), request).await;
+        match result {
+            Ok(release) => Ok(Ok(Some(release))),
+            Err(Error::ErrorResponse { status: StatusCode::NOT_IMPLEMENTED, .. }) => Ok(Ok(None)),
+            Err(error @ Error::ErrorResponse { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => Err(error),
+            Err(refusal @ Error::ErrorResponse { .. }) => Ok(Err(refusal)),
+            Err(error) => Err(error),
+        }
+    });
+    Ok(answer.await.with_context(|| unknown_outcome(stack, &request.id))??)
+}
+
+pub(super) async fn cancel(context: &Context, release: &Release) -> Result<Release> {
+    let response =
+        context.engine.post_empty(route(&release.stack, &format!("/{}/cancel", release.id))).await?;
+    Ok(serde_json::from_slice(&response)?)
+}
+
+/// Returns `true` if the managers have written all services of a release.
+pub(super) fn is_written(release: &Release) -> bool {
+    release.state != ReleaseState::Queued
+        && release.services.iter().all(|service| service.action != ReleaseAction::Undecided)
+}
+
+/// Returns `true` if another release may need objects to which no service refers yet.
+pub(super) async fn is_another_unwritten(context: &Context, own: &Release) -> bool {
+    let Ok(Some(releases)) = list(context, &own.stack).await else { return true };
+    releases.iter().any(|it| it.id != own.id && !it.state.has_ended() && !is_written(it))
+}
+
+/// Returns the name by which commands accept a release.
+pub(super) fn name(release: &Release) -> String {
+    release.revision.map_or_else(|| release.id.clone(), |number| number.to_string())
+}
+
+/// Describes why services of a release are not written yet.
+pub(super) fn waiting_line(release: &Release) -> String {
+    let line = format!("The release is {}", release.state.as_str());
+    match release.waits_for.as_str() {
+        "" => line,
+        awaited => format!("{line}, and waits for {}", escape::line(awaited)),
+    }
+}

@@ -1,0 +1,68 @@
+//! The commands on a cluster that stores releases.
+
+use client::fake::{Responses, responses};
+use serde_json::{Value, json};
+
+use super::{DEPLOY, KEY, SHOP, manager, run, write_requests};
+
+const CREATE: &str = "POST /drover/stacks/shop/releases";
+const LIST: &str = "GET /drover/stacks/shop/releases";
+
+fn release(state: &str) -> Value {
+    json!({"ID": "r1", "Stack": "shop", "State": state, "Services": [{"Name": "shop_web", "Action": "create"}]})
+}
+
+fn manager_with(release: &Value) -> Responses {
+    let mut all = manager();
+    all.extend(responses([
+        (CREATE, release.clone()),
+        (LIST, json!([release])),
+        ("GET /drover/stacks/shop/releases/r1", release.clone()),
+        ("GET /nodes", json!([])),
+    ]));
+    all
+}
+
+#[tokio::test]
+async fn services_are_written_by_one_request() {
+    let file = format!("{SHOP}\nx-drover-release: {{failure_action: rollback}}");
+    for (flags, action) in [("", "rollback"), ("--failure-action pause", "pause")] {
+        let outcome =
+            run(&format!("{DEPLOY} -m hello {flags}"), &file, manager_with(&release("running"))).await;
+
+        let [_, _, (CREATE, body)] = write_requests(&outcome)[..] else { panic!("{}", outcome.err) };
+        assert_eq!((&body["Message"], &body["FailureAction"]), (&json!("hello"), &json!(action)));
+        assert_eq!(
+            body["Services"][0]["Spec"]["TaskTemplate"]["ContainerSpec"]["Secrets"][0]["SecretID"],
+            KEY
+        );
+        assert!(outcome.out.ends_with("Creating service shop_web\n"), "{}", outcome.out);
+    }
+}
+
+#[tokio::test]
+async fn exit_status_is_the_stored_outcome() {
+    for (state, code) in [("succeeded", 0), ("failed", 1), ("cancelled", 1), ("superseded", 1)] {
+        for line in [format!("{DEPLOY} --detach=false"), "stack wait shop".to_owned()] {
+            let outcome = run(&line, SHOP, manager_with(&release(state))).await;
+
+            assert_eq!(outcome.code, code, "{line}: {}", outcome.err);
+            assert!(code == 0 || outcome.err.contains(state), "{}", outcome.err);
+        }
+    }
+}
+
+#[tokio::test]
+async fn separate_writes_are_refused_if_a_rollback_is_asked_for() {
+    for route in [LIST, CREATE] {
+        for (action, code) in [("pause", 0), ("rollback", 1)] {
+            let mut all = manager_with(&release("running"));
+            all.insert(route.into(), (501, json!({"message": "no"})));
+
+            let outcome = run(&format!("{DEPLOY} --failure-action {action}"), SHOP, all).await;
+
+            assert_eq!((outcome.code, outcome.out.contains("Creating service")), (code, code == 0));
+            assert_eq!(outcome.err.contains("too large"), route == CREATE, "{}", outcome.err);
+        }
+    }
+}
