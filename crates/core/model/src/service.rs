@@ -71,6 +71,24 @@ impl Service {
         self.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
     }
 
+    /// Replaces the spec in effect, which becomes the previous one.
+    pub fn replace_spec(&mut self, spec: ServiceSpec) {
+        self.previous = Some(Box::new((std::mem::replace(&mut self.spec, spec), self.spec_version)));
+        self.revisions.previous = self.revisions.active;
+    }
+
+    /// Keeps the present target of automatic rollbacks, even if the previous spec changes.
+    pub fn keep_fallback(&mut self) {
+        if self.fallback.is_none() {
+            (self.fallback, self.revisions.fallback) = (self.previous.clone(), self.revisions.previous);
+        }
+    }
+
+    /// Makes the previous spec the target of automatic rollbacks.
+    pub fn clear_fallback(&mut self) {
+        (self.fallback, self.revisions.fallback) = (None, None);
+    }
+
     /// Returns the key of the current task template.
     pub fn template_id(&self) -> TaskTemplateId {
         TaskTemplateId { service: self.id, version: self.spec_version }

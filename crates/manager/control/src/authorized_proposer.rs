@@ -2,11 +2,12 @@
 //! the revisions of services in the same entry.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use authorization::{Denied, Operation, Principal};
 use consensus::{Proposer, UpdateError};
 use orchestrator::revision::Author;
-use store::{Change, Key, View};
+use store::{Change, Key, Object, View};
 
 /// A proposer that refuses the changes which its client may not make.
 #[derive(Clone)]
@@ -39,6 +40,9 @@ impl AuthorizedProposer {
         if changes.len() > count && !self.inner.fits_one_entry(&changes) {
             changes.truncate(count);
             for index in 0..count {
+                if let Change::Put(Object::Service(service)) = &mut changes[index] {
+                    Arc::make_mut(service).revisions = Default::default();
+                }
                 if let Key::Service(id) = changes[index].key() {
                     changes.extend(orchestrator::revision::discard(view, id));
                 }

@@ -11,21 +11,6 @@ use crate::{Error, ErrorKind, routes};
 const PROXY_OPTIONS: &str = "a route, a tcp port published with ingress mode, or --balance-requests";
 const HTTP_PROXY_OPTIONS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
 
-/// The labels that set the number of replicas, and how the load is distributed among them.
-const LABELS: [&label::Label; 11] = [
-    &label::AUTOSCALE,
-    &label::AUTOSCALE_TARGET,
-    &label::AUTOSCALE_DOWN_DELAY,
-    &label::AUTOSCALE_WARM_UP,
-    &label::MAX_CONCURRENCY,
-    &label::QUEUE_LENGTH,
-    &label::QUEUE_TIMEOUT,
-    &label::RETRIES,
-    &label::OUTLIER_ERRORS,
-    &label::BALANCE_REQUESTS,
-    &label::REBALANCE,
-];
-
 /// Refuses settings that cannot work.
 pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
     let refuse = |text: &str| Err(Error::new(ErrorKind::Invalid, text));
@@ -170,35 +155,6 @@ pub(crate) fn keep_replicas(
         return Err(Error::new(ErrorKind::Invalid, text));
     }
     Ok(())
-}
-
-/// Returns `true` if the specs differ in the number of replicas or the labels for scaling, and in nothing else.
-pub(crate) fn is_scaling_only(current: &ServiceSpec, next: &ServiceSpec) -> bool {
-    let ServiceSpec { name: _, labels, mode, task, update, rollback, endpoint } = current;
-    let is_other = |(name, _): &(&String, &String)| LABELS.iter().all(|label| label.name != *name);
-    (mode, labels) != (&next.mode, &next.labels)
-        && labels.iter().filter(is_other).eq(next.labels.iter().filter(is_other))
-        && crate::service::has_same_tasks(current, next)
-        && (&task.placement, update, rollback, endpoint)
-            == (&next.task.placement, &next.update, &next.rollback, &next.endpoint)
-}
-
-/// Returns the running spec with the scaling that a write applies to the pending one.
-pub(crate) fn apply_to_running(service: &Service, next: &ServiceSpec) -> Result<ServiceSpec, Error> {
-    let (pending, mut running) = (service.requested_spec(), service.spec.clone());
-    if pending.mode != next.mode || pending == next {
-        running.mode = next.mode.clone();
-    }
-    let names = LABELS.iter().map(|label| label.name);
-    for name in names.filter(|name| pending.labels.get(*name) != next.labels.get(*name)) {
-        running.labels.edit(|labels| match next.labels.get(name) {
-            Some(text) => labels.insert(name.to_owned(), text.clone()),
-            None => labels.remove(name),
-        });
-    }
-    check(&running)?;
-    clamp(&mut running, Some(&service.spec));
-    Ok(running)
 }
 
 /// Returns `true` for a spec of `docker stack deploy`. It has the names of all networks, whereas `scale` and `update` send

@@ -154,7 +154,7 @@ impl Control {
             return Ok(vec![Change::Put(Service { spec_based_on: service.meta.version, ..service }.into())]);
         }
         match crate::risk::with_acceptance(&service, &spec) {
-            Some(next) => Ok(self.changes(view, &service, next)),
+            Some(next) => Ok(self.accept_risks_changes(view, &service, next)),
             None => self.update_spec(view, &service, spec),
         }
     }
@@ -256,6 +256,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         meta: Meta::default(),
         spec_based_on: Version(view.index()),
         spec_version: version,
+        revisions: Default::default(),
         previous: None,
         fallback: None,
         pending: None,
@@ -414,6 +415,7 @@ mod tests {
             spec: spec("web", ports),
             spec_based_on: Version(0),
             spec_version: SpecVersion(1),
+            revisions: Default::default(),
             previous: None,
             fallback: None,
             pending: None,

@@ -13,14 +13,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    BlockReason, Blocker, Condition, PendingUpdate, Service, ServiceId, ServiceSpec, TaskState, Timestamp,
+    BlockReason, Blocker, Condition, FormatVersion, PendingUpdate, RevisionState, Service, ServiceId,
+    ServiceSpec, TaskState, Timestamp,
 };
 use store::{Draft, ServiceExtent, Touched, View};
 
-use crate::rollout;
+use crate::{revision, rollout};
 use graph::Edge;
 pub(crate) use graph::depends_on;
-pub(crate) use state::has_failed;
+pub(crate) use state::{has_failed, is_given_up};
 
 /// The time for which a first start waits for a dependency that does not exist. The services of a stack are created one
 /// after the other. A dependency that was removed will never appear, and whoever removed it does not need it.
@@ -43,9 +44,7 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
 
 fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, now: Timestamp) {
     let view = draft.view();
-    let blockers = blockers(view, service.id, &pending.spec, Some(pending), |edge, _| {
-        listed_reason(pending, edge).is_some() || has_changed_since(view, edge, pending.since)
-    });
+    let blockers = pending_blockers(view, service, pending);
     if blockers.is_empty() {
         let mut next = Service { pending: None, ..service.clone() };
         rollout::start_version(view, &mut next, (pending.spec.clone(), pending.spec_version), now);
@@ -54,6 +53,30 @@ fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, no
         let pending = Some(Box::new(PendingUpdate { blockers, ..pending.clone() }));
         draft.put(Service { pending, ..service.clone() });
     }
+}
+
+/// Returns the present blockers of a pending update. Once one of them is final, one always is.
+pub(crate) fn pending_blockers(view: &View, service: &Service, pending: &PendingUpdate) -> Vec<Blocker> {
+    let mut present = blockers(view, service.id, &pending.spec, Some(pending), |edge, _| {
+        listed(pending, edge).is_some() || has_changed_since(view, edge, pending.since)
+    });
+    let is_same = |a: &Blocker, b: &Blocker| a.service.eq_ignore_ascii_case(&b.service);
+    for blocker in &mut present {
+        let listed = pending.blockers.iter().find(|listed| is_same(listed, blocker));
+        blocker.revision = listed.and_then(|listed| listed.revision).or(blocker.revision);
+    }
+    if !pending.has_ended() {
+        return present;
+    }
+    let renew = |listed: &Blocker| {
+        present.iter().find(|it| it.is_final() && is_same(it, listed)).unwrap_or(listed).clone()
+    };
+    pending.blockers.iter().map(renew).collect()
+}
+
+/// Returns the blocker of a service whose release has ended.
+pub(crate) fn cancellation(service: &Service) -> Blocker {
+    Blocker { service: service.spec.name.clone(), reason: BlockReason::Cancelled, revision: None }
 }
 
 /// Returns the waiting services that are in the given set, or depend on one of its members.
@@ -98,11 +121,17 @@ pub fn start_blockers(view: &View, service: &Service, now: Timestamp) -> Vec<Blo
     if !service.is_awaiting_dependencies {
         return Vec::new();
     }
-    blockers(view, service.id, &service.spec, None, |edge, reason| match reason {
+    let mut blockers = blockers(view, service.id, &service.spec, None, |edge, reason| match reason {
         BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
         BlockReason::RolledBack => has_changed_since(view, edge, state::changed_at(view, service)),
         reason => edge.is_direct || is_unfinished(edge, reason),
-    })
+    });
+    let is_cancelled =
+        view.latest_revision(service.id).is_some_and(|it| it.state == RevisionState::Cancelled);
+    if is_cancelled && !blockers.iter().any(Blocker::is_final) {
+        blockers.push(cancellation(service));
+    }
+    blockers
 }
 
 /// Returns the dependencies that the update of a service to this spec has to wait for. `deployment` identifies the
@@ -124,7 +153,7 @@ pub fn update_blockers(
         let is_awaited = match deployment {
             Some(deployment) => is_unfinished(edge, reason) || is_written_by(view, edge, deployment),
             None => {
-                edited.is_some_and(|pending| listed_reason(pending, edge).is_some())
+                edited.is_some_and(|pending| listed(pending, edge).is_some())
                     || is_unfinished(edge, reason)
                         && has_changed_since(view, edge, state::changed_at(view, service))
             }
@@ -157,14 +186,16 @@ fn blockers(
             Some(target) if target.requested_spec().schedule().is_some() => None,
             Some(target) if target.id == id || is_deadlock(target) => None,
             Some(target) => pending
-                .and_then(|pending| Some((listed_reason(pending, edge)?, pending.since)))
+                .and_then(|pending| Some((listed(pending, edge)?, pending.since)))
                 .and_then(|last| awaited::missing_success(view, target, edge.dependency.condition, last))
                 .or_else(|| state::unfinished_change(view, target))
                 .filter(counts)
                 .or_else(|| state::unmet_condition(view, target, edge.dependency.condition).filter(counts)),
         }?;
         let name = edge.target.map_or(&edge.dependency.service, |target| &target.spec.name);
-        named.insert(name).then(|| Blocker { service: name.clone(), reason })
+        let numbered = edge.target.filter(|_| view.format() >= FormatVersion::V5);
+        let revision = numbered.map(|target| revision::requested(view, target).number);
+        named.insert(name).then(|| Blocker { service: name.clone(), reason, revision })
     });
     blockers.collect()
 }
@@ -177,12 +208,13 @@ fn is_unfinished(edge: &Edge<'_>, reason: BlockReason) -> bool {
         BlockReason::NotStarted
         | BlockReason::NotHealthy
         | BlockReason::RolledBack
+        | BlockReason::Cancelled
         | BlockReason::Missing => false,
     }
 }
 
-fn listed_reason(pending: &PendingUpdate, edge: &Edge<'_>) -> Option<BlockReason> {
-    pending.blockers.iter().find(|blocker| edge.has_name(&blocker.service)).map(|blocker| blocker.reason)
+fn listed<'a>(pending: &'a PendingUpdate, edge: &Edge<'_>) -> Option<&'a Blocker> {
+    pending.blockers.iter().find(|blocker| edge.has_name(&blocker.service))
 }
 
 fn has_changed_since(view: &View, edge: &Edge<'_>, time: Timestamp) -> bool {

@@ -1,21 +1,29 @@
 //! The revisions of services and stacks.
 //!
-//! * [`record`]: adds the revisions to the changes of a user.
-//! * [`plan`]: the planning stage that records successes and automatic rollbacks, and deletes expired revisions.
+//! * [`record`]: stores the revisions to which the changes of a user refer.
+//! * [`plan`]: the planning stage that stores the states of revisions, and deletes expired ones.
+//! * [`state`], [`cancel`] and [`needs_retry`]: a revision as part of a release.
 //! * [`of_service`] and [`of_stack`]: the revisions as users see them.
 //! * [`Rollback`]: the steps that restore one.
 //!
-//! It never does I/O, and neither validates nor writes a service: `control` does that.
+//! It never does I/O, and validates no spec: `control` does that.
 
+mod attempt;
+mod failure;
 mod history;
 mod outcome;
 mod recording;
+mod references;
 mod retention;
 mod rollback;
 mod stage;
 
-pub use history::{of_service, of_stack};
+pub use attempt::{cancel, needs_retry, state};
+pub(crate) use failure::FAILURES_MAX;
+pub use history::{is_same_revision, latest, of_service, of_stack};
+pub(crate) use recording::record_automatic_rollback;
 pub use recording::{Author, discard, record};
+pub use references::{numbers, refer_to, requested};
 pub use retention::stack_numbers;
 pub use rollback::{Action, Rollback, RollbackError, Step};
 pub use stage::plan;

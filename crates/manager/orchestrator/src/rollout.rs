@@ -29,7 +29,7 @@ pub(crate) use image::{lacks_image_for, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
-pub(crate) use progress::{monitor, running_since};
+pub(crate) use progress::{monitor, monitor_end, running_since};
 pub use verdict::{enforces_verdict, needs_verdict};
 pub use version::{has_unfinished_update, start_version};
 
@@ -378,7 +378,7 @@ pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 fn set_status(service_plan: &mut ServicePlan<'_, '_>, status: UpdateStatus) {
     let service = Arc::make_mut(&mut service_plan.service);
     if !matches!(status.state, UpdateState::Updating | UpdateState::Paused) {
-        service.fallback = None;
+        service.clear_fallback();
     }
     service.update_status = Some(status);
     service_plan.draft.put(Arc::clone(&service_plan.service));

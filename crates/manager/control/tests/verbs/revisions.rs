@@ -52,7 +52,7 @@ fn history(cluster: &Cluster, name: &str) -> Vec<String> {
         orchestrator::revision::of_service(&cluster.view(), &cluster.service(name), Timestamp(1_000));
     revisions
         .iter()
-        .map(|it| format!("{} {} {:?} {:?}", it.id.number, it.user, it.action, it.outcome))
+        .map(|it| format!("{} {} {:?} {:?}", it.id.number, it.user, it.action, it.outcome()))
         .collect()
 }
 

@@ -21,7 +21,7 @@ fn outcomes(cluster: &PlannedCluster, name: &str) -> Vec<RevisionOutcome> {
         &manager.service(name),
         manager.control.proposer().now(),
     );
-    revisions.iter().map(|revision| revision.outcome).collect()
+    revisions.iter().map(|revision| revision.outcome()).collect()
 }
 
 async fn assert_no_migration_runs(cluster: &mut PlannedCluster) {

@@ -247,7 +247,7 @@ async fn job_that_is_scaled_to_zero_or_runs_its_old_version_starts_no_update() {
     cluster.manager.control.update_service(job.id, job.meta.version, job.spec).await.unwrap();
     cluster.run(10).await;
     assert_eq!(cluster.status("web"), "update paused: it waits for migrate, which has failed");
-    assert_ne!(cluster.manager.view().latest_revision(job.id).unwrap().outcome, RevisionOutcome::Succeeded);
+    assert_ne!(cluster.manager.view().latest_revision(job.id).unwrap().outcome(), RevisionOutcome::Succeeded);
 
     cluster.update(&migrate("v1")).await;
     cluster.run(10).await;
@@ -276,7 +276,7 @@ async fn first_revision_does_not_succeed_while_the_node_is_silent() {
 
     cluster.run_silently(8).await;
 
-    assert_eq!(cluster.manager.view().revisions().next().unwrap().outcome, RevisionOutcome::Pending);
+    assert_eq!(cluster.manager.view().revisions().next().unwrap().outcome(), RevisionOutcome::Pending);
 }
 
 #[tokio::test]

@@ -57,21 +57,23 @@ fn job_rolled_back_at(view: &View, service: &Service) -> Option<Timestamp> {
 /// Returns `true` if the restart policy has given up so many slots that the condition cannot be met. A task on a node
 /// that is down has not failed until it is abandoned: it may still complete.
 pub(crate) fn has_failed(view: &View, service: &Service, condition: Condition) -> bool {
-    let is_given_up = |slot: &Slot| {
-        !(service.spec.mode.is_job() && slot.has_completed())
-            && slot.newest().is_some_and(|task| {
-                task.spec_version == service.spec_version
-                    && !task.is_live()
-                    && (task.status.state.is_terminal()
-                        || !task.may_be_running()
-                        || task.is_stopped_for(StopCause::Abandoned))
-                    && task.status.state != TaskState::Complete
-                    && !restart::can_restart(view, slot, task)
-            })
-    };
     let slots = Slots::of(view, service, Scope::All);
-    let given_up = slots.iter().filter(|(_, slot)| is_given_up(slot)).count();
+    let given_up = slots.iter().filter(|(_, slot)| is_given_up(view, service, slot)).count();
     given_up > 0 && (condition == Condition::Completed || given_up == slots.iter().count())
+}
+
+/// Returns `true` if the last task of a slot has ended without completing, and is not replaced.
+pub(crate) fn is_given_up(view: &View, service: &Service, slot: &Slot) -> bool {
+    !(service.spec.mode.is_job() && slot.has_completed())
+        && slot.newest().is_some_and(|task| {
+            task.spec_version == service.spec_version
+                && !task.is_live()
+                && (task.status.state.is_terminal()
+                    || !task.may_be_running()
+                    || task.is_stopped_for(StopCause::Abandoned))
+                && task.status.state != TaskState::Complete
+                && !restart::can_restart(view, slot, task)
+        })
 }
 
 /// Returns the number of tasks that a service needs at least.

@@ -7,9 +7,6 @@ use store::View;
 
 use crate::dependencies;
 
-/// The number of consecutive restarts after which a task is not expected to succeed. Clients then fail a release too.
-const RESTARTS_MAX: u32 = 5;
-
 /// Returns `true` if a service has an update that can end while this replica stays: nothing in its wait-for graph has failed,
 /// is stalled, or is the service of that replica.
 pub(super) fn is_progressing<'a>(view: &'a View, service: &'a Service, replica: &Task) -> bool {
@@ -42,7 +39,7 @@ fn is_stalled(view: &View, service: &Service) -> bool {
     let needs_all = service.spec.replicas().is_none() || live().all(|task| task.is_pending());
     live().any(|task| {
         task.is_unschedulable() && view.predecessor(task).map_or(needs_all, |old| !old.is_stopping())
-            || task.restarts.consecutive >= RESTARTS_MAX && !task.is_ready()
+            || task.restarts.consecutive >= crate::revision::FAILURES_MAX && !task.is_ready()
             || task.is_overloaded() && task.spec_version == service.spec_version
             || super::is_held(view, service, task)
     })

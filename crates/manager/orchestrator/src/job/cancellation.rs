@@ -2,23 +2,20 @@
 
 use std::sync::Arc;
 
-use model::{RevisionOutcome, Service, StopCause, Task, TaskState};
+use model::{RevisionId, Service, StopCause, Task, TaskState};
 use store::View;
 
+use crate::revision;
 use crate::service_plan::ServicePlan;
 
-/// Returns `true` if the version in effect is stored as a failure: by the rollback of its stack, or since a pending
-/// update has followed its failed tasks.
+/// Returns `true` if the revision in effect starts no further task.
 pub(crate) fn is_cancelled(view: &View, service: &Service) -> bool {
     if !service.spec.mode.is_job() || service.spec.schedule().is_some() {
         return false;
     }
-    let mut revisions = view.revisions_of_service(service.id).rev();
-    let in_effect = match service.pending {
-        Some(_) => revisions.skip(1).find(|it| it.spec.task.container == service.spec.task.container),
-        None => revisions.next(),
-    };
-    in_effect.is_some_and(|revision| revision.outcome == RevisionOutcome::Failed)
+    let number = revision::numbers(view, service).active;
+    let active = number.and_then(|number| view.revision(RevisionId { service: service.id, number }));
+    active.is_some_and(|revision| revision.state.stops_job())
 }
 
 /// Shuts down the tasks that have not started. The others continue, since an interrupted migration can be half applied.

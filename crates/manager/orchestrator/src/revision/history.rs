@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use model::{
-    Meta, Mode, RegistryAuth, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceSpec,
+    Meta, Mode, RegistryAuth, Revision, RevisionAction, RevisionId, RevisionState, Service, ServiceSpec,
     Timestamp,
 };
 use store::View;
 
 use crate::revision::outcome;
+use crate::scope::Scope;
 
 /// Returns the revisions of a service, oldest first. There is at least one.
 pub fn of_service(view: &View, service: &Service, now: Timestamp) -> Vec<Arc<Revision>> {
@@ -29,11 +30,12 @@ pub fn of_stack(view: &View, stack: &str, now: Timestamp) -> Vec<Arc<Revision>> 
 }
 
 /// Returns the latest revision of a service, with its present outcome.
-pub(crate) fn latest(view: &View, service: &Service, now: Timestamp) -> Arc<Revision> {
+pub fn latest(view: &View, service: &Service, now: Timestamp) -> Arc<Revision> {
     let mut revision =
         view.latest_revision(service.id).cloned().unwrap_or_else(|| implicit(view, service).into());
-    if revision.outcome == RevisionOutcome::Pending {
-        Arc::make_mut(&mut revision).outcome = outcome::evaluate(view, service, now);
+    let state = outcome::next_state(view, service, &revision, Scope::All, now);
+    if state != revision.state {
+        Arc::make_mut(&mut revision).state = state;
     }
     revision
 }
@@ -54,7 +56,7 @@ fn implicit(view: &View, service: &Service) -> Revision {
         deployment: String::new(),
         action: if is_original { RevisionAction::Create } else { RevisionAction::Update },
         restored_stack_number: None,
-        outcome: RevisionOutcome::Pending,
+        state: RevisionState::Waiting,
         spec,
         registry_auth: registry_auth(view, service),
     }
@@ -92,7 +94,7 @@ pub(crate) fn with_unrecorded_values(spec: &ServiceSpec, current: &ServiceSpec) 
 }
 
 /// Returns `true` if a change between the specs is no new revision.
-pub(crate) fn is_same_revision(a: &ServiceSpec, b: &ServiceSpec) -> bool {
+pub fn is_same_revision(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     with_unrecorded_values(a, b) == *b
 }
 
@@ -101,7 +103,7 @@ pub(crate) fn is_unscheduled_job(spec: &ServiceSpec) -> bool {
     spec.mode.is_job() && spec.schedule().is_none()
 }
 
-/// Returns `true` if a rollback of its stack has cancelled a job. Nothing else stores a failure in a latest revision.
+/// Returns `true` if the requested revision of a job starts no further task.
 pub(crate) fn is_cancelled(view: &View, job: &Service) -> bool {
-    view.latest_revision(job.id).is_some_and(|revision| revision.outcome == RevisionOutcome::Failed)
+    view.latest_revision(job.id).is_some_and(|revision| revision.state.stops_job())
 }

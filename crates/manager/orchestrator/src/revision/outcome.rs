@@ -1,46 +1,44 @@
-//! Whether the latest spec of a service works.
+//! The events that the tasks and the update of a service cause for its requested revision.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use model::{
-    Condition, Mode, PendingUpdate, RevisionOutcome, Service, Task, TaskState, Timestamp, UpdateState,
-};
+use model::{Mode, Revision, RevisionEvent, RevisionState, Service, Task, TaskState, Timestamp, UpdateState};
 use store::{Env, View};
 
-use crate::dependencies;
+use crate::revision::{failure, history, references};
+use crate::rollout;
+use crate::scope::Scope;
 
-/// The default of `UpdateConfig::monitor`.
-const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
 /// The number of ready tasks that are examined, so that the start of a large service takes linear time.
 const EXAMINED_TASKS_MAX: usize = 16;
 
-pub(crate) fn evaluate(view: &View, service: &Service, now: Timestamp) -> RevisionOutcome {
-    let is_paused = match &service.pending {
-        Some(pending) => pending.has_failed() || has_awaited_failure(view, pending),
-        None => update_state(service).is_some_and(UpdateState::is_paused),
-    };
-    let is_given_up = || {
-        service.spec.mode.is_job()
-            && service.pending.is_none()
-            && dependencies::has_failed(view, service, Condition::Completed)
-    };
-    if succeeds_at(view, service, now).is_some_and(|time| time <= now) {
-        RevisionOutcome::Succeeded
-    } else if is_paused || tasks(view, service).any(|task| task.has_failed()) || is_given_up() {
-        RevisionOutcome::Failed
+/// Returns the state that the requested revision of a service has reached. Failed tasks are looked for in `scope`.
+pub(super) fn next_state(
+    view: &View,
+    service: &Service,
+    revision: &Revision,
+    scope: Scope<'_>,
+    now: Timestamp,
+) -> RevisionState {
+    let (state, is_job) = (revision.state.clone(), history::is_unscheduled_job(&service.spec));
+    let has_succeeded = || succeeds_at(view, service, now).is_some_and(|time| time <= now);
+    let event = if state.is_final() {
+        (is_job && state.is_failure() && has_succeeded()).then_some(RevisionEvent::JobCompleted)
+    } else if let Some(failure) = failure::of_update(service) {
+        Some(RevisionEvent::Failed(failure))
+    } else if has_succeeded() {
+        Some(RevisionEvent::Succeeded)
+    } else if let Some(failure) = failure::of_tasks(view, service, scope, revision.at) {
+        Some(RevisionEvent::Failed(failure))
     } else {
-        RevisionOutcome::Pending
-    }
+        (!service.is_blocked()).then_some(RevisionEvent::Started)
+    };
+    event.into_iter().fold(state, RevisionState::after)
 }
 
-/// Returns `true` if an update was written for a revision of a dependency that has ended as a failure. Its blockers no
-/// longer show that once the next deployment has written the dependency.
-fn has_awaited_failure(view: &View, pending: &PendingUpdate) -> bool {
-    let dependencies = pending.blockers.iter().filter_map(|blocker| view.service_by_name(&blocker.service));
-    dependencies
-        .filter_map(|service| view.revisions_of_service(service.id).rfind(|it| it.at <= pending.since))
-        .any(|revision| revision.outcome == RevisionOutcome::Failed)
+/// Returns a state as the active format stores it.
+pub(super) fn stored(view: &View, state: RevisionState) -> RevisionState {
+    if references::are_stored(view) { state } else { state.outcome().into() }
 }
 
 /// Returns the time from which the spec counts as a success, unless a task changes before.
@@ -65,9 +63,21 @@ pub(crate) fn succeeds_at(view: &View, service: &Service, now: Timestamp) -> Opt
         Mode::ReplicatedJob { total_completions, .. } => has_completed(total_completions).then_some(now),
         Mode::GlobalJob => has_completed(1).then_some(now),
         Mode::Replicated { .. } | Mode::Global => {
-            monitor_ends(view, service).map(|(_, end)| end).min().or_else(|| has_completed(1).then_some(now))
+            match monitor_ends(view, service).map(|(_, end)| end).min() {
+                Some(end) if end <= now && service.update_status.is_none() => recovers_at(view, service, end),
+                Some(end) => Some(end),
+                None => has_completed(1).then_some(now),
+            }
         }
     }
+}
+
+/// Returns the time, not before `earliest`, at which the replacements of failed tasks will have passed the monitor period.
+fn recovers_at(view: &View, service: &Service, earliest: Timestamp) -> Option<Timestamp> {
+    tasks(view, service)
+        .filter(|task| task.is_live() && task.restarts.consecutive > 0)
+        .filter(|task| view.predecessor(task).is_some_and(|ended| ended.has_failed()))
+        .try_fold(earliest, |latest, task| Some(latest.max(monitor_end(service, task)?)))
 }
 
 /// Returns `true` if tasks seem to have run for the monitor period, but only on nodes that fell silent before its end.
@@ -81,21 +91,14 @@ fn monitor_ends<'a>(
     view: &'a View,
     service: &'a Service,
 ) -> impl Iterator<Item = (&'a Arc<Task>, Timestamp)> {
-    let config = if is_rolled_back(service) { &service.spec.rollback } else { &service.spec.update };
-    let monitor = config.as_ref().and_then(|config| config.monitor).unwrap_or(MONITOR_DEFAULT);
-    let ready =
-        tasks(view, service).filter(|task| task.is_live() && task.is_ready()).take(EXAMINED_TASKS_MAX);
-    ready.map(move |task| (task, task.running_since.unwrap_or(task.status.at).plus(monitor)))
+    tasks(view, service).filter_map(|task| Some((task, monitor_end(service, task)?))).take(EXAMINED_TASKS_MAX)
 }
 
-/// Returns `true` if a rollback has led to the spec.
-pub(crate) fn is_rolled_back(service: &Service) -> bool {
-    use UpdateState::{RollbackCompleted, RollbackPaused, RollbackStarted};
-    matches!(update_state(service), Some(RollbackStarted | RollbackPaused | RollbackCompleted))
-}
-
-fn update_state(service: &Service) -> Option<UpdateState> {
-    service.update_status.as_ref().map(|status| status.state)
+fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
+    let is_rolled_back =
+        service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackCompleted);
+    let config = if is_rolled_back { &service.spec.rollback } else { &service.spec.update };
+    rollout::monitor_end(task, service, rollout::monitor(&config.clone().unwrap_or_default()))
 }
 
 fn tasks<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Task>> {

@@ -1,15 +1,16 @@
 //! The revisions that a change of a service adds, ends and deletes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Meta, Mode, Revision, RevisionAction, RevisionId, RevisionOutcome, Service, ServiceId, Timestamp,
+    Failure, FailureCause, Meta, Revision, RevisionAction, RevisionEvent, RevisionId, RevisionNumbers,
+    RevisionState, Service, ServiceId, Timestamp,
 };
-use store::{Change, Key, Object, View};
+use store::{Change, Draft, Key, Object, View};
 
-use crate::revision::history::{self, is_same_revision};
-use crate::revision::{outcome, retention};
+use crate::revision::{failure, history, outcome, references, retention};
 
 /// The longest pause between two writes of a deployment that is known only by its client.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -23,19 +24,31 @@ pub struct Author {
     /// Set if the client has named a deployment.
     pub is_deployment: bool,
     pub is_rollback: bool,
+    /// The revision of the stack to which the changes belong, if it is assigned already.
+    pub stack_number: Option<u32>,
     pub restored_stack_number: Option<u32>,
 }
 
-/// Adds the changes of revisions that follow from those of services.
+/// Adds the revisions to which the written services newly refer, and those of removals. Services whose revisions are
+/// among the changes already are left as they are.
 pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Change>) {
     let recorder = Recorder { view, author, now };
+    let owner = |change: &Change| if let Key::Revision(id) = change.key() { Some(id.service) } else { None };
+    let recorded: BTreeSet<ServiceId> = changes.iter().filter_map(owner).collect();
     let mut added = Vec::new();
     for change in &mut *changes {
+        if matches!(change.key(), Key::Service(id) if recorded.contains(&id)) {
+            continue;
+        }
         if let Change::Put(Object::Service(service)) = change {
-            if view.service(service.id).is_none() {
-                Arc::make_mut(service).created_by.clone_from(&author.user);
+            let service = Arc::make_mut(service);
+            let revisions = recorder.record_write(service);
+            if !references::are_stored(view)
+                || revisions.is_empty() && view.latest_revision(service.id).is_none()
+            {
+                service.revisions = RevisionNumbers::default();
             }
-            added.extend(recorder.record_write(service));
+            added.extend(revisions);
         } else if let Change::Delete(Key::Service(id), _) = change {
             added.extend(view.service(*id).into_iter().flat_map(|service| recorder.record_removal(service)));
         }
@@ -43,13 +56,52 @@ pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Ch
     changes.append(&mut added);
 }
 
+/// Fails the revision of an update, and appends one for the spec that the service has returned to.
+pub(crate) fn record_automatic_rollback(
+    draft: &mut Draft,
+    failed: &Service,
+    service: &mut Service,
+    message: &str,
+    now: Timestamp,
+) {
+    let view = draft.view().clone();
+    let Some(latest) = view.latest_revision(service.id) else { return };
+    let before = references::numbers(&view, failed);
+    let target = if failed.fallback.is_some() { before.fallback } else { before.previous };
+    service.revisions = RevisionNumbers { active: target, previous: None, fallback: None, ..before };
+    if latest.spec.stack() != service.requested_spec().stack() {
+        service.revisions = RevisionNumbers::default();
+        return apply(draft, discard(&view, service.id));
+    }
+    // A pending update remains the requested revision, and a forced update has made none.
+    if service.pending.is_none() && target != before.active {
+        // The rollbacks of one deployment share a revision of the stack.
+        let deployment = format!("rollback of {}", latest.stack_number);
+        let author = &Author { deployment, is_deployment: true, ..Author::default() };
+        let failure = Failure { cause: FailureCause::RolledBack, message: message.to_owned() };
+        let state = latest.state.clone().after(RevisionEvent::Failed(failure));
+        let ended = Revision { state, ..Revision::clone(latest) };
+        references::refer_to(service, latest.id.number + 1);
+        let recorder = Recorder { view: &view, author, now };
+        apply(draft, recorder.append(service, ended, RevisionAction::AutomaticRollback));
+    }
+    if !references::are_stored(&view) {
+        service.revisions = RevisionNumbers::default();
+    }
+}
+
+pub(super) fn apply(draft: &mut Draft, changes: impl IntoIterator<Item = Change>) {
+    for change in changes {
+        match change {
+            Change::Put(object) => draft.put(object),
+            Change::Delete(key, _) => draft.delete(key),
+        }
+    }
+}
+
 /// Returns the deletions of all revisions of a service, oldest first.
 pub fn discard(view: &View, service: ServiceId) -> impl Iterator<Item = Change> {
     view.revisions_of_service(service).map(delete)
-}
-
-fn put(revision: Revision) -> Change {
-    Change::Put(revision.into())
 }
 
 fn delete(revision: &Arc<Revision>) -> Change {
@@ -57,58 +109,59 @@ fn delete(revision: &Arc<Revision>) -> Change {
 }
 
 /// Decides on revisions in the state before a change.
-pub(crate) struct Recorder<'a> {
-    pub view: &'a View,
-    pub author: &'a Author,
-    pub now: Timestamp,
+struct Recorder<'a> {
+    view: &'a View,
+    author: &'a Author,
+    now: Timestamp,
 }
 
 impl Recorder<'_> {
-    fn record_write(&self, service: &Service) -> Vec<Change> {
-        let spec = service.requested_spec();
+    fn record_write(&self, service: &mut Service) -> Vec<Change> {
         let action = |regular| if self.author.is_rollback { RevisionAction::Rollback } else { regular };
-        match self.view.service(service.id) {
-            // The first revision follows from the service, and is stored with the second.
-            None if spec.stack().is_none() => Vec::new(),
-            None => vec![put(self.new_revision(service, None, action(RevisionAction::Create)))],
-            // The rollback of a stack writes such a job only to cancel it.
-            Some(current)
-                if self.author.restored_stack_number.is_some() && history::is_unscheduled_job(spec) =>
-            {
-                self.record_cancellation(current, service)
-            }
-            Some(current)
-                if is_same_revision(current.requested_spec(), spec)
-                    && !self.reruns_cancelled_job(current, service) =>
-            {
+        let Some(current) = self.view.service(service.id) else {
+            service.created_by.clone_from(&self.author.user);
+            // Without references, the first revision would be a copy. It is stored with the second.
+            let is_implicit = service.spec.stack().is_none() && !references::are_stored(self.view);
+            return if is_implicit {
                 Vec::new()
-            }
+            } else {
+                self.begin(service, action(RevisionAction::Create))
+            };
+        };
+        let spec = service.requested_spec();
+        if self.author.restored_stack_number.is_some() && history::is_unscheduled_job(spec) {
+            // The rollback of a stack writes such a job only to cancel it.
+            self.record_cancellation(current, service)
+        } else if service.revisions.requested() <= Some(references::requested(self.view, current).number) {
+            Vec::new()
+        } else if current.requested_spec().stack() != spec.stack() {
             // The users of one stack must not get the specs of another.
-            Some(current) if current.requested_spec().stack() != spec.stack() => {
-                discard(self.view, service.id)
-                    .chain([put(self.new_revision(service, None, action(RevisionAction::Update)))])
-                    .collect()
-            }
-            Some(current) => self.append(service, self.ended(current), action(RevisionAction::Update)),
+            self.begin(service, action(RevisionAction::Update))
+        } else {
+            self.append(service, self.ended(current), action(RevisionAction::Update))
         }
     }
 
-    /// Stores the failure of a job that has not completed, after which the orchestrator starts none of its tasks.
-    fn record_cancellation(&self, current: &Service, job: &Service) -> Vec<Change> {
+    /// Returns the changes that make the spec of a service its first and only revision.
+    fn begin(&self, service: &mut Service, action: RevisionAction) -> Vec<Change> {
+        service.revisions = RevisionNumbers::default();
+        references::refer_to(service, 1);
+        discard(self.view, service.id).chain([self.put(self.new_revision(service, None, action))]).collect()
+    }
+
+    /// Stops a job that has not completed. If its pending update is discarded, the spec in effect is a new revision.
+    fn record_cancellation(&self, current: &Service, job: &mut Service) -> Vec<Change> {
         let has_completed = outcome::succeeds_at(self.view, job, self.now).is_some();
-        let outcome = if has_completed { RevisionOutcome::Succeeded } else { RevisionOutcome::Failed };
-        let ended = self.ended(current);
+        let event = if has_completed { RevisionEvent::JobCompleted } else { RevisionEvent::JobStopped };
         if current.pending.is_none() {
-            return vec![put(Revision { outcome, ..ended })];
+            let latest = Arc::unwrap_or_clone(history::latest(self.view, current, self.now));
+            references::refer_to(job, latest.id.number);
+            return vec![self.put(Revision { state: latest.state.after(event), ..latest })];
         }
-        let next = Revision { outcome, ..self.new_revision(job, Some(&ended), RevisionAction::Rollback) };
-        self.replace_latest(ended, next)
-    }
-
-    fn reruns_cancelled_job(&self, current: &Service, next: &Service) -> bool {
-        history::is_cancelled(self.view, current)
-            && next.requested_version() != current.requested_version()
-            && !matches!(next.requested_spec().mode, Mode::ReplicatedJob { total_completions: 0, .. })
+        let ended = self.ended(current);
+        let next = self.new_revision(job, Some(&ended), RevisionAction::Rollback);
+        references::refer_to(job, next.id.number);
+        self.replace_latest(ended, Revision { state: next.state.after(event), ..next })
     }
 
     fn record_removal(&self, service: &Service) -> Vec<Change> {
@@ -121,25 +174,34 @@ impl Recorder<'_> {
 
     /// Returns the latest revision of a service, with its final outcome and its last credentials.
     fn ended(&self, service: &Service) -> Revision {
-        let mut revision = Arc::unwrap_or_clone(history::latest(self.view, service, self.now));
-        if revision.outcome == RevisionOutcome::Pending {
-            revision.outcome = RevisionOutcome::Superseded;
-        }
-        Revision { registry_auth: history::registry_auth(self.view, service), ..revision }
+        let revision = Arc::unwrap_or_clone(history::latest(self.view, service, self.now));
+        let event =
+            failure::of_any_task(self.view, service).map_or(RevisionEvent::Superseded, RevisionEvent::Failed);
+        // A job with failed tasks is not retried while its update is pending.
+        let stopped = service.spec.mode.is_job().then_some(RevisionEvent::JobStopped);
+        let state = stopped.into_iter().fold(revision.state.after(event), RevisionState::after);
+        Revision { state, registry_auth: history::registry_auth(self.view, service), ..revision }
+    }
+
+    fn put(&self, revision: Revision) -> Change {
+        Change::Put(Revision { state: outcome::stored(self.view, revision.state), ..revision }.into())
     }
 
     /// Returns the changes that let the spec of a service follow a revision.
-    pub(crate) fn append(&self, service: &Service, ended: Revision, action: RevisionAction) -> Vec<Change> {
+    fn append(&self, service: &Service, ended: Revision, action: RevisionAction) -> Vec<Change> {
         let next = self.new_revision(service, Some(&ended), action);
         self.replace_latest(ended, next)
     }
 
     fn replace_latest(&self, ended: Revision, next: Revision) -> Vec<Change> {
-        let mut changes: Vec<_> =
-            retention::expired(self.view, &ended, &next).into_iter().map(delete).collect();
-        changes.push(put(next));
+        // After the change, the service refers only to some of these, and to `next`.
+        let used = self.view.service(next.id.service).map(|service| references::numbers(self.view, service));
+        let mut expired = retention::expired(self.view, &ended, &next);
+        expired.retain(|revision| !used.is_some_and(|used| used.contains(revision.id.number)));
+        let mut changes: Vec<_> = expired.into_iter().map(delete).collect();
+        changes.push(self.put(next));
         if self.view.revision(ended.id).is_none_or(|stored| **stored != ended) {
-            changes.push(put(ended));
+            changes.push(self.put(ended));
         }
         changes
     }
@@ -161,7 +223,11 @@ impl Recorder<'_> {
             deployment: self.author.deployment.clone(),
             action,
             restored_stack_number: self.author.restored_stack_number,
-            outcome: if action.is_removal() { RevisionOutcome::Succeeded } else { RevisionOutcome::Pending },
+            state: match (action.is_removal(), service.is_blocked()) {
+                (true, _) => RevisionState::Succeeded,
+                (false, true) => RevisionState::Waiting,
+                (false, false) => RevisionState::RollingOut,
+            },
             spec,
             // They can be renewed, and are copied from the task template when the revision ends.
             registry_auth: None,
@@ -171,6 +237,9 @@ impl Recorder<'_> {
     /// Returns the revision of the stack, later than `after`, that this deployment has begun, or else a new one.
     /// Concurrent writes arrive at the same number.
     fn stack_number(&self, stack: &str, after: u32) -> u32 {
+        if let Some(number) = self.author.stack_number {
+            return number.max(after);
+        }
         let Author { user, deployment, is_deployment, .. } = self.author;
         let is_own = |number: &u32| {
             self.view.revisions_of_stack(stack, *number..=*number).next_back().is_some_and(|last| {

@@ -40,7 +40,7 @@ pub(crate) fn expired<'a>(view: &'a View, ended: &Revision, next: &Revision) -> 
     let has_succeeded = |number: &u32| {
         let revision =
             if *number == ended.id.number { Some(ended) } else { stored(*number).map(Arc::as_ref) };
-        revision.is_some_and(|revision| revision.outcome == RevisionOutcome::Succeeded)
+        revision.is_some_and(|revision| revision.outcome() == RevisionOutcome::Succeeded)
     };
     let oldest = oldest_kept(next.id.number, has_succeeded);
     let is_needed_by_stack = |revision: &Revision| {
@@ -57,9 +57,9 @@ pub(crate) fn expired<'a>(view: &'a View, ended: &Revision, next: &Revision) -> 
 pub(crate) fn is_successful_release(view: &View, revision: &Revision) -> bool {
     let follows_failure = || {
         view.revision(RevisionId { number: revision.id.number - 1, ..revision.id })
-            .is_some_and(|predecessor| predecessor.outcome != RevisionOutcome::Succeeded)
+            .is_some_and(|predecessor| predecessor.outcome() != RevisionOutcome::Succeeded)
     };
-    revision.outcome == RevisionOutcome::Succeeded
+    revision.outcome() == RevisionOutcome::Succeeded
         && match revision.action {
             RevisionAction::AutomaticRollback => false,
             RevisionAction::Rollback => revision.restored_stack_number.is_some() || !follows_failure(),

@@ -153,7 +153,7 @@ impl Stack<'_> {
     fn has_succeeded(&self, number: u32) -> bool {
         let steps = self.steps(number);
         let mut written = steps.iter().filter_map(|step| step.action.target());
-        written.all(|revision| revision.outcome == RevisionOutcome::Succeeded)
+        written.all(|revision| revision.outcome() == RevisionOutcome::Succeeded)
             && self
                 .introduced_by(number)
                 .all(|revision| retention::is_successful_release(self.view, revision))
@@ -219,14 +219,14 @@ impl Stack<'_> {
         service.pending.is_some()
             || history::is_unscheduled_job(&service.spec)
                 && !history::is_cancelled(self.view, service)
-                && latest.is_some_and(|revision| revision.outcome != RevisionOutcome::Succeeded)
+                && latest.is_some_and(|revision| revision.outcome() != RevisionOutcome::Succeeded)
     }
 
     fn has_ever_succeeded(&self, target: &Revision) -> bool {
         self.revisions
             .iter()
             .filter(|it| it.spec.name == target.spec.name && !it.action.is_removal())
-            .any(|it| it.outcome == RevisionOutcome::Succeeded && is_same_revision(&it.spec, &target.spec))
+            .any(|it| it.outcome() == RevisionOutcome::Succeeded && is_same_revision(&it.spec, &target.spec))
     }
 }
 
@@ -238,7 +238,7 @@ fn restore(view: &View, current: Option<&Arc<Service>>, target: &Revision) -> Ac
     let is_unfinished = |current: &Service| {
         view.latest_revision(current.id).is_some_and(|latest| {
             let is_running_job =
-                history::is_unscheduled_job(&current.spec) && latest.outcome == RevisionOutcome::Pending;
+                history::is_unscheduled_job(&current.spec) && latest.outcome() == RevisionOutcome::Pending;
             latest.id != target.id && (current.pending.is_some() || is_running_job)
         })
     };

@@ -155,9 +155,17 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
     let started_at = Some(service_plan.env.now);
     let service = Arc::make_mut(&mut service_plan.service);
     if let Some(previous) = service.automatic_rollback_target() {
+        let failed = service.clone();
         (service.spec, service.spec_version) = previous;
         service.previous = None;
         service.spec_based_on = service.meta.version;
+        crate::revision::record_automatic_rollback(
+            service_plan.draft,
+            &failed,
+            service,
+            &message,
+            service_plan.env.now,
+        );
     }
     let state = UpdateState::RollbackStarted;
     set_status(

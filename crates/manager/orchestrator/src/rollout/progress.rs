@@ -106,10 +106,13 @@ pub(crate) fn running_since(task: &Task) -> Timestamp {
 
 /// Returns `true` if a task of the current version has been ready for the monitoring period.
 pub(super) fn has_passed_monitor(task: &Task, service: &Service, monitor: Duration, now: Timestamp) -> bool {
-    task.spec_version == service.spec_version
-        && task.is_live()
-        && task.is_ready()
-        && running_since(task).plus(monitor) <= now
+    monitor_end(task, service, monitor).is_some_and(|end| end <= now)
+}
+
+/// Returns the end of the monitoring period of a ready task of the current version.
+pub(crate) fn monitor_end(task: &Task, service: &Service, monitor: Duration) -> Option<Timestamp> {
+    (task.spec_version == service.spec_version && task.is_live() && task.is_ready())
+        .then(|| running_since(task).plus(monitor))
 }
 
 /// Returns the time until which an update waits for the ports of a new task, if it does. A time that has passed means

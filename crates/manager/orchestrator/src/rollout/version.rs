@@ -19,8 +19,12 @@ pub fn start_version(
             .any(|task| progress::has_passed_monitor(task, service, monitor, now))
     };
     let is_unproven = has_unfinished_update(view, service) && (is_paused || !has_worked());
-    service.fallback = service.fallback.take().or(service.previous.take()).filter(|_| is_unproven);
-    service.previous = Some(Box::new((std::mem::replace(&mut service.spec, spec), service.spec_version)));
+    match is_unproven {
+        true => service.keep_fallback(),
+        false => service.clear_fallback(),
+    }
+    service.replace_spec(spec);
+    service.revisions.active = service.revisions.pending.take();
     service.spec_version = version;
     service.update_status = None;
 }

@@ -1,0 +1,111 @@
+//! The reasons for which the requested revision of a service fails.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{
+    BlockReason, Blocker, Condition, Failure, FailureCause, Service, Task, TaskState, Timestamp, UpdateState,
+};
+use store::View;
+
+use crate::dependencies;
+use crate::scope::Scope;
+use crate::slots::{Slot, Slots};
+
+/// The number of failed tasks of one slot at which a revision fails. A service that needs another one, which starts at
+/// the same time, fails a few times first.
+pub(crate) const FAILURES_MAX: u32 = 5;
+/// The uptime below which an exit with 0 is a failure, if the task is restarted only for lack of a restart policy.
+const UPTIME_MIN: Duration = Duration::from_secs(5);
+
+/// Returns the failure that the status of an update shows.
+pub(super) fn of_update(service: &Service) -> Option<Failure> {
+    if let Some(pending) = &service.pending {
+        return of_blockers(&pending.blockers).filter(|_| pending.has_ended());
+    }
+    let status = service.update_status.as_ref()?;
+    let lacks_image = status.state == UpdateState::Completed && status.image_error.is_some();
+    let cause = if lacks_image { FailureCause::Image } else { FailureCause::Paused };
+    (lacks_image || status.state.is_paused()).then(|| Failure { cause, message: status.message.clone() })
+}
+
+/// Returns the failure of a dependency for which a service waits, even if that may pass.
+pub(super) fn of_dependencies(view: &View, service: &Service, now: Timestamp) -> Option<Failure> {
+    if let Some(pending) = &service.pending {
+        return of_blockers(&pending.blockers);
+    }
+    let mut blockers = dependencies::start_blockers(view, service, now);
+    // A first start stops waiting for these.
+    blockers.retain(|blocker| blocker.reason != BlockReason::Missing);
+    of_blockers(&blockers)
+}
+
+fn of_blockers(blockers: &[Blocker]) -> Option<Failure> {
+    let mut failed = blockers.iter().filter(|blocker| blocker.reason.is_failure()).peekable();
+    failed.peek()?;
+    Some(Failure { cause: FailureCause::Dependency, message: format!("it {}", Blocker::describe(failed)) })
+}
+
+/// Returns the failure of a slot that is given up, or has kept failing after `since`.
+pub(super) fn of_tasks(
+    view: &View,
+    service: &Service,
+    scope: Scope<'_>,
+    since: Timestamp,
+) -> Option<Failure> {
+    // A restored version may have failed tasks from its first time. A rollback that fails is paused.
+    let is_rolling_back =
+        service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
+    if service.pending.is_some() || is_rolling_back {
+        return None;
+    }
+    let slots = Slots::of(view, service, scope);
+    let message = slots
+        .iter()
+        .find_map(|(_, slot)| given_up(view, service, slot).or_else(|| crash_loop(service, slot, since)))?;
+    let cause = if is_migration(view, service) { FailureCause::JobStopped } else { FailureCause::Tasks };
+    Some(Failure { cause, message })
+}
+
+fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<String> {
+    let task = slot.newest().filter(|_| dependencies::is_given_up(view, service, slot))?;
+    if task.has_failed() {
+        return Some(format!("its task failed and is not retried ({})", task.status.err));
+    }
+    let mode = &service.spec.mode;
+    (mode.is_job() || mode.has_slots() && task.status.state.is_unrequested_end())
+        .then(|| "its task was stopped or lost with its node, and is not retried".to_owned())
+}
+
+fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<String> {
+    let mut tasks = slot.newest_of(service.spec_version);
+    let (retry, ended) = (tasks.next()?, tasks.next()?);
+    let is_job = service.spec.mode.is_job();
+    let count = if is_job { retry.restarts.total } else { retry.restarts.consecutive };
+    if count < FAILURES_MAX || retry.status.state >= TaskState::Running || ended.meta.updated_at <= since {
+        return None;
+    }
+    if ended.has_failed() {
+        return Some(format!("its tasks failed {count} times in a row ({})", ended.status.err));
+    }
+    let is_restarted_by_default =
+        !is_job && service.spec.task.restart.is_none() && ended.status.state == TaskState::Complete;
+    (is_restarted_by_default && ended.final_uptime() < UPTIME_MIN)
+        .then(|| format!("its tasks exited with 0 and were restarted {count} times"))
+}
+
+/// Returns the failure of a revision that is replaced after one of its tasks has failed.
+pub(super) fn of_any_task(view: &View, service: &Service) -> Option<Failure> {
+    let has_failed =
+        |task: &&Arc<Task>| task.spec_version == service.requested_version() && task.has_failed();
+    let task = view.tasks_of_service(service.id).find(has_failed)?;
+    Some(Failure { cause: FailureCause::Tasks, message: format!("its task failed ({})", task.status.err) })
+}
+
+/// Returns `true` for a job on whose completion another service depends.
+fn is_migration(view: &View, job: &Service) -> bool {
+    let mut all = view.services().flat_map(|it| &it.requested_spec().labels.extensions().dependencies);
+    job.spec.mode.is_job()
+        && all
+            .any(|it| it.condition == Condition::Completed && it.service.eq_ignore_ascii_case(&job.spec.name))
+}
