@@ -116,6 +116,7 @@ mod swarm_import;
 mod terminal_interface;
 mod traefik_labels;
 mod tutorials;
+mod update_assets;
 mod update_order;
 mod upgrade;
 mod users;

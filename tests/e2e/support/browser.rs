@@ -59,12 +59,17 @@ impl Browser {
         self.runtime.block_on(self.client.set_window_size(width, height)).unwrap();
     }
 
-    /// Loads the interface anew, and waits until its scripts run.
-    #[track_caller]
-    pub fn open(&self, url: &str) {
+    /// Loads any page anew, with its assets.
+    pub fn load(&self, url: &str) {
         for url in ["about:blank", url] {
             self.runtime.block_on(self.client.goto(url)).unwrap();
         }
+    }
+
+    /// Loads the interface anew, and waits until its scripts run.
+    #[track_caller]
+    pub fn open(&self, url: &str) {
+        self.load(url);
         self.wait_for("#header:has(nav)", "is shown", |text| !text.is_empty());
     }
 

@@ -111,6 +111,10 @@ fn check_host(host: &Host, view: &View) -> Result<(), String> {
     let published = running().filter(|task| {
         view.service(task.service).is_some_and(|service| has_port(service, PublishMode::Ingress))
     });
+    let published = published.filter(|task| {
+        let withdrawn = dispatcher::withdrawn_endpoints(view, task.service);
+        view.ingress_network().is_none_or(|ingress| !withdrawn.contains(&(ingress.id, task.id)))
+    });
     let published: BTreeSet<TaskId> = published.map(|task| task.id).collect();
     let backends = history::with(|history| history.backends.get(&host.id).cloned().unwrap_or_default());
     require!(backends == published, "it routes to {backends:?}, not to {published:?}");

@@ -13,12 +13,14 @@ mod routes;
 mod snapshot;
 mod topic;
 mod volumes;
+mod withdrawal;
 
 use std::collections::BTreeMap;
 
 use model::NodeId;
 
 pub(crate) use publisher::{Publisher, Update};
+pub use withdrawal::withdrawn_endpoints;
 
 /// The addresses of managers, by node.
 pub type ManagerAddresses = BTreeMap<NodeId, String>;

@@ -32,7 +32,7 @@ mod revocation;
 mod session;
 mod stream_broker;
 
-pub use assignment::ManagerAddresses;
+pub use assignment::{ManagerAddresses, withdrawn_endpoints};
 pub use dispatcher::{Dispatcher, LogOptions};
 pub use encoded_response::EncodedResponses;
 pub use liveness::{Liveness, heartbeat_period};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ForwardingMode, Protocol, Task, TaskId, TaskState};
+use model::{ForwardingMode, Protocol, SpecVersion, Task, TaskId, TaskState};
 use tokio::sync::watch;
 use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
 
@@ -15,6 +15,8 @@ use crate::runtime::{Runtime, TaskAssignment};
 
 /// The time that clients have for further requests, as those of a transaction, in idle timeouts.
 const REQUEST_DEADLINE_FACTOR: u32 = 5;
+/// The time for which proxies ask the last replica of a version for the assets of pages that it has just served.
+const ASSET_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// The connections for which a stopping task waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +65,27 @@ impl DrainScope {
     }
 }
 
+/// Waits while proxies may still ask a withdrawn task for assets.
+pub(crate) async fn serve_assets(assignment: &TaskAssignment, items: &AssignmentItems) {
+    if is_last_with_assets(assignment, items) {
+        let timeout = assignment.spec.service_labels.extensions().drain_timeout;
+        tokio::time::sleep(ASSET_GRACE_PERIOD.min(timeout)).await;
+    }
+}
+
+/// Returns `true` if a task serves HTTP through proxies, and only replicas of other versions remain.
+fn is_last_with_assets(assignment: &TaskAssignment, items: &AssignmentItems) -> bool {
+    let DrainScope::Active { has_http_ingress, balanced_ports, .. } = DrainScope::active(assignment, items)
+    else {
+        return false;
+    };
+    let versions = ready_replicas(&assignment.task, items).map(|it| it.spec_version);
+    let mut known = versions.filter(|version| *version != SpecVersion::default()).peekable();
+    (has_http_ingress || !balanced_ports.is_empty())
+        && known.peek().is_some()
+        && known.all(|version| version != assignment.task.spec_version)
+}
+
 /// Waits for the requests that have outlasted the drain, as long as managers [allow](Task::has_extended_drain) it. Idle
 /// connections do not count, since a pool would keep the task until the timeout.
 pub(crate) async fn extend(
@@ -108,9 +131,14 @@ mod tests {
 
     const STOPPING: &str = "1→a running to-shutdown ip=back:10.0.1.2";
 
-    /// Returns the scope of the task that stops on node `a`. A task in the state `starting` stands for one that waits
-    /// for a port.
     fn scope(services: &str, further: Option<AssignmentItem>) -> DrainScope {
+        let (assignment, items) = stopping(services, further);
+        DrainScope::of(&assignment, &items)
+    }
+
+    /// Returns the task that stops on node `a`. A task in the state `starting` stands for one that waits
+    /// for a port.
+    fn stopping(services: &str, further: Option<AssignmentItem>) -> (TaskAssignment, AssignmentItems) {
         let view = notation::parse(&format!("node a | node b | net back | net front | {services}"));
         let own_node = Some(NodeId::from_bits(id_bits("a")));
         let own_tasks = || view.tasks().filter(|task| task.node == own_node);
@@ -133,7 +161,28 @@ mod tests {
         let items = items.chain(further).map(|item| (item.key(), item)).collect();
         let task = Arc::clone(own_tasks().find(|task| !task.is_live()).unwrap());
         let spec = Arc::clone(view.template(task.template_id()).unwrap());
-        DrainScope::of(&TaskAssignment { task, spec, ..crate::fake::assignment("1→a running") }, &items)
+        (TaskAssignment { task, spec, ..crate::fake::assignment("1→a running") }, items)
+    }
+
+    #[test]
+    fn only_the_last_replica_of_a_version_with_http_serves_assets() {
+        let policy = AssignmentItem::Policy(AssignedPolicy {
+            service: ServiceId::from_bits(id_bits("web")),
+            traffic: TrafficPolicy { balanced_ports: [80].into(), ..TrafficPolicy::default() },
+            is_autoscaled: false,
+            scales_from_zero: false,
+        });
+        for (service, others, expected) in [
+            ("web", "", false),
+            ("web", ", 2→b running ip=back:10.0.1.3", true),
+            ("web", ", 2→b running ip=back:10.0.1.3, 3→b running v1 ip=back:10.0.1.4", false),
+            ("db", ", 2→b running ip=back:10.0.1.3", false),
+        ] {
+            let (assignment, items) =
+                stopping(&format!("{service} v2 : {STOPPING} v1{others}"), Some(policy.clone()));
+
+            assert_eq!(is_last_with_assets(&assignment, &items), expected, "{service}{others}");
+        }
     }
 
     #[test]

@@ -368,6 +368,7 @@ impl Runner {
         }
         self.wait_for_withdrawal().await;
         let items = self.networks.borrow().items.clone();
+        drain::serve_assets(assignment, &items).await;
         self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
         drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }

@@ -28,8 +28,7 @@ pub(super) fn routes() -> Routes {
 /// Responds with what the proxy of this node has received from each version of some services.
 async fn node_responses(app: App, Json(query): Json<ResponseQuery>) -> RouteResult {
     let report = app.backend.responses(query).await;
-    let report =
-        report.map_err(|error| ApiError::unavailable(format!("query the ingress proxy: {error}")))?;
+    let report = report.map_err(|error| ApiError::internal(format!("query the ingress proxy: {error}")))?;
     Ok(respond::ok(&report))
 }
 

@@ -11,6 +11,7 @@ use super::index::Index;
 use super::own_items::{is_equivalent, task_keys};
 use super::snapshot::{EndpointStatus, Snapshot, ingress_ports, is_active, is_assigned, networks_of};
 use super::topic::Topic;
+use super::withdrawal::withdrawn_endpoints;
 use crate::liveness::heartbeat_period;
 use crate::pacing::is_allocation;
 
@@ -49,6 +50,8 @@ struct Collector<'a> {
     /// Routes may refer to a changed secret by name.
     has_secrets: bool,
     changed_volumes: BTreeSet<&'a str>,
+    /// The services whose withdrawn endpoints may differ.
+    services: BTreeSet<ServiceId>,
 }
 
 impl ChangedKeys {
@@ -60,9 +63,9 @@ impl ChangedKeys {
         index: &Index,
         interest: Interest<'_>,
     ) -> Self {
-        let (keys, changed_volumes) = Default::default();
+        let (keys, changed_volumes, services) = Default::default();
         let mut collector =
-            Collector { interest, before, after, index, keys, has_secrets: false, changed_volumes };
+            Collector { interest, before, after, index, keys, has_secrets: false, changed_volumes, services };
         differences.iter().for_each(|difference| collector.add(difference));
         if before.view.registry_logins() != after.view.registry_logins() {
             after.view.services().for_each(|service| collector.add_templates(service.id));
@@ -97,6 +100,7 @@ impl<'a> Collector<'a> {
         if let (Some(Object::Task(old)), Some(Object::Task(new))) = (old, new)
             && is_status_report(old, new)
         {
+            self.services.insert(new.service);
             if EndpointStatus::of(old) != EndpointStatus::of(new) {
                 self.add_endpoints(new);
             }
@@ -144,6 +148,7 @@ impl<'a> Collector<'a> {
     }
 
     fn add_endpoints(&mut self, task: &Task) {
+        self.services.insert(task.service);
         for network in task.addresses.iter().map(|address| address.network) {
             if (self.interest.has_subscribers)(Topic::Network(network)) {
                 self.keys.of_topic(Topic::Network(network)).insert(ItemKey::Endpoint(network, task.id));
@@ -198,6 +203,7 @@ impl<'a> Collector<'a> {
     }
 
     fn add_service(&mut self, service: &Service) {
+        self.services.insert(service.id);
         self.add_images(service.id);
         let [old_stack, new_stack] = [self.before, self.after]
             .map(|side| side.view.service(service.id).map(|it| it.requested_spec().stack()));
@@ -232,7 +238,14 @@ impl<'a> Collector<'a> {
     }
 
     fn finish(self) -> ChangedKeys {
-        let Self { interest: _, before, after, index: _, mut keys, has_secrets, changed_volumes } = self;
+        let Self { interest: _, before, after, index: _, mut keys, has_secrets, changed_volumes, services } =
+            self;
+        for service in services {
+            let [old, new] = [before, after].map(|side| withdrawn_endpoints(&side.view, service));
+            for &(network, task) in old.symmetric_difference(&new) {
+                keys.of_topic(Topic::Network(network)).insert(ItemKey::Endpoint(network, task));
+            }
+        }
         keys.has_node_settings |= heartbeat_period(&before.view) != heartbeat_period(&after.view);
         if has_secrets {
             let services = after

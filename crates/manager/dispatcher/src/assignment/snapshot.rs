@@ -1,6 +1,6 @@
 //! The topics and their items at one log index.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
@@ -15,6 +15,7 @@ use wire::assignment::{
 
 use super::index::Index;
 use super::topic::Topic;
+use super::withdrawal::{Endpoints, withdrawn_endpoints};
 use super::{ManagerAddresses, data_path, policy, routes};
 
 type Ports = BTreeMap<(u16, Protocol), AssignedPort>;
@@ -30,6 +31,7 @@ pub(super) struct Snapshot {
     attached_networks: OnceCell<BTreeMap<NodeId, Vec<NetworkId>>>,
     named_services: OnceCell<BTreeMap<NetworkId, Vec<ServiceId>>>,
     is_probing: OnceCell<bool>,
+    withdrawn: RefCell<BTreeMap<ServiceId, Endpoints>>,
 }
 
 impl Snapshot {
@@ -156,7 +158,11 @@ impl Snapshot {
         let view = &self.view;
         let address = task.addresses.iter().find(|address| address.network == network)?.address;
         let host = task.node?;
-        let status = EndpointStatus::of(task)?;
+        let mut status = EndpointStatus::of(task)?;
+        if self.is_withdrawn(network, task) {
+            // It keeps its own names, which its peers may need.
+            status.phase = EndpointPhase::Starting;
+        }
         // All nodes get the endpoints of the ingress network, where only proxies open connections.
         let on = view.network(network).filter(|on| status.is_running || !on.spec.ingress)?;
         let is_starting = status.phase == EndpointPhase::Starting;
@@ -185,6 +191,13 @@ impl Snapshot {
             accepts_client_address: on.spec.ingress && self.accepts_client_address(host),
             spec_version: task.spec_version,
         }))
+    }
+
+    fn is_withdrawn(&self, network: NetworkId, task: &Task) -> bool {
+        let mut services = self.withdrawn.borrow_mut();
+        let withdrawn =
+            services.entry(task.service).or_insert_with(|| withdrawn_endpoints(&self.view, task.service));
+        withdrawn.contains(&(network, task.id))
     }
 
     fn accepts_client_address(&self, host: NodeId) -> bool {

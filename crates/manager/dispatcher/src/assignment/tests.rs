@@ -1,5 +1,6 @@
 mod properties;
 mod registry_logins;
+mod withdrawal;
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -24,4 +24,5 @@ mod stalled_clients;
 mod support;
 mod timeouts;
 mod trusted_proxies;
+mod versions;
 mod virtual_ips;

@@ -1,0 +1,74 @@
+//! The endpoints of versions that have failed their update.
+
+use std::sync::Arc;
+
+use model::{ExpectedPorts, SpecVersion, Verdict};
+
+use super::*;
+
+/// Returns a cluster with one running task on `network` for each element of `tasks`.
+fn cluster(network: &str, service: &str, rejected: Option<u32>, tasks: &[&str]) -> View {
+    let task = |(slot, words): (u8, &&str)| {
+        format!("{slot}→{} running {} ip={network}:10.0.0.1{slot}", &words[..1], &words[1..])
+    };
+    let tasks = (1..).zip(tasks).map(task).collect::<Vec<_>>().join(", ");
+    let clause = if network == "ingress" { "ingress" } else { "net back" };
+    let mut view = notation::parse(&format!(
+        "node a | node b down | {clause} subnet=10.0.0.0/24 vni=4096 | web {service} : {tasks}"
+    ));
+    let mut web = (**view.service(service_id("web")).unwrap()).clone();
+    if let Some(version) = rejected.map(SpecVersion) {
+        let started_at = web.update_status.as_ref().and_then(|status| status.started_at).unwrap_or_default();
+        web.request_check.record(Verdict { version, started_at, fails_update: true, ..Verdict::default() });
+    }
+    view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
+    view
+}
+
+/// Returns the versions of the endpoints that get traffic.
+fn served(items: &AssignmentItems) -> Vec<u32> {
+    let endpoints = items
+        .values()
+        .filter_map(|item| if let AssignmentItem::Endpoint(it) = item { Some(it) } else { None });
+    endpoints.filter(|it| it.serving && !it.is_waiting).map(|it| it.spec_version.0).collect()
+}
+
+#[test]
+fn failed_version_is_withdrawn_only_while_others_can_serve() {
+    for network in ["ingress", "back"] {
+        let mut publisher = Publisher::default();
+        publisher.advance(cluster(network, "v1", None, &["a"]), ManagerAddresses::new());
+        let mut items = subscribe(&mut publisher, node_id("a"));
+        for (service, rejected, tasks, expected) in [
+            ("v2 status=updating", None, vec!["a v1", "a"], vec![1, 2]),
+            ("v2 status=paused", None, vec!["a v1", "a"], vec![1]),
+            ("v2 status=paused", None, vec!["a v1", "a", "a"], vec![1, 2, 2]),
+            ("v2 status=paused", Some(2), vec!["a v1", "a", "a"], vec![1]),
+            ("v2 status=paused", Some(2), vec!["a v1 to-shutdown", "a", "a"], vec![2, 2]),
+            ("v3 status=updating", Some(2), vec!["a", "a v2", "a v2"], vec![3]),
+            ("v2 status=paused", Some(2), vec!["b v1", "a", "a"], vec![2, 2]),
+        ] {
+            let updates =
+                publisher.advance(cluster(network, service, rejected, &tasks), ManagerAddresses::new());
+
+            decode(&updates[&node_id("a")]).apply(&mut items);
+            assert_eq!(served(&items), expected, "{network}: {service} {rejected:?} {tasks:?}");
+        }
+    }
+}
+
+#[test]
+fn replica_without_the_new_target_port_is_no_substitute() {
+    for (port, withdrawn) in [(80, 1), (81, 0)] {
+        let mut view = cluster("ingress", "v2 status=paused publish=80:80", None, &["a v1", "a"]);
+        let mut old = Task::clone(view.tasks().find(|task| task.slot == 1).unwrap());
+        old.expected_ports = Some(Arc::new(ExpectedPorts {
+            targets: [port].into_iter().collect(),
+            ..ExpectedPorts::default()
+        }));
+
+        view.apply(view.index() + 1, Timestamp(0), [Change::Put(old.into())]).unwrap();
+
+        assert_eq!(withdrawn_endpoints(&view, service_id("web")).len(), withdrawn, "{port}");
+    }
+}

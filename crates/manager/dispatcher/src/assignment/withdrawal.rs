@@ -1,0 +1,51 @@
+//! Decides which ready tasks get no traffic because their version has failed its update.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{EndpointPhase, NetworkId, PortSet, ServiceId, SpecVersion, Task, TaskId, UpdateState};
+use store::View;
+
+pub(super) type Endpoints = BTreeSet<(NetworkId, TaskId)>;
+
+/// Returns the endpoints of failed versions whose traffic other replicas of the service take.
+///
+/// One such replica suffices if the version answers with errors. An update also pauses for a single crash in its last
+/// batch, which must not leave the whole load to a few old replicas.
+pub fn withdrawn_endpoints(view: &View, service: ServiceId) -> Endpoints {
+    let mut withdrawn = Endpoints::new();
+    let Some(service) = view.service(service) else { return withdrawn };
+    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused);
+    let has_failed = |version: SpecVersion| {
+        service.is_version_rejected(version) || is_paused && version == service.spec_version
+    };
+    if !view.templates_of_service(service.id).any(|template| has_failed(template.id.version)) {
+        return withdrawn;
+    }
+    let is_serving = |task: &Task| {
+        task.endpoint_phase() == EndpointPhase::Serving
+            && !task.is_job
+            && task.node.is_some_and(|node| view.is_node_up(node))
+    };
+    let mut networks = BTreeMap::<NetworkId, Vec<&Task>>::new();
+    for task in view.tasks_of_service(service.id).filter(|task| is_serving(task)) {
+        task.addresses.iter().for_each(|address| networks.entry(address.network).or_default().push(task));
+    }
+    let ports = service.spec.target_ports();
+    for (network, tasks) in networks {
+        let (mut failed, others): (Vec<_>, Vec<_>) =
+            tasks.into_iter().partition(|task| has_failed(task.spec_version));
+        let substitutes = others.into_iter().filter(|task| has_ports(task, &ports)).count();
+        if substitutes < failed.len() {
+            failed.retain(|task| substitutes > 0 && service.is_version_rejected(task.spec_version));
+        }
+        withdrawn.extend(failed.iter().map(|task| (network, task.id)));
+    }
+    withdrawn
+}
+
+/// Returns `false` if an update has added a target port on which an earlier task does not listen.
+fn has_ports(task: &Task, ports: &PortSet) -> bool {
+    let Some(expected) = &task.expected_ports else { return true };
+    let open = task.status.listeners.iter().flat_map(|listeners| listeners.open.iter());
+    ports.intersection(&expected.targets.iter().chain(open).collect()) == *ports
+}
