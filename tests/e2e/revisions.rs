@@ -67,7 +67,11 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     project.sh("drover stack rollback --to 2 s").fails_with(&["cannot be restored", "s_site2"]);
     project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "cancel service s_migrate"]);
     assert_eq!(project.sh(HISTORY).success().lines().count(), history.lines().count());
+    project.sh("drover service update -d --env-add FIX=1 s_web 2>&1").prints(&["does not get this change"]);
     project.sh("drover stack rollback s").success();
+    assert!(!project.sh("drover service why s_migrate 2>&1 || true").success().contains("--force"));
+    project.sh("drover stack rollback --refuse-risks --to 1 s").fails_with(&["risk replaced-secret"]);
+    project.sh("drover stack rollback --refuse-risks --images-only --dry-run --to 1 s").success();
     project.sh("drover stack rollback s").prints(&["skip   service s_migrate", "Nothing to restore"]);
     project.sh("drover stack rollback --dry-run --to 5 s").prints(&["s_migrate has not completed"]);
     assert_eq!(key(), "key3");
@@ -77,7 +81,7 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
 
     project.sh("drover service ls").prints(&["s_only1", "2/2"]);
     assert_eq!((key().as_str(), project.sh(RUNS).success()), ("key1", runs));
-    project.sh(HISTORY).prints(&["6 root rollback to 1 succeeded"]);
+    project.sh(HISTORY).prints(&["root rollback to 1 succeeded"]);
     project.sh("drover service rollback --to 1 s_migrate").prints(&["it runs again"]);
 }
 
@@ -136,6 +140,26 @@ fn image_of_a_revision_survives_pruning() {
 }
 
 #[test]
+fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
+    let project = Project::start("revisions-scaled");
+    let service = |line: &str| project.sh(&format!("drover service {line}"));
+    service(
+        "create -d --no-resolve-image --name web --replicas 0 --update-monitor 100ms localhost:5000/lost",
+    )
+    .success();
+    service("update --image drover/whoami --replicas 1 web").success();
+    service("update --env-add BAD=1 web").success();
+    service("scale -d web=2").success();
+
+    service("rollback --dry-run --to 1 web").fails_with(&["risk missing-image", "localhost:5000/lost"]);
+    service("rollback --dry-run --to 1 --accept-risk missing-image web").success();
+    service("rollback -d --refuse-risks web").prints(&["to revision 2", "BAD=<present>"]);
+
+    let fields = "{{.Spec.Mode.Replicated.Replicas}} {{json .Spec.TaskTemplate.ContainerSpec.Env}}";
+    assert_eq!(service(&format!("inspect -f '{fields}' web")).success(), "2 null");
+}
+
+#[test]
 fn revisions_of_the_docker_client_have_their_user_and_respect_roles() {
     let project = Project::start("revisions-roles");
     let users = [("ci", "deploy --stack s"), ("other", "deploy --stack t"), ("viewer", "view")];
@@ -170,7 +194,10 @@ fn revisions_of_the_docker_client_have_their_user_and_respect_roles() {
         project.sh(&format!("{other} {command} --dry-run --to 2")).fails_with(&["concerns the stack s"]);
         project.sh(&format!("{ci} {command} --to 1")).fails_with(&["mounts files of the host"]);
     }
-    project.sh(&format!("{ci} drover stack rollback -d --to 2 s")).prints(&["hidden2"]);
+    project.sh(&format!("{ci} drover stack rollback --dry-run --show-values --to 2 s")).prints(&["hidden2"]);
+    let plan =
+        project.sh(&format!("{ci} drover stack rollback -d --to 2 s 2>&1")).prints(&["KEY=<restored>"]);
+    assert!(!plan.contains("hidden"), "{plan}");
     project
         .sh("drover service rollback -d s_a && drover service history --format '{{.User}} {{.Action}}' s_a")
         .prints(&["ci rollback\nroot rollback"]);

@@ -63,6 +63,9 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     docker.run(&format!("{create} drover/whoami")).fails_with(&["risk two-writers", "refuses risks"]);
     docker.run(&format!("{create} --label drover.accept_risks=two-writers drover/whoami")).success();
 
+    drover
+        .run("service rollback -d --refuse-risks reverted")
+        .fails_with(&["risk two-writers", "risks are refused"]);
     drover.run("service rollback -d reverted").fails_with(&["risk two-writers", "refuses risks"]);
     drover.run("service rollback -d --accept-risk two-writers reverted").success();
     drover.run("stack rollback -d --to 1 old").fails_with(&["risk two-writers", "refuses risks"]);

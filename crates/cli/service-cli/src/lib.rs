@@ -7,6 +7,7 @@ mod difference;
 pub mod problems;
 mod revision;
 mod risk;
+mod rollback;
 pub mod service;
 pub mod stack;
 pub mod task;

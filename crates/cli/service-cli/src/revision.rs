@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route, percent_encode};
-use engine_json::{Revision, Risk, RollbackPlan, ServiceSpec};
+use engine_json::{Revision, ServiceSpec};
 use format::{Listing, escape};
 use serde_json::{Value, json};
 
@@ -63,14 +63,14 @@ pub(crate) enum Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    fn kind_and_name(self) -> (&'static str, &'a str) {
+    pub(crate) fn kind_and_name(self) -> (&'static str, &'a str) {
         match self {
             Self::Service(name) => ("service", name),
             Self::Stack(name) => ("stack", name),
         }
     }
 
-    fn route(self, resource: &str) -> Route {
+    pub(crate) fn route(self, resource: &str) -> Route {
         let (kind, name) = self.kind_and_name();
         Route::new(format!("/drover/{kind}s/{}/{resource}", percent_encode(name)))
     }
@@ -78,53 +78,6 @@ impl<'a> Subject<'a> {
     /// Returns the revisions of the service, or of all services of the stack, oldest first.
     pub(crate) async fn revisions(self, context: &Context) -> Result<Vec<Revision>, client::Error> {
         context.engine.get(self.route("revisions")).await
-    }
-
-    fn rollback_route(self, to: Option<u32>, accepted: &[Risk]) -> Route {
-        let route = self.route("rollback").with("to", to.map(|to| to.to_string()).unwrap_or_default());
-        if accepted.is_empty() { route } else { route.with("acceptRisks", Risk::join(accepted)) }
-    }
-
-    /// Returns the plan of a rollback.
-    pub(crate) async fn plan(
-        self,
-        context: &Context,
-        to: Option<u32>,
-        accepted: &[Risk],
-    ) -> Result<RollbackPlan> {
-        Ok(context.engine.get(self.rollback_route(to, accepted)).await?)
-    }
-
-    pub(crate) fn print_plan(self, context: &mut Context, plan: &RollbackPlan) -> Result<()> {
-        let (kind, name) = self.kind_and_name();
-        context.console.write_line(&format!("Rolling back {kind} {name} to revision {}", plan.to))?;
-        for step in &plan.steps {
-            let remark = match step.action.as_str() {
-                "skip" => ": it would run again; `drover service rollback --to` restores and runs it",
-                "cancel" => ": it starts no further tasks; a running task continues",
-                "update" if step.runs_once => ": it runs again",
-                _ => "",
-            };
-            context.console.write_line(&format!("{:<6} service {}{remark}", step.action, step.name))?;
-            let details = step.spec.iter().flat_map(|spec| details(step.current_spec.as_ref(), spec));
-            let warnings = step.warnings.iter().map(|warning| format!("warning: {warning}"));
-            print_indented(context, details.chain(warnings))?;
-        }
-        if plan.steps.iter().all(|step| matches!(step.action.as_str(), "keep" | "skip")) {
-            context.console.write_line(&format!("Nothing to restore: to go further back, choose a revision of `drover {kind} history {name}` with --to"))?;
-        }
-        Ok(())
-    }
-
-    /// Executes a plan, unless there is a newer revision.
-    pub(crate) async fn roll_back(
-        self,
-        context: &Context,
-        plan: &RollbackPlan,
-        accepted: &[Risk],
-    ) -> Result<()> {
-        let route = self.rollback_route(Some(plan.to), accepted).with("latest", plan.latest.to_string());
-        Ok(context.engine.post_empty(route).await.map(drop)?)
     }
 }
 

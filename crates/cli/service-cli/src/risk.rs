@@ -46,6 +46,7 @@ pub(crate) struct RiskReport {
     pub unbuilt: BTreeSet<String>,
     /// Set if the command or the cluster refuses risks.
     pub are_refused: bool,
+    is_rollback: bool,
 }
 
 impl RiskOptions {
@@ -79,8 +80,10 @@ impl RiskOptions {
         let (mut risks, mut abandoned, mut last) = (Vec::new(), Vec::new(), RiskAssessment::default());
         for batch in std::mem::take(&mut request.services).chunks(BATCH_SERVICES) {
             request.services = batch.to_vec();
-            let response: Result<RiskAssessment, Error> =
-                context.engine.post(Route::new("/drover/risks"), &request).await;
+            let response: Result<RiskAssessment, Error> = context
+                .engine
+                .post(Route::new("/drover/risks").with_flag("rollback", own.is_rollback), &request)
+                .await;
             match response {
                 Ok(assessment) => last = assessment,
                 // An earlier daemon lacks the route. Any other cause also fails the write, with a better message.
@@ -127,6 +130,11 @@ impl RiskOptions {
 }
 
 impl RiskReport {
+    /// Returns the empty report of a return to earlier specs.
+    pub(crate) fn of_rollback() -> Self {
+        Self { is_rollback: true, ..Self::default() }
+    }
+
     /// Adds a risk that only the client can see, unless the spec accepts it.
     pub(crate) fn add(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
         if !Risk::accepted_in(&spec.labels).contains(&finding.risk) {

@@ -121,7 +121,7 @@ pub use release::{
 pub use resources::{
     DiscreteResource, GenericResource, Limits, NamedResource, Platform, Reservations, Resources,
 };
-pub use revision::{DEPLOYMENT_HEADER, Revision, RollbackPlan, RollbackStep};
+pub use revision::{DEPLOYMENT_HEADER, Revision, RollbackPlan, RollbackStarted, RollbackStep};
 pub use risk::{ReportedRisk, ReportedRisks, RiskAssessment, ServiceRisk};
 pub use route::RouteSummary;
 pub use schedule::{Run, RunCreated, ScheduleStatus};

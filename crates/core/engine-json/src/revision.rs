@@ -25,6 +25,9 @@ pub struct Revision {
     pub action: String,
     pub outcome: String,
     pub spec: ServiceSpec,
+    /// Set in the revision to which a service returns because its previous spec differs only in scaling.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rollback_target: bool,
     /// The request check of its latest update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<crate::RequestVerdict>,
@@ -56,6 +59,7 @@ impl Revision {
             action: action.to_owned(),
             outcome: outcome.to_owned(),
             spec: (&revision.spec).into(),
+            is_rollback_target: false,
             verdict: None,
         }
     }
@@ -69,6 +73,9 @@ pub struct RollbackPlan {
     /// The revision on which the plan is based.
     pub latest: u32,
     pub steps: Vec<RollbackStep>,
+    /// Confirms the parameter, which earlier daemons ignore.
+    #[serde(default)]
+    pub is_images_only: bool,
 }
 
 /// What a rollback does with one service.
@@ -85,4 +92,12 @@ pub struct RollbackStep {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec: Option<ServiceSpec>,
     pub warnings: Vec<String>,
+}
+
+/// The response to a rollback.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RollbackStarted {
+    /// The release that carries it out; absent if there is none to wait for.
+    #[serde(rename = "ReleaseID", default, skip_serializing_if = "Option::is_none")]
+    pub release_id: Option<String>,
 }

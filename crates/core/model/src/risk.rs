@@ -51,7 +51,7 @@ risks! {
     AmbiguousVolume = "ambiguous-volume",
     /// Revert of an import: Swarm would use other data than Drover.
     ChangedStorage = "changed-storage",
-    /// Revert of an import: a node of Swarm lacks the image.
+    /// No node or registry has the image of a rollback. Revert of an import: a node of Swarm lacks the image.
     MissingImage = "missing-image",
     /// Two tasks write to one volume at the same time.
     TwoWriters = "two-writers",
@@ -73,6 +73,10 @@ risks! {
     SplitDirectory = "split-directory",
     /// A replica starts on another copy of its volume if its node is removed.
     OlderCopy = "older-copy",
+    /// A rollback returns to a secret that may have been revoked.
+    ReplacedSecret = "replaced-secret",
+    /// A rollback removes or changes a restriction of a route.
+    RemovedRestriction = "removed-restriction",
 }
 
 impl Risk {
@@ -96,7 +100,12 @@ impl Risk {
     pub fn is_of_change(self) -> bool {
         matches!(
             self,
-            Self::AbandonedData | Self::MissingVolume | Self::MountOptions | Self::ChangedEnvironment
+            Self::AbandonedData
+                | Self::MissingVolume
+                | Self::MountOptions
+                | Self::ChangedEnvironment
+                | Self::ReplacedSecret
+                | Self::RemovedRestriction
         )
     }
 
@@ -211,6 +220,13 @@ pub struct RecordedRisk {
 }
 
 impl crate::ServiceSpec {
+    /// Returns a short text that changes with the labels of the routes.
+    pub fn route_labels_hash(&self) -> String {
+        let labels = self.route_labels().map(|routes| routes.labels.to_map()).unwrap_or_default();
+        let parts: Vec<String> = labels.into_iter().flat_map(|(name, text)| [name, text]).collect();
+        crate::id::bits_of_name(&parts.join("\0")).to_string()
+    }
+
     /// Returns a short text that changes with the variables, but not with their order.
     pub fn environment_hash(&self) -> String {
         let mut variables = self.task.container.env.clone();

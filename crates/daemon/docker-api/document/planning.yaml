@@ -98,6 +98,8 @@ paths:
       operationId: assessRisks
       summary: Return the risks of changes to services that are not accepted
       x-drover-extension: true
+      parameters:
+        - {name: rollback, in: query, schema: {type: boolean}, description: Add the risks of a return to earlier specs.}
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/DryRunRequest'}}}

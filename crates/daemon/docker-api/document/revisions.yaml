@@ -15,7 +15,7 @@ paths:
       summary: Check the rollback of a service to a revision, and return its steps
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, required: true, description: The number of the revision.}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, that with `IsRollbackTarget`, with the present tuning.'}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
       responses:
         '200':
@@ -26,7 +26,7 @@ paths:
       summary: Restore a revision of a service
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, required: true, description: The number of the revision.}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, that with `IsRollbackTarget`, with the present tuning.'}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}
       responses:
@@ -48,7 +48,8 @@ paths:
       summary: Check the rollback of a stack to a revision, and return its steps
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the newest earlier one that has succeeded.'}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded.'}
+        - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
       responses:
         '200':
@@ -59,14 +60,23 @@ paths:
       summary: Restore a revision of a stack
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the newest earlier one that has succeeded.'}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded.'}
+        - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}
       responses:
-        '200': {description: The rollback has started.}
+        '200':
+          description: The rollback has started.
+          content: {application/json: {schema: {$ref: '#/components/schemas/RollbackStarted'}}}
 
 components:
   schemas:
+    RollbackStarted:
+      type: object
+      description: The response to a rollback.
+      properties:
+        ReleaseID: {type: string, description: The release that carries it out; absent if there is none to wait for.}
+
     Revision:
       type: object
       description: A spec that a service has had. Writes with the same header `X-Drover-Deployment` form one revision of their stack.
@@ -79,6 +89,7 @@ components:
         CreatedAt: {type: string, format: date-time}
         User: {type: string, description: Empty if it is unknown.}
         Action: {type: string, enum: [create, update, rollback, automatic rollback, remove]}
+        IsRollbackTarget: {type: boolean, description: Set in the revision to which a service returns because its previous spec differs only in scaling.}
         Outcome: {type: string, enum: [pending, succeeded, failed, superseded]}
         Spec: {$ref: '#/components/schemas/ServiceSpec'}
 
@@ -88,6 +99,7 @@ components:
       properties:
         To: {type: integer}
         Latest: {type: integer, description: The revision on which the plan is based.}
+        IsImagesOnly: {type: boolean}
         Steps: {type: array, items: {$ref: '#/components/schemas/RollbackStep'}}
 
     RollbackStep:

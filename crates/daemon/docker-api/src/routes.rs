@@ -41,6 +41,7 @@ mod rebalance;
 mod registry_login;
 mod revision;
 mod risk;
+mod rollback_images;
 mod route_table;
 #[cfg(test)]
 mod route_table_tests;

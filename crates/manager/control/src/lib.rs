@@ -81,6 +81,7 @@ mod volume_nodes;
 mod volume_options;
 mod volume_release;
 mod volume_reservation;
+mod waiting_edit;
 
 pub use acme_secret::{ExternalAccount, dns_config, external_account};
 pub use admission::{Admission, authority_from_view};
@@ -98,6 +99,7 @@ pub use network::is_used;
 pub use node_drain::{Quorum, check_drain_mode};
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
+pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
 pub use restore::{NewManager, restored_view};
 pub use risk::{
@@ -114,3 +116,4 @@ pub use volume_binding::BindRequest;
 pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
 pub use volume_move::MoveRequest;
 pub use volume_nodes::{CopyRemoval, CopyStatus, NodeVolumes, Transfer, VolumeContainer};
+pub use waiting_edit::waiting_edit_warning;

@@ -37,7 +37,7 @@ impl Control {
 }
 
 /// Returns the newest credentials that the service has had for the registries of a revision.
-pub(crate) fn for_revision(view: &View, target: &Revision) -> Option<RegistryAuth> {
+pub fn for_revision(view: &View, target: &Revision) -> Option<RegistryAuth> {
     let service = view.service_by_name(&target.spec.name);
     let template = service.and_then(|it| view.template(it.requested_template_id()));
     let present = template.map(|template| (&template.task, &template.registry_auth));

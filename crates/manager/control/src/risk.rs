@@ -4,6 +4,7 @@ mod directory;
 mod enforcement;
 mod placement;
 mod report;
+mod rollback;
 mod volume;
 mod written_path;
 
@@ -21,6 +22,8 @@ pub struct RiskFacts {
     /// Those of them that only the new image has.
     pub added_by_image: Vec<String>,
     pub unpushed_builds: Vec<UnpushedBuild>,
+    /// Set if the spec is an earlier one of the service.
+    pub is_rollback: bool,
     /// Set if the change is part of the deployment of a whole stack.
     pub deployment: Option<DeploymentFacts>,
 }
@@ -77,11 +80,14 @@ pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<
 }
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
-    let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds, deployment } = facts;
+    let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds, is_rollback, deployment } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
     found.extend(placement::risks(view, spec));
     found.extend(written_path::risks(view, spec, deployment.as_ref()));
+    if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
+        rollback::add(&service.spec, spec, &mut found);
+    }
     if spec.may_lose_anonymous_data() {
         let targets = spec.anonymous_targets(anonymous_data);
         found.extend(
@@ -134,6 +140,10 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         Risk::SeparateCopies => {
             parts.push(matches!(spec.mode, Mode::Replicated { replicas: 2.. }).to_string())
         }
+        Risk::ReplacedSecret => {
+            parts = spec.task.container.secrets.iter().map(|it| it.name.clone()).collect()
+        }
+        Risk::RemovedRestriction => parts = vec![spec.route_labels_hash()],
         Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],
         Risk::AbandonedData | Risk::MissingDirectory => {
             let binds = directory::binds(spec).filter(|it| !it.read_only || risk == Risk::MissingDirectory);

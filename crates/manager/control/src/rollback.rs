@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use authorization::Operation;
-use model::{Revision, ServiceId};
+use model::{FormatVersion, Release, Revision, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
 use store::{Change, Object, View};
 
@@ -20,29 +20,57 @@ pub enum RollbackTarget {
         name: String,
         number: u32,
     },
-    /// By default, the newest earlier revision that has succeeded.
+    /// The release before the present one, of a service that was scaled last. It keeps its tuning.
+    ScaledService {
+        name: String,
+    },
+    /// By default, the last earlier release that has succeeded.
     Stack {
         name: String,
         number: Option<u32>,
     },
+    /// The images of such a revision.
+    StackImages {
+        name: String,
+        number: Option<u32>,
+    },
+}
+
+impl RollbackTarget {
+    fn stack(&self) -> Option<&str> {
+        match self {
+            Self::Stack { name, .. } | Self::StackImages { name, .. } => Some(name),
+            Self::Service { .. } | Self::ScaledService { .. } => None,
+        }
+    }
 }
 
 impl Control {
     /// Returns the steps of a rollback in their order, after all of them have passed the checks of an update.
     pub fn plan_rollback(&self, view: &View, target: &RollbackTarget) -> Result<Rollback, Error> {
         let now = self.proposer.now();
+        let editable = |name: &str| {
+            let service = Arc::clone(find::service(view, name)?);
+            self.proposer.authorize(view, Operation::Edit(&Arc::clone(&service).into()))?;
+            Ok::<_, Error>(service)
+        };
+        if let Some(revision) =
+            target.stack().and_then(|it| orchestrator::revision::of_stack(view, it, now).pop())
+        {
+            self.proposer.authorize(view, Operation::Edit(&revision.into()))?;
+        }
         let mut rollback = match target {
             RollbackTarget::Service { name, number } => {
-                let service = find::service(view, name)?;
-                self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
-                Rollback::of_service(view, service, *number, now)?
+                Rollback::of_service(view, &editable(name)?, *number, now)?
             }
-            RollbackTarget::Stack { name, number } => {
-                if let Some(revision) = orchestrator::revision::of_stack(view, name, now).pop() {
-                    self.proposer.authorize(view, Operation::Edit(&revision.into()))?;
-                }
-                Rollback::of_stack(view, name, *number, now)?
+            RollbackTarget::ScaledService { name } => {
+                let service = editable(name)?;
+                let number = orchestrator::revision::target_after_scaling(view, &service)
+                    .ok_or_else(|| Error::new(ErrorKind::Invalid, "name a revision in the parameter to"))?;
+                Rollback::of_tuned_service(view, &service, number, now)?
             }
+            RollbackTarget::Stack { name, number } => Rollback::of_stack(view, name, *number, now)?,
+            RollbackTarget::StackImages { name, number } => Rollback::of_images(view, name, *number, now)?,
         };
         rollback.steps =
             self.order_steps(view.clone(), rollback.steps).map_err(|Error { kind, message }| {
@@ -56,21 +84,30 @@ impl Control {
         Ok(rollback)
     }
 
-    /// Restores a revision, provided that the latest one is still `based_on`.
-    pub async fn roll_back(&self, target: &RollbackTarget, based_on: Option<u32>) -> Result<(), Error> {
+    /// Restores a revision, provided that the latest one is still `based_on`. Returns the release of a stack.
+    pub async fn roll_back(
+        &self,
+        target: &RollbackTarget,
+        based_on: Option<u32>,
+    ) -> Result<Option<Arc<Release>>, Error> {
         let _routes = self.route_lock.lock().await;
-        let Rollback { to, latest, steps } = self.plan_rollback(&self.linearizable_view().await?, target)?;
+        let view = self.linearizable_view().await?;
+        let rollback = self.plan_rollback(&view, target)?;
+        let (to, latest) = (rollback.to, rollback.latest);
         if based_on.is_some_and(|based_on| based_on != latest) {
             let text = format!(
                 "revision {latest} was made after the rollback was planned: look at the history again"
             );
             return Err(Error::new(ErrorKind::FailedPrecondition, text));
         }
+        if let Some(stack) = target.stack().filter(|_| view.format() >= FormatVersion::V5) {
+            return self.release_rollback(stack, &rollback).await.map(Some);
+        }
         let mut proposer = self.proposer.for_rollback();
         proposer.author.deployment = rand::random::<u64>().to_string();
         proposer.author.is_deployment = true;
-        proposer.author.restored_stack_number = matches!(target, RollbackTarget::Stack { .. }).then_some(to);
-        for Step { name, action, .. } in steps.iter().filter(|step| step.action.is_change()) {
+        proposer.author.restored_stack_number = target.stack().map(|_| to);
+        for Step { name, action, .. } in rollback.steps.iter().filter(|step| step.action.is_change()) {
             if let Some(target) = action.target() {
                 self.wait_for_ports(target).await;
             }
@@ -85,7 +122,7 @@ impl Control {
                 },
             )?;
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Tries the steps on a copy of the state. A refused one is tried again after the others, which may release its port
@@ -98,7 +135,9 @@ impl Control {
                 match self.try_step(&mut view, &step.action) {
                     Ok(()) => ordered.push(step),
                     Err(Error { kind, message }) => {
-                        refusal.get_or_insert(Error::new(kind, format!("service {}: {message}", step.name)));
+                        let subject = format!("service {}: ", step.name);
+                        let reason = message.strip_prefix(&subject).unwrap_or(&message);
+                        refusal.get_or_insert(Error::new(kind, format!("{subject}{reason}")));
                         remaining.push(step);
                     }
                 }

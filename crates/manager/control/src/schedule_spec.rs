@@ -3,7 +3,6 @@
 use model::{JobSchedule, RestartCondition, Service, ServiceSpec};
 use store::View;
 
-use crate::service::has_same_tasks;
 use crate::{Error, ErrorKind};
 
 /// The limit of warnings about labels of swarm-cronjob.
@@ -58,18 +57,7 @@ pub(crate) fn warnings(view: &View, sent: &ServiceSpec) -> Vec<String> {
         ),
         None => {}
     }
-    if was_scheduled && current.is_some_and(|service| edits_pending_update(service, &spec)) {
-        warnings.push("runs keep the old schedule and its options while the update is pending; to change them now, first cancel it with `drover service rollback`".to_owned());
-    }
     warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
-}
-
-/// Returns `true` if the spec changes the schedule of an update that keeps waiting.
-fn edits_pending_update(service: &Service, spec: &ServiceSpec) -> bool {
-    let Some(pending) = &service.pending else { return false };
-    let mut settings = label::SCHEDULE_OPTIONS.into_iter().chain([&label::SCHEDULE]);
-    has_same_tasks(&pending.spec, spec)
-        && settings.any(|label| pending.spec.labels.get(label.name) != spec.labels.get(label.name))
 }
 
 fn cronjob_warnings(view: &View, sent: &ServiceSpec, spec: &ServiceSpec) -> Vec<String> {

@@ -7,54 +7,72 @@ use engine_json::Risk;
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
 use crate::revision::Subject;
-use crate::risk;
+use crate::risk::{RiskOptions, RiskReport};
+use crate::rollback::{Rollback, RollbackOptions};
 
 /// Arguments of `service rollback`.
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// The service's name or id
     service: String,
-    /// Restore this revision of `service history`, instead of the previous spec
+    /// Restore this revision of `service history`, instead of the one before the last update
     #[arg(long, value_name = "REVISION")]
     to: Option<u32>,
     /// Show the plan of `--to`, and change nothing
     #[arg(long, requires = "to")]
     dry_run: bool,
-    /// Accept these comma-separated risks; those of a setting stay accepted
-    #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = risk::parser(), hide_possible_values = true)]
-    accept_risk: Vec<Risk>,
+    #[command(flatten)]
+    options: RollbackOptions,
     #[command(flatten)]
     waiting: ConvergeOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let Arguments { service, to, dry_run, accept_risk, waiting } = arguments;
-    if to.is_none() {
-        return roll_back(context, &service, &accept_risk, &waiting).await;
-    }
+    let Arguments { service, to, dry_run, options, waiting } = arguments;
     let subject = Subject::Service(&service);
-    let plan = subject.plan(context, to, &accept_risk).await?;
-    subject.print_plan(context, &plan)?;
+    if to.is_none() && !has_target_after_scaling(context, subject).await? {
+        return roll_back(context, &service, &options.risks, &waiting).await;
+    }
+    let rollback = Rollback { subject, to, is_images_only: false, options: &options };
+    let plan = rollback.plan(context).await?;
     if dry_run {
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
-    subject.roll_back(context, &plan, &accept_risk).await?;
+    rollback.start(context, &plan).await?;
     if waiting.is_detached() {
         return Ok(());
     }
     converge::wait_for_rollback(context, &service, &waiting).await
 }
 
+async fn has_target_after_scaling(context: &Context, service: Subject<'_>) -> Result<bool> {
+    match service.revisions(context).await {
+        Ok(revisions) => Ok(revisions.iter().any(|revision| revision.is_rollback_target)),
+        // Other daemons do not have the route.
+        Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Reverts the last update of a service.
 pub(super) async fn roll_back(
     context: &mut Context,
     name: &str,
-    accepted: &[Risk],
+    risks: &RiskOptions,
     options: &ConvergeOptions,
 ) -> Result<()> {
     let service = fetch_existing(context, name).await?;
-    submit_update(context, &service, &service.spec, UpdateKind::Rollback(accepted), TagResolution::Allowed)
-        .await?;
+    let mut previous = service.previous_spec.clone();
+    previous.iter_mut().for_each(|spec| Risk::copy_acceptances(&service.spec.labels, &mut spec.labels));
+    risks.check(context, previous.as_slice(), RiskReport::of_rollback()).await?;
+    submit_update(
+        context,
+        &service,
+        &service.spec,
+        UpdateKind::Rollback(&risks.accept_risk),
+        TagResolution::Allowed,
+    )
+    .await?;
     context.console.write_line(name)?;
     if options.is_detached() {
         return Ok(());

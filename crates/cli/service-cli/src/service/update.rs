@@ -43,12 +43,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let name = &arguments.service;
     let service = fetch_existing(context, name).await?;
     if arguments.rollback {
-        if arguments.risks.refuse_risks
-            || changed_spec(context, &service, &arguments.change).await? != service.spec
-        {
+        if changed_spec(context, &service, &arguments.change).await? != service.spec {
             bail!("other flags may not be combined with --rollback");
         }
-        return rollback::roll_back(context, name, &arguments.risks.accept_risk, &arguments.waiting).await;
+        return rollback::roll_back(context, name, &arguments.risks, &arguments.waiting).await;
     }
     if arguments.change.runs_job_implicitly(&service.spec) {
         announce_run(context, &service.spec.name).await;

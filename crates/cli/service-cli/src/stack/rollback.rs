@@ -3,11 +3,10 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
-use engine_json::{DryRunRequest, RollbackPlan};
 
 use super::format4;
 use crate::revision::Subject;
-use crate::risk::{RiskOptions, RiskReport};
+use crate::rollback::{Rollback, RollbackOptions};
 use crate::service::converge::until_interrupted;
 
 /// Arguments of `stack rollback`.
@@ -15,9 +14,12 @@ use crate::service::converge::until_interrupted;
 pub struct Arguments {
     /// The name of the stack
     stack: String,
-    /// The revision to restore; by default, the newest earlier one that has succeeded
+    /// The revision to restore; by default, the last earlier release that has succeeded
     #[arg(long, value_name = "REVISION")]
     to: Option<u32>,
+    /// Restore only the images, and keep the present services, variables, secrets and volumes
+    #[arg(long)]
+    images_only: bool,
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -28,36 +30,21 @@ pub struct Arguments {
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]
-    risks: RiskOptions,
+    options: RollbackOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let (subject, options) = (Subject::Stack(&arguments.stack), &arguments.risks);
-    let mut plan = subject.plan(context, arguments.to, &options.accept_risk).await?;
-    let mut report = RiskReport::default();
-    if options.refuse_risks || plan.steps.iter().any(|step| !step.warnings.is_empty()) {
-        let removed = plan.steps.iter().filter(|step| step.action == "remove");
-        let request = DryRunRequest {
-            removed: removed.map(|step| step.name.clone()).collect(),
-            services: plan.steps.iter().filter_map(|step| step.spec.clone()).collect(),
-            ..DryRunRequest::default()
-        };
-        report = options.assess(context, request, &report).await?;
-    }
-    plan.steps.iter_mut().for_each(|step| step.warnings.retain(|it| !report.covers(it)));
-    let result = execute(context, arguments, plan).await;
-    report.warn(context);
-    result
-}
-
-async fn execute(context: &mut Context, arguments: Arguments, plan: RollbackPlan) -> Result<()> {
-    let Arguments { stack, to: _, dry_run, detach, quiet, risks } = arguments;
-    let subject = Subject::Stack(&stack);
-    subject.print_plan(context, &plan)?;
+    let Arguments { stack, to, images_only, dry_run, detach, quiet, options } = arguments;
+    let rollback =
+        Rollback { subject: Subject::Stack(&stack), to, is_images_only: images_only, options: &options };
+    let plan = rollback.plan(context).await?;
     if dry_run {
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
-    subject.roll_back(context, &plan, &risks.accept_risk).await?;
+    let started = rollback.start(context, &plan).await?;
+    if let Some(id) = started.release_id.filter(|_| detach != Some(true)) {
+        return wait::until_ended(context, &stack, &id, quiet).await;
+    }
     // Unchanged services count too, so that the repetition of a rollback waits as the first one did.
     let awaited = plan.steps.into_iter().filter(|step| !step.runs_once && step.action != "remove");
     let names: Vec<String> = awaited.map(|step| step.name).collect();

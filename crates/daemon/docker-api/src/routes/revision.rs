@@ -6,9 +6,11 @@ use axum::extract::FromRequestParts;
 use control::{Control, RollbackTarget, find};
 use engine_json::{self as json, DEPLOYMENT_HEADER};
 use http::request::Parts;
+use model::Risk;
 use orchestrator::revision::{Action, Author, Rollback, Step};
 use store::View;
 
+use super::rollback_images;
 use super::route_table::Routes;
 use crate::audit::Client;
 use crate::permission::{Content, Permission};
@@ -52,19 +54,21 @@ impl FromRequestParts<App> for RecordingControl {
 async fn of_service(app: App, Name(id): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    list(
-        &view,
-        &orchestrator::revision::of_service(&view, find::service(&view, &id)?, control.proposer().now()),
-    )
+    let service = find::service(&view, &id)?;
+    let target = orchestrator::revision::target_after_scaling(&view, service);
+    let mut revisions =
+        list(&view, &orchestrator::revision::of_service(&view, service, control.proposer().now()));
+    revisions.iter_mut().for_each(|revision| revision.is_rollback_target = Some(revision.number) == target);
+    Ok(respond::ok(&revisions))
 }
 
 async fn of_stack(app: App, Name(name): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    list(&view, &orchestrator::revision::of_stack(&view, &name, control.proposer().now()))
+    Ok(respond::ok(&list(&view, &orchestrator::revision::of_stack(&view, &name, control.proposer().now()))))
 }
 
-fn list(view: &View, revisions: &[Arc<model::Revision>]) -> RouteResult {
+fn list(view: &View, revisions: &[Arc<model::Revision>]) -> Vec<json::Revision> {
     let stack = revisions.first().and_then(|revision| revision.spec.stack());
     let oldest = stack.map_or(1, |stack| *orchestrator::revision::stack_numbers(view, stack).start());
     let converted = revisions.iter().map(|revision| {
@@ -72,45 +76,65 @@ fn list(view: &View, revisions: &[Arc<model::Revision>]) -> RouteResult {
         let verdict = service.and_then(|it| json::RequestVerdict::of_revision(it, revision.id.number));
         json::Revision { verdict, ..json::Revision::new(revision, oldest) }
     });
-    Ok(respond::ok(&converted.collect::<Vec<_>>()))
+    converted.collect()
 }
 
 fn service_target(name: String, query: &Query) -> Result<RollbackTarget, ApiError> {
-    let number =
-        query.number("to")?.ok_or_else(|| ApiError::bad_request("name a revision in the parameter to"))?;
-    Ok(RollbackTarget::Service { name, number })
+    Ok(match query.number("to")? {
+        Some(number) => RollbackTarget::Service { name, number },
+        None => RollbackTarget::ScaledService { name },
+    })
+}
+
+fn stack_target(name: String, query: &Query) -> Result<RollbackTarget, ApiError> {
+    let number = query.number("to")?;
+    Ok(match query.strict_flag("imagesOnly")? {
+        true => RollbackTarget::StackImages { name, number },
+        false => RollbackTarget::Stack { name, number },
+    })
 }
 
 async fn plan_for_service(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let control = app.control()?.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
-    plan(control, service_target(name, &query)?).await
+    let target = service_target(name, &query)?;
+    Ok(respond::ok(&plan(&app, &target, &query).await?))
 }
 
 async fn plan_for_stack(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let control = app.control()?.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
-    plan(control, RollbackTarget::Stack { name, number: query.number("to")? }).await
+    let target = stack_target(name, &query)?;
+    Ok(respond::ok(&plan(&app, &target, &query).await?))
 }
 
-async fn roll_back_service(control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
-    let control = control.0.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
-    roll_back(control, service_target(name, &query)?, query).await
+async fn roll_back_service(
+    app: App,
+    control: RecordingControl,
+    Name(name): Name,
+    query: Query,
+) -> RouteResult {
+    roll_back(&app, control.0, service_target(name, &query)?, &query).await.map(|_| respond::empty())
 }
 
-async fn roll_back_stack(control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
-    let control = control.0.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
-    roll_back(control, RollbackTarget::Stack { name, number: query.number("to")? }, query).await
+async fn roll_back_stack(app: App, control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
+    Ok(respond::ok(&roll_back(&app, control.0, stack_target(name, &query)?, &query).await?))
 }
 
 /// The response needs no masking: only those who may change the services get it.
-async fn plan(control: Control, target: RollbackTarget) -> RouteResult {
+async fn plan(app: &App, target: &RollbackTarget, query: &Query) -> Result<json::RollbackPlan, ApiError> {
+    let accepted = Risk::parse_list(query.text("acceptRisks"))?;
+    let control = app.control()?.with_accepted_risks(accepted.clone());
     let view = control.linearizable_view().await?;
-    let Rollback { to, latest, steps } =
-        control.plan_rollback(&view, &target).map_err(ApiError::without_prefix)?;
-    let steps = steps.into_iter().map(|step| step_json(&view, step)).collect();
-    Ok(respond::ok(&json::RollbackPlan { to, latest, steps }))
+    let rollback = control.plan_rollback(&view, target).map_err(ApiError::without_prefix)?;
+    let unchecked = match accepted.contains(&Risk::MissingImage) {
+        true => Vec::new(),
+        false => rollback_images::check(app, &view, &rollback).await?,
+    };
+    let Rollback { to, latest, steps } = rollback;
+    let steps = steps.into_iter().map(|step| step_json(&view, step, &unchecked)).collect();
+    let is_images_only = matches!(target, RollbackTarget::StackImages { .. });
+    Ok(json::RollbackPlan { to, latest, steps, is_images_only })
 }
 
-fn step_json(view: &View, Step { name, action, runs_once, is_incomplete }: Step) -> json::RollbackStep {
+fn step_json(view: &View, step: Step, unchecked_images: &[String]) -> json::RollbackStep {
+    let Step { name, action, runs_once, is_incomplete } = step;
     let (verb, current_spec) = match &action {
         Action::Create { .. } => ("create", None),
         Action::Update { current, .. } => ("update", Some(current.requested_spec().into())),
@@ -120,7 +144,12 @@ fn step_json(view: &View, Step { name, action, runs_once, is_incomplete }: Step)
         Action::Skip => ("skip", None),
     };
     let spec = action.target().map(|target| &target.spec);
-    let mut warnings = spec.map(|spec| super::risk::all_warnings(view, spec)).unwrap_or_default();
+    let mut warnings = spec.map(|spec| super::risk::rollback_warnings(view, spec)).unwrap_or_default();
+    for image in spec.iter().flat_map(|spec| spec.task.images()) {
+        if unchecked_images.iter().any(|it| it == image) {
+            warnings.push(format!("{image} may be missing: a node or its registry has not answered"));
+        }
+    }
     if is_incomplete {
         warnings.push(format!("{name} has not completed in this revision, and its dependents start without it: to run it first, deploy the files of the revision"));
     }
@@ -134,10 +163,24 @@ fn step_json(view: &View, Step { name, action, runs_once, is_incomplete }: Step)
     }
 }
 
-async fn roll_back(control: Control, target: RollbackTarget, query: Query) -> RouteResult {
-    let based_on = query.number("latest")?;
+async fn roll_back(
+    app: &App,
+    control: Control,
+    target: RollbackTarget,
+    query: &Query,
+) -> Result<json::RollbackStarted, ApiError> {
+    let control = control.with_accepted_risks(Risk::parse_list(query.text("acceptRisks"))?);
+    let based_on: Option<u32> = query.number("latest")?;
+    // A client that has a plan has had the images checked.
+    if based_on.is_none() {
+        plan(app, &target, query).await?;
+    }
     // In a task of its own, so that all services are written even if the client disconnects.
     let task = tokio::spawn(async move { control.roll_back(&target, based_on).await });
-    task.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(ApiError::without_prefix)?;
-    Ok(respond::empty())
+    let release = task
+        .await
+        .map_err(|error| ApiError::internal(error.to_string()))?
+        .map_err(ApiError::without_prefix)?;
+    let awaited = release.filter(|release| release.state != model::ReleaseState::Succeeded);
+    Ok(json::RollbackStarted { release_id: awaited.map(|release| release.id.to_string()) })
 }

@@ -7,7 +7,7 @@ use model::{Risk, RiskFinding, Service, ServiceSpec};
 use store::{Change, Key, View};
 
 use super::{anonymous_volume, network, service, service_image};
-use crate::request::{App, Json, Name, RouteResult, Version};
+use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 
 /// The number of services whose images one request looks up at a time.
@@ -27,6 +27,7 @@ pub(super) async fn facts(
             .await
             .unwrap_or_default(),
         anonymous_data,
+        is_rollback: false,
         deployment: None,
     }
 }
@@ -36,9 +37,16 @@ pub(super) fn all_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     [control::spec_warnings(view, spec), control::risk_warnings(view, spec, &RiskFacts::default())].concat()
 }
 
+/// Returns the warnings and risks of a return to an earlier spec.
+pub(super) fn rollback_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
+    [control::spec_warnings(view, spec), control::risk_warnings(view, spec, &facts)].concat()
+}
+
 /// Returns the risks of each service after the changes before it. Refusals are left to the forecast and the writes.
 pub(super) async fn assess(
     app: App,
+    query: Query,
     Version(version): Version,
     Json(request): Json<json::DryRunRequest>,
 ) -> RouteResult {
@@ -54,7 +62,7 @@ pub(super) async fn assess(
         let spec: ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         let before = trial.view().clone();
         let is_allowed = trial.put_service(spec.clone()).is_ok();
-        steps.push(Step { before, spec, is_allowed });
+        steps.push(Step { before, spec, is_allowed, is_rollback: query.strict_flag("rollback")? });
     }
     let deployment = request.deployment.map(|json::DeploymentFacts { services, written, host_data }| {
         DeploymentFacts { services, written, host_data }
@@ -91,13 +99,18 @@ struct Step {
     before: View,
     spec: ServiceSpec,
     is_allowed: bool,
+    is_rollback: bool,
 }
 
 impl Step {
     async fn risks(&self, app: &App, deployment: Option<&DeploymentFacts>) -> Vec<OpenRisk> {
-        let Self { before, spec, is_allowed } = self;
+        let Self { before, spec, is_allowed, is_rollback } = self;
         let facts = if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() };
-        control::risks(before, spec, &RiskFacts { deployment: deployment.cloned(), ..facts })
+        control::risks(
+            before,
+            spec,
+            &RiskFacts { deployment: deployment.cloned(), is_rollback: *is_rollback, ..facts },
+        )
     }
 
     /// Adds the locations that the deployment leaves behind. Only the first service keeps the risk of each.

@@ -192,6 +192,8 @@ async fn update(
             warnings.extend(control::risk_warnings(&view, &spec, &facts));
             control.clone().with_risk_facts(facts).update_service(id, based_on, spec).await?;
             warnings
+                .extend(control.view().service(id).and_then(|it| control::waiting_edit_warning(service, it)));
+            warnings
         }
         "previous" => {
             let control =
@@ -200,7 +202,7 @@ async fn update(
             service
                 .previous_spec()
                 .iter()
-                .flat_map(|previous| super::risk::all_warnings(&view, previous.0))
+                .flat_map(|previous| super::risk::rollback_warnings(&view, previous.0))
                 .collect()
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),

@@ -203,7 +203,7 @@ pub(super) fn stored_auth(view: &View, service: &Service, image: &str) -> Option
     RegistryAuth::from_header(&template.credentials_for(image).pop()?.0).ok()
 }
 
-fn registry_of(image: &str) -> Option<String> {
+pub(super) fn registry_of(image: &str) -> Option<String> {
     Some(Reference::parse_normalized(image).ok()?.registry().to_owned())
 }
 

@@ -6,7 +6,7 @@ import { groupBy } from "../core/state.js";
 
 /**
  * @typedef {{ ServiceID: string, Number: number, StackRevision?: number, RestoredStackRevision?: number, CreatedAt: string,
- *   User: string, Action: string, Outcome: string, Spec: Spec }} Revision
+ *   User: string, Action: string, Outcome: string, Spec: Spec, IsRollbackTarget?: boolean }} Revision
  * @typedef {{ number: number, time: number, user: string, action: string, outcome: string,
  *   changes: (Revision & { before?: Spec })[] }} Row
  */

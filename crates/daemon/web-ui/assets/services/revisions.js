@@ -89,7 +89,7 @@ function showChanges(row) {
  * @param {App} app
  * @param {Kind} kind
  * @param {string} name
- * @param {number} [number] for a stack, by default the newest earlier revision that has succeeded
+ * @param {number} [number] by default, the last earlier release that has succeeded
  */
 export function openRestoreDialog(app, kind, name, number) {
   const path = `/drover/${kind}s/${encodeURIComponent(name)}/rollback`;
@@ -109,7 +109,7 @@ export function openRestoreDialog(app, kind, name, number) {
 }
 
 /** @param {Step} step */
-function stepEffects({ Name, Action, RunsOnce, CurrentSpec, Spec, Warnings }) {
+export function stepEffects({ Name, Action, RunsOnce, CurrentSpec, Spec, Warnings }) {
   const runsAgain = RunsOnce && Action === "update";
   return [
     `${runsAgain || Action === "remove" ? "Warning: " : ""}${Action} service ${Name}${runsAgain ? ": it runs again" : REMARKS[Action] ?? ""}`,

@@ -10,6 +10,7 @@ import { element } from "../core/dom.js";
 import { image, plural } from "../core/format.js";
 import { href } from "../core/router.js";
 import { openRunDialog, openScheduleDialog } from "../jobs/job_actions.js";
+import { stepEffects } from "./revisions.js";
 import { forecast, inspect, readService, withDigest } from "./service_api.js";
 import { activeTasks, isJob, sectionOf } from "./service_state.js";
 import { changeEnvironment, environmentChange, parseVariable, withTag } from "./spec_edits.js";
@@ -171,17 +172,27 @@ function variableFields(variables, update) {
 function rollBack(app, service) {
   /** @type {ApiService} */
   let current;
+  /** @type {{ To: number, Latest: number, Steps: import("./revisions.js").Step[] } | undefined} */
+  let plan;
+  const path = `/drover/services/${service.ID}`;
   openChangeDialog(app, {
     title: `Roll back ${service.Name}`,
     confirm: "Roll back",
     preview: async () => {
       current = await readService(service.ID);
+      /** @type {import("./revision_rows.js").Revision[]} */
+      const revisions = await request("GET", `${path}/revisions`);
+      plan = revisions.some((revision) => revision.IsRollbackTarget) ? await request("GET", `${path}/rollback`) : undefined;
+      if (plan) return [`Revision ${plan.To} is restored. The scaling stays.`, ...plan.Steps.flatMap(stepEffects)];
       if (!current.PreviousSpec) throw new Error("There is no previous specification: restore a revision instead.");
       const effects = isJob(service) ? [replacement(service)] : await forecast(current.PreviousSpec);
       return [diffBlock(changes(current.Spec, current.PreviousSpec)), ...effects];
     },
     command: () => commandLine("service", "rollback", service.Name),
-    apply: () => request("POST", `/services/${service.ID}/update?version=${current.Version.Index}&rollback=previous`, {}),
+    apply: () =>
+      plan
+        ? request("POST", `${path}/rollback?latest=${plan.Latest}`)
+        : request("POST", `/services/${service.ID}/update?version=${current.Version.Index}&rollback=previous`, {}),
   });
 }
 

@@ -81,7 +81,9 @@ impl Control {
             return Ok(service.clone());
         }
         keep_accepted(spec, &service.spec);
-        Ok(Service { recorded_risks: self.check_risks(view, spec)?, ..service.clone() })
+        let control =
+            self.clone().with_risk_facts(RiskFacts { is_rollback: true, ..self.risk_facts.clone() });
+        Ok(Service { recorded_risks: control.check_risks(view, spec)?, ..service.clone() })
     }
 }
 

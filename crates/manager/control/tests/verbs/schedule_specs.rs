@@ -131,12 +131,17 @@ async fn step_that_exceeds_its_field_is_warned_about() {
 }
 
 #[tokio::test]
-async fn pause_that_only_edits_a_pending_update_is_warned_about() {
+async fn pause_applies_during_a_pending_update_and_other_edits_are_warned_about() {
     let job = |words: &str| format!("a job drover.schedule=@daily after=db {words}");
     let cluster = PlannedCluster::with(&["db image=v1", &job("image=v1")]).await;
     cluster.deploy(&["db image=bad", &job("image=v2")]).await;
-    let warnings = |words| control::spec_warnings(&cluster.deployment().view(), &spec(&job(words))).concat();
+    let before = cluster.manager.service("a");
 
-    assert!(warnings("image=v2 drover.schedule.paused=true").contains("runs keep the old schedule"));
-    assert_eq!(["image=v2", "image=v1 drover.schedule.paused=true"].map(warnings).concat(), "");
+    for (words, is_warned) in [("", false), ("drover.schedule.timeout=1h", true)] {
+        cluster.update(&job(&format!("image=v2 drover.schedule.paused=true {words}"))).await;
+
+        let after = cluster.manager.service("a");
+        assert!(after.spec.labels.contains_key(label::SCHEDULE_PAUSED.name));
+        assert_eq!(control::waiting_edit_warning(&before, &after).is_some(), is_warned);
+    }
 }

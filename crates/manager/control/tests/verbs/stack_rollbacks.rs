@@ -1,9 +1,12 @@
 //! The tasks and outcomes of releases that are rolled back.
 
-use control::RollbackTarget;
+use control::{RiskFacts, RollbackTarget};
 use model::RevisionOutcome::{self, Failed, Succeeded};
+use model::Risk;
+use orchestrator::revision::Rollback;
 
 use crate::planned_cluster::PlannedCluster;
+use crate::support::spec;
 
 fn web(image: &str) -> String {
     format!("web after=migrate:service_completed_successfully image={image}")
@@ -149,4 +152,112 @@ async fn revision_is_restored_although_a_later_deployment_of_it_is_pending() {
     cluster.run(20).await;
 
     assert_eq!(cluster.running("web"), "v1");
+}
+
+const ROUTED: &str = "web drover.route=http://a.test drover.autoscale.target=cpu=1";
+
+#[tokio::test]
+async fn rollback_passes_over_tuning_and_keeps_it() {
+    let mut cluster = PlannedCluster::with(&[&format!("{ROUTED} image=v1")]).await;
+    for words in ["image=v2", "image=v3 drover.retries=0"] {
+        cluster.deploy(&[&format!("{ROUTED} {words}")]).await;
+        cluster.run(20).await;
+    }
+    let tuned = format!("{ROUTED} image=v3 drover.retries=0 drover.route.allow=::1");
+    for max in 3..=6 {
+        cluster.update(&format!("{tuned} x2 drover.autoscale=2..{max}")).await;
+        cluster.run(10).await;
+    }
+
+    for running in ["v2 v2", "v1 v1"] {
+        roll_back(&cluster).await;
+        cluster.run(30).await;
+
+        let expected = spec(&format!("{ROUTED} drover.route.allow=::1 drover.autoscale=2..6 stack=shop"));
+        assert_eq!(cluster.running("web"), running);
+        assert_eq!(cluster.manager.service("web").spec.labels, expected.labels);
+    }
+}
+
+#[tokio::test]
+async fn tuning_does_not_displace_the_previous_release() {
+    let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+    for length in 1..=15 {
+        cluster.update(&format!("web image=v2 drover.queue.length={length}")).await;
+        cluster.run(20).await;
+    }
+
+    roll_back(&cluster).await;
+
+    assert_eq!(cluster.manager.service("web").spec.task.container.image, "v1");
+}
+
+#[tokio::test]
+async fn scaled_service_returns_to_its_previous_release() {
+    for tuning in ["x2", "x2 drover.autoscale=2..4"] {
+        let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+        // Autoscaling needs the reservation, which the first revision lacks.
+        for words in ["", tuning] {
+            cluster.update(&format!("web image=v2 cpu=1 {words}")).await;
+            cluster.run(20).await;
+        }
+
+        let target = RollbackTarget::ScaledService { name: "web".into() };
+        cluster.manager.control.roll_back(&target, None).await.unwrap();
+        cluster.run(30).await;
+
+        assert_eq!(cluster.running("web"), "v1 v1", "{tuning}");
+    }
+}
+
+#[tokio::test]
+async fn rollback_of_images_has_none_of_the_risks_of_a_whole_one() {
+    let mut cluster = PlannedCluster::with(&[&format!("{ROUTED} image=v1 volume=old")]).await;
+    cluster.deploy(&[&format!("{ROUTED} image=v2 volume=new drover.route.allow=::1"), "added"]).await;
+    cluster.run(20).await;
+    let (view, facts) = (cluster.manager.view(), RiskFacts { is_rollback: true, ..RiskFacts::default() });
+    let plan = |target| {
+        let steps = cluster.manager.control.plan_rollback(&view, &target).unwrap().steps;
+        let spec = &steps[0].action.target().unwrap().spec;
+        let risks = control::risks(&view, spec, &facts);
+        let names = Risk::join(risks.iter().map(|it| &it.finding.risk));
+        format!("{} {} [{names}]", steps.len(), spec.task.container.image)
+    };
+
+    let whole = plan(RollbackTarget::Stack { name: "shop".into(), number: None });
+    let images = plan(RollbackTarget::StackImages { name: "shop".into(), number: None });
+
+    assert_eq!([whole, images], ["2 v1 [abandoned-data,removed-restriction]", "1 v1 []"]);
+}
+
+#[tokio::test]
+async fn automatic_rollback_leaves_a_service_that_runs_well_on_a_new_volume() {
+    let mut cluster = PlannedCluster::with(&["db image=v1 volume=old", "web image=v1 volume=a"]).await;
+    cluster.deploy(&["db image=v2 volume=new", "web image=bad volume=b"]).await;
+    cluster.run(20).await;
+    let (view, now) = (cluster.manager.view(), cluster.manager.control.proposer().now());
+
+    let steps = Rollback::automatic(&view, "shop", 2, now).unwrap().steps;
+
+    assert_eq!(
+        Vec::from_iter(steps.iter().map(|it| (&*it.name, it.action.is_change()))),
+        [("db", false), ("web", true)]
+    );
+    assert!(Rollback::automatic(&view, "shop", 1, now).is_none());
+}
+
+#[tokio::test]
+async fn rollback_neither_stops_an_added_job_nor_repeats_a_finished_service() {
+    let mut cluster = PlannedCluster::with(&["seed restart=none monitor=1s image=once1"]).await;
+    cluster.deploy(&["seed restart=none monitor=1s image=once2"]).await;
+    cluster.run(20).await;
+    cluster.deploy(&["migrate job image=v2"]).await;
+    cluster.run(1).await;
+
+    let target = RollbackTarget::Stack { name: "shop".into(), number: Some(1) };
+    cluster.manager.control.roll_back(&target, None).await.unwrap();
+    cluster.run(1).await;
+
+    assert_eq!(cluster.running("migrate"), "v2");
+    assert_eq!(cluster.manager.service("seed").spec.task.container.image, "once2");
 }

@@ -210,15 +210,24 @@ impl<'a> TaskInspector<'a> {
         if !has_ended || is_expected_end || self.service.spec.schedule().is_some() {
             return None;
         }
+        let (reason, help) = match orchestrator::revision::is_abandoned(self.view, self.service) {
+            true => {
+                ("it ended, and its release was rolled back", "the next deployment runs it again".to_owned())
+            }
+            false => (
+                "it ended, and by the service's restart policy it is not replaced",
+                format!(
+                    "drover service update --force {} starts it again; --restart-condition and --restart-max-attempts are the policy",
+                    self.service.spec.name
+                ),
+            ),
+        };
         Some(Finding {
             tasks: vec![self.name(last)],
             state: last.status.state.as_str(),
             since: last.status.at,
-            reason: "it ended, and by the service's restart policy it is not replaced".into(),
-            help: format!(
-                "drover service update --force {} starts it again; --restart-condition and --restart-max-attempts are the policy",
-                self.service.spec.name
-            ),
+            reason: reason.into(),
+            help,
             nodes: Vec::new(),
         })
     }

@@ -93,6 +93,9 @@ fn examine(
     budget: &mut placement::Budget,
     now: Timestamp,
 ) -> Vec<Detected> {
+    if orchestrator::revision::is_abandoned(replicas.view, replicas.service) {
+        return Vec::new();
+    }
     let failures = match replicas.service.spec.schedule() {
         Some(_) => job::problems(replicas, reports),
         None => restart::problems(replicas, reports, now),

@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Condition, Revision, RevisionOutcome, Service, ServiceSpec, Timestamp};
+use model::{
+    Condition, FormatVersion, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction,
+    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, Tuning,
+};
 use store::View;
 
 use crate::revision::history::{self, is_same_revision, with_unrecorded_values};
-use crate::revision::retention;
+use crate::revision::{restored_spec, retention};
 
 /// The plan of a rollback.
 #[derive(Debug, Clone)]
@@ -48,7 +51,7 @@ pub enum Action {
     },
     /// The service has the spec of the revision.
     Keep,
-    /// The service has another spec, but would run again.
+    /// The service has another spec, but would run again, or lose its data in an automatic rollback.
     Skip,
 }
 
@@ -65,6 +68,15 @@ pub enum RollbackError {
     NoSuccess(String),
 }
 
+/// What the rollback of a stack restores.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Specs,
+    Images,
+    /// The specs, except where a user would have to judge a risk.
+    Unattended,
+}
+
 impl Rollback {
     /// Plans the return of a service to one of its revisions.
     pub fn of_service(
@@ -72,6 +84,28 @@ impl Rollback {
         service: &Arc<Service>,
         to: u32,
         now: Timestamp,
+    ) -> Result<Self, RollbackError> {
+        Self::of_service_with(view, service, to, now, |target| target.spec.clone())
+    }
+
+    /// Like [`Self::of_service`], but the service keeps its tuning.
+    pub fn of_tuned_service(
+        view: &View,
+        service: &Arc<Service>,
+        to: u32,
+        now: Timestamp,
+    ) -> Result<Self, RollbackError> {
+        Self::of_service_with(view, service, to, now, |target| {
+            restored_spec::with_tuning(view, target, service)
+        })
+    }
+
+    fn of_service_with(
+        view: &View,
+        service: &Arc<Service>,
+        to: u32,
+        now: Timestamp,
+        spec_of: impl FnOnce(&Revision) -> ServiceSpec,
     ) -> Result<Self, RollbackError> {
         let revisions = history::of_service(view, service, now);
         let name = service.spec.name.clone();
@@ -81,29 +115,74 @@ impl Rollback {
         let awaited = awaited_to_complete(view.services().map(|service| service.requested_spec()));
         let step = Step {
             name,
-            action: restore(view, Some(service), target),
+            action: restore(view, service, target, &spec_of(target)),
             runs_once: runs_once(&target.spec, &awaited),
             is_incomplete: false,
         };
         Ok(Self { to, latest: revisions.last().map_or(to, |latest| latest.id.number), steps: vec![step] })
     }
 
-    /// Plans the return of a stack to one of its revisions, by default the newest earlier one that has succeeded.
+    /// Plans the return of a stack to one of its revisions, by default the last earlier release that has succeeded.
     pub fn of_stack(view: &View, name: &str, to: Option<u32>, now: Timestamp) -> Result<Self, RollbackError> {
-        let numbers = retention::stack_numbers(view, name);
-        let stack = Stack { view, name, revisions: history::of_stack(view, name, now) };
-        let latest = *numbers.end();
-        let kept: Vec<u32> = numbers.filter(|number| stack.introduced_by(*number).next().is_some()).collect();
-        let to = match to {
-            _ if kept.is_empty() => return Err(RollbackError::UnknownStack(name.to_owned())),
-            Some(number) if kept.contains(&number) => number,
-            Some(number) => {
-                return Err(RollbackError::UnknownRevision { kind: "stack", name: name.to_owned(), number });
-            }
-            None => stack.default_target(&kept).ok_or_else(|| RollbackError::NoSuccess(name.to_owned()))?,
-        };
-        Ok(Self { to, latest, steps: stack.steps(to) })
+        Stack::new(view, name, Scope::Specs, now).plan(to)
     }
+
+    /// Like [`Self::of_stack`], but only the images of the present services return.
+    pub fn of_images(
+        view: &View,
+        name: &str,
+        to: Option<u32>,
+        now: Timestamp,
+    ) -> Result<Self, RollbackError> {
+        Stack::new(view, name, Scope::Images, now).plan(to)
+    }
+
+    /// Plans the return to the last success before a failed revision of a stack, if there is one.
+    pub fn automatic(view: &View, name: &str, failed: u32, now: Timestamp) -> Option<Self> {
+        let stack = Stack::new(view, name, Scope::Unattended, now);
+        let to = stack.kept().into_iter().rfind(|number| *number < failed && stack.has_succeeded(*number))?;
+        stack.plan(Some(to)).ok()
+    }
+}
+
+/// Returns the last revision that has succeeded before the present release of a service, if a return to the previous spec
+/// would only undo a scaling.
+pub fn target_after_scaling(view: &View, service: &Service) -> Option<u32> {
+    let (previous, _) = service.previous_spec().filter(|_| service.pending.is_none())?;
+    let tuning = Tuning::between(previous, &service.spec);
+    let is_scaled = !service.spec.mode.is_job()
+        && !tuning.is_empty()
+        && !tuning.restricts_routes()
+        && Tuning::is_whole_change(previous, &service.spec);
+    let mut revisions =
+        view.revisions_of_service(service.id).rev().skip_while(|it| restored_spec::is_tuning(view, it));
+    // The revision before a rollback is the one that was rejected.
+    let release = revisions.next().filter(|it| is_scaled && it.action == RevisionAction::Update)?;
+    let target = revisions.find(|it| {
+        it.outcome() == RevisionOutcome::Succeeded && !restored_spec::is_same_release(&it.spec, &release.spec)
+    });
+    target.map(|it| it.id.number)
+}
+
+/// Returns `true` for an unfinished job whose stack was rolled back to an earlier release.
+pub fn is_abandoned(view: &View, job: &Service) -> bool {
+    let stack = job.spec.stack().filter(|_| history::is_unscheduled_job(&job.spec));
+    let Some((stack, own)) = stack.zip(view.latest_revision(job.id)) else { return false };
+    if own.outcome() != RevisionOutcome::Failed {
+        return false;
+    }
+    // A rollback that changes no spec has no revision, and format 4 has no releases.
+    let releases = view.releases_of_stack(stack).filter(|it| it.meta.created_at >= own.at);
+    let of_releases = releases.filter_map(|release| match release.kind {
+        ReleaseKind::Rollback { to } | ReleaseKind::AutomaticRollback { to } => Some(to),
+        ReleaseKind::Deploy => None,
+    });
+    let later = view.revisions_of_stack(stack, own.stack_number..=u32::MAX);
+    later
+        .filter_map(|it| it.restored_stack_number)
+        .chain(of_releases)
+        .last()
+        .is_some_and(|to| to < own.stack_number)
 }
 
 impl Action {
@@ -125,9 +204,36 @@ struct Stack<'a> {
     view: &'a View,
     name: &'a str,
     revisions: Vec<Arc<Revision>>,
+    scope: Scope,
 }
 
-impl Stack<'_> {
+impl<'a> Stack<'a> {
+    fn new(view: &'a View, name: &'a str, scope: Scope, now: Timestamp) -> Self {
+        Self { view, name, revisions: history::of_stack(view, name, now), scope }
+    }
+
+    fn kept(&self) -> Vec<u32> {
+        let numbers = retention::stack_numbers(self.view, self.name);
+        numbers.filter(|number| self.introduced_by(*number).next().is_some()).collect()
+    }
+
+    fn plan(&self, to: Option<u32>) -> Result<Rollback, RollbackError> {
+        let (name, kept) = (self.name.to_owned(), self.kept());
+        let to = match to {
+            _ if kept.is_empty() => return Err(RollbackError::UnknownStack(name)),
+            Some(number) if kept.contains(&number) => number,
+            Some(number) => return Err(RollbackError::UnknownRevision { kind: "stack", name, number }),
+            None => self.default_target(&kept).ok_or(RollbackError::NoSuccess(name))?,
+        };
+        let latest = *retention::stack_numbers(self.view, self.name).end();
+        Ok(Rollback { to, latest, steps: self.steps(to) })
+    }
+
+    /// Returns the revision that one tunes, or else that one itself.
+    fn release_of(&self, number: u32) -> u32 {
+        (1..=number).rfind(|it| !restored_spec::is_stack_tuning(self.view, self.name, *it)).unwrap_or(number)
+    }
+
     fn introduced_by(&self, number: u32) -> impl Iterator<Item = &Arc<Revision>> {
         self.revisions.iter().filter(move |revision| revision.stack_number == number)
     }
@@ -139,24 +245,34 @@ impl Stack<'_> {
     }
 
     fn default_target(&self, kept: &[u32]) -> Option<u32> {
-        let latest = *kept.last()?;
+        let latest = self.release_of(*kept.last()?);
         let is_unfinished = |to: &u32| self.steps(*to).iter().any(|step| step.action.is_change());
         if let Some(to) = self.restored_by(latest).filter(|to| kept.contains(to)).filter(is_unfinished) {
             return Some(to);
         }
         // A further rollback goes further back, not to the revision that the first one has rejected.
-        let origin = std::iter::successors(Some(latest), |number| self.restored_by(*number)).last()?;
+        let restored = |number: &u32| self.restored_by(*number).map(|to| self.release_of(to));
+        let origin = std::iter::successors(Some(latest), restored).last()?;
         kept.iter().copied().rfind(|number| *number < origin && self.has_succeeded(*number))
     }
 
-    /// Returns `true` if the changes of a revision have succeeded, and all specs that a rollback to it would write.
+    /// Returns `true` if a revision and its release have succeeded, and all specs that a rollback to it would write.
     fn has_succeeded(&self, number: u32) -> bool {
+        let is_good = |revision: &Arc<Revision>| {
+            let state = self.view.release_of(revision).map(|release| release.state);
+            let is_tuned =
+                revision.stack_number < number && revision.outcome() == RevisionOutcome::Superseded;
+            !matches!(state, Some(ReleaseState::Failed | ReleaseState::Cancelled))
+                && (is_tuned || retention::is_successful_release(self.view, revision))
+        };
+        if !self.introduced_by(self.release_of(number)).chain(self.introduced_by(number)).all(is_good) {
+            return false;
+        }
         let steps = self.steps(number);
-        let mut written = steps.iter().filter_map(|step| step.action.target());
-        written.all(|revision| revision.outcome() == RevisionOutcome::Succeeded)
-            && self
-                .introduced_by(number)
-                .all(|revision| retention::is_successful_release(self.view, revision))
+        steps
+            .iter()
+            .filter_map(|step| step.action.target())
+            .all(|it| it.outcome() == RevisionOutcome::Succeeded)
     }
 
     /// Returns the services that existed in a revision, by name.
@@ -183,18 +299,23 @@ impl Stack<'_> {
         let awaited = awaited_to_complete(specs.chain(targets.values().map(|target| &target.spec)));
         let mut steps = Vec::new();
         for (name, target) in targets {
-            let runs_once = runs_once(&target.spec, &awaited);
-            let action = restore(self.view, present.remove(name), target);
+            let current = present.remove(name);
+            let runs_once =
+                runs_once(&target.spec, &awaited) || current.is_some_and(|it| self.has_finished(it));
+            let action = match current {
+                Some(current) => self.update(current, target),
+                None if self.scope == Scope::Images => continue,
+                None => create(self.view, target),
+            };
             let action = if runs_once { self.without_run(action) } else { action };
             let is_incomplete = runs_once && !self.has_ever_succeeded(target);
             steps.push(Step { name: name.to_owned(), action, runs_once, is_incomplete });
         }
-        steps.extend(present.into_iter().map(|(name, service)| Step {
-            name: name.to_owned(),
-            action: Action::Remove { current: Arc::clone(service) },
-            runs_once: runs_once(service.requested_spec(), &awaited),
-            is_incomplete: false,
-        }));
+        for (name, service) in present {
+            let runs_once = runs_once(service.requested_spec(), &awaited);
+            let step = |action| Step { name: name.to_owned(), action, runs_once, is_incomplete: false };
+            steps.extend(self.remove(service).map(step));
+        }
         // Waiting updates and jobs end before the rollback of a dependency could let them start.
         steps.sort_by_key(|step| {
             let is_pending =
@@ -203,6 +324,72 @@ impl Stack<'_> {
             (!is_pending, !ends_job)
         });
         steps
+    }
+
+    fn update(&self, current: &Arc<Service>, target: &Revision) -> Action {
+        let spec = match self.scope {
+            Scope::Specs => restored_spec::with_tuning(self.view, target, current),
+            Scope::Images => restored_spec::with_images(&current.spec, &target.spec),
+            Scope::Unattended if self.has_moved_data(current, target) => current.spec.clone(),
+            Scope::Unattended => {
+                self.with_rotated_secrets(restored_spec::with_tuning(self.view, target, current), current)
+            }
+        };
+        restore(self.view, current, target, &spec)
+    }
+
+    /// Returns `true` if a service has run well with other volumes, whose data its earlier image may not be able to read.
+    fn has_moved_data(&self, service: &Service, target: &Revision) -> bool {
+        !restored_spec::replaced_mounts(&service.spec, &target.spec).is_empty()
+            && self.successes().any(|it| {
+                it.id.service == service.id && it.spec.task.container == service.spec.task.container
+            })
+    }
+
+    /// Keeps each new secret with which a job has completed: it is valid, and the job may have revoked the old one.
+    fn with_rotated_secrets(&self, restored: ServiceSpec, service: &Service) -> ServiceSpec {
+        let is_proven = |id: SecretId| {
+            let jobs = self.successes().filter(|it| history::is_unscheduled_job(&it.spec));
+            jobs.flat_map(|it| &it.spec.task.container.secrets).any(|it| it.id == id)
+        };
+        let mut spec = restored.clone();
+        for (new, old) in restored_spec::replaced_secrets(service.requested_spec(), &restored) {
+            let is_rotated = new.path() == old.path() && is_proven(new.id);
+            for secret in spec.task.container.secrets.iter_mut().filter(|it| is_rotated && it.id == old.id) {
+                (secret.id, secret.name) = (new.id, new.name.clone());
+            }
+        }
+        spec
+    }
+
+    /// Returns the action for a service that the revision does not have.
+    fn remove(&self, service: &Arc<Service>) -> Option<Action> {
+        let current = Arc::clone(service);
+        // Only a release can wait for the end of a job.
+        let would_stop_job = self.view.format() < FormatVersion::V5
+            && service.spec.mode.is_job()
+            && self.view.tasks_of_service(service.id).any(|task| task.is_live() && task.may_be_running());
+        if self.scope == Scope::Images || would_stop_job {
+            return self.may_still_run(service).then_some(Action::Cancel { current });
+        }
+        Some(Action::Remove { current })
+    }
+
+    /// Returns `true` if a service that is no job has done its work, and is not restarted.
+    fn has_finished(&self, service: &Service) -> bool {
+        let tasks =
+            || self.view.tasks_of_service(service.id).filter(|it| it.spec_version == service.spec_version);
+        !service.spec.mode.is_job()
+            && !service.is_rolling_out()
+            && service.spec.task.restart.as_ref().is_some_and(|it| it.condition == RestartCondition::None)
+            && tasks().any(|task| task.status.state == TaskState::Complete)
+            && self.view.tasks_of_service(service.id).all(|task| !task.is_live())
+    }
+
+    fn successes(&self) -> impl Iterator<Item = &Arc<Revision>> {
+        self.revisions
+            .iter()
+            .filter(|it| it.outcome() == RevisionOutcome::Succeeded && !it.action.is_removal())
     }
 
     /// Returns the action for a service of which neither the restored nor the abandoned spec may run.
@@ -223,38 +410,29 @@ impl Stack<'_> {
     }
 
     fn has_ever_succeeded(&self, target: &Revision) -> bool {
-        self.revisions
-            .iter()
-            .filter(|it| it.spec.name == target.spec.name && !it.action.is_removal())
-            .any(|it| it.outcome() == RevisionOutcome::Succeeded && is_same_revision(&it.spec, &target.spec))
+        self.successes()
+            .any(|it| it.spec.name == target.spec.name && is_same_revision(&it.spec, &target.spec))
     }
 }
 
-fn restore(view: &View, current: Option<&Arc<Service>>, target: &Revision) -> Action {
-    let based_on = |last: &ServiceSpec| {
-        Arc::new(Revision { spec: with_unrecorded_values(&target.spec, last), ..target.clone() })
-    };
+/// Returns the action that gives a service a spec which is derived from a revision.
+fn restore(view: &View, current: &Arc<Service>, target: &Revision, spec: &ServiceSpec) -> Action {
+    let later = view.latest_revision(current.id).filter(|latest| latest.id != target.id);
+    let Some(latest) = later else { return Action::Keep };
     // A later deployment of the same spec may still be waiting or failing.
-    let is_unfinished = |current: &Service| {
-        view.latest_revision(current.id).is_some_and(|latest| {
-            let is_running_job =
-                history::is_unscheduled_job(&current.spec) && latest.outcome() == RevisionOutcome::Pending;
-            latest.id != target.id && (current.pending.is_some() || is_running_job)
-        })
-    };
-    match current {
-        Some(current)
-            if is_same_revision(&target.spec, current.requested_spec()) && !is_unfinished(current) =>
-        {
-            Action::Keep
-        }
-        Some(current) => {
-            Action::Update { current: Arc::clone(current), target: based_on(current.requested_spec()) }
-        }
-        None => {
-            let removal = view.latest_revision(target.id.service);
-            Action::Create { target: based_on(removal.map_or(&target.spec, |removal| &removal.spec)) }
-        }
+    let is_unfinished = current.pending.is_some()
+        || history::is_unscheduled_job(&current.spec) && latest.outcome() == RevisionOutcome::Pending;
+    if !is_unfinished && is_same_revision(spec, &current.spec) {
+        return Action::Keep;
+    }
+    let target = Revision { spec: with_unrecorded_values(spec, &current.spec), ..target.clone() };
+    Action::Update { current: Arc::clone(current), target: target.into() }
+}
+
+fn create(view: &View, target: &Revision) -> Action {
+    let last = view.latest_revision(target.id.service).map_or(&target.spec, |removal| &removal.spec);
+    Action::Create {
+        target: Revision { spec: with_unrecorded_values(&target.spec, last), ..target.clone() }.into(),
     }
 }
 

@@ -1,0 +1,59 @@
+//! The risks of going back to an earlier spec.
+
+use model::{Risk, RiskFinding, ServiceSpec};
+use orchestrator::revision::{replaced_mounts, replaced_secrets};
+use route::{Middleware, Route};
+
+use crate::volume_name::short_list;
+
+const REMEDY: &str =
+    "restore only the images, with `stack rollback --images-only` or `service update --image`";
+
+/// Adds the risks of a rollback to those that an update to the same spec has.
+pub(super) fn add(present: &ServiceSpec, restored: &ServiceSpec, found: &mut Vec<RiskFinding>) {
+    let mut mounts = replaced_mounts(present, restored);
+    for finding in found.iter_mut().filter(|it| it.risk == Risk::AbandonedData) {
+        REMEDY.clone_into(&mut finding.remedy);
+        mounts.clear();
+    }
+    let mounts = mounts.iter().map(|mount| format!("the data of {} is left behind", mount.source));
+    let secrets = replaced_secrets(present, restored).into_iter().map(|(new, old)| {
+        format!("secret {} is replaced by {}, which may have been revoked", new.name, old.name)
+    });
+    for (risk, causes) in [
+        (Risk::AbandonedData, mounts.collect()),
+        (Risk::ReplacedSecret, secrets.collect()),
+        (Risk::RemovedRestriction, opened_routes(present, restored)),
+    ] {
+        found.extend(short_list(causes).map(|text| RiskFinding::new(risk, text, REMEDY)));
+    }
+}
+
+fn opened_routes(present: &ServiceSpec, restored: &ServiceSpec) -> Vec<String> {
+    // A spec from a client has no format yet.
+    let mut restored = restored.clone();
+    restored.endpoint.route_format = restored.endpoint.route_format.or(present.endpoint.route_format);
+    let (before, after) = (present.routes(), restored.routes());
+    let is_opened = |route: &&Route| {
+        let covering =
+            after.iter().filter(|it| it.host == route.host && route.path.path.starts_with(&it.path.path));
+        let successor = covering.max_by_key(|it| {
+            (it.path.path.len(), it.scheme == route.scheme, it.conditions == route.conditions)
+        });
+        let mut restrictions = route.policy.middlewares.iter().filter(|it| is_restriction(it));
+        successor.is_some_and(|next| restrictions.any(|it| !next.policy.middlewares.contains(it)))
+    };
+    before
+        .iter()
+        .filter(is_opened)
+        .map(|route| format!("a restriction of {route} is removed or changed"))
+        .collect()
+}
+
+fn is_restriction(middleware: &Middleware) -> bool {
+    use Middleware::{Allow, BasicAuth, BodyLimit, Deny, ForwardAuth, RateLimit, Reference};
+    matches!(
+        middleware,
+        Allow(_) | BasicAuth(_) | BodyLimit(_) | Deny(_) | ForwardAuth(_) | RateLimit(_) | Reference(_)
+    )
+}
