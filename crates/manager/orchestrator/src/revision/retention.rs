@@ -1,10 +1,12 @@
-//! Which revisions are kept: the last ten, and all since the last success before the latest.
+//! Which revisions are kept: the last ten, and all since the last success before the latest release.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use model::{Revision, RevisionAction, RevisionId, RevisionOutcome};
 use store::View;
+
+use crate::revision::restored_spec::{is_stack_tuning, is_tuning};
 
 const REVISIONS_MIN: u32 = 10;
 /// The limit during a series of failures. A revision of a stack has at most one of each service, so those of the
@@ -22,7 +24,12 @@ fn oldest_of_stack(view: &View, stack: &str, latest: u32) -> u32 {
         let mut changes = view.revisions_of_stack(stack, *number..=*number).peekable();
         changes.peek().is_some() && changes.all(|revision| is_successful_release(view, revision))
     };
-    oldest_kept(latest, has_succeeded)
+    // A revision that is not stored yet may be tuning.
+    let is_release = |number: &u32| {
+        view.revisions_of_stack(stack, *number..=*number).next().is_some()
+            && !is_stack_tuning(view, stack, *number)
+    };
+    oldest_kept(latest, is_release, has_succeeded)
 }
 
 /// Returns the numbers that a stack keeps whatever their outcomes are.
@@ -42,7 +49,8 @@ pub(crate) fn expired<'a>(view: &'a View, ended: &Revision, next: &Revision) -> 
             if *number == ended.id.number { Some(ended) } else { stored(*number).map(Arc::as_ref) };
         revision.is_some_and(|revision| revision.outcome() == RevisionOutcome::Succeeded)
     };
-    let oldest = oldest_kept(next.id.number, has_succeeded);
+    let is_release = |number: &u32| !is_tuning(view, stored(*number).map_or(next, Arc::as_ref));
+    let oldest = oldest_kept(next.id.number, is_release, has_succeeded);
     let is_needed_by_stack = |revision: &Revision| {
         revision.spec.stack().zip(stored(revision.id.number + 1)).is_some_and(|(stack, successor)| {
             successor.stack_number > oldest_of_stack(view, stack, next.stack_number)
@@ -70,8 +78,9 @@ pub(crate) fn is_successful_release(view: &View, revision: &Revision) -> bool {
         }
 }
 
-fn oldest_kept(latest: u32, has_succeeded: impl Fn(&u32) -> bool) -> u32 {
+fn oldest_kept(latest: u32, is_release: impl Fn(&u32) -> bool, has_succeeded: impl Fn(&u32) -> bool) -> u32 {
     let oldest_of_last = |count| latest.saturating_sub(count) + 1;
     let limit = oldest_of_last(REVISIONS_MAX);
-    (limit..latest).rfind(has_succeeded).unwrap_or(limit).min(oldest_of_last(REVISIONS_MIN))
+    let release = (limit..=latest).rfind(is_release).unwrap_or(limit);
+    (limit..release).rfind(has_succeeded).unwrap_or(limit).min(oldest_of_last(REVISIONS_MIN))
 }
