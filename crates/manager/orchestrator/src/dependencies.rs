@@ -209,6 +209,8 @@ fn is_unfinished(edge: &Edge<'_>, reason: BlockReason) -> bool {
         | BlockReason::NotHealthy
         | BlockReason::RolledBack
         | BlockReason::Cancelled
+        | BlockReason::NotDeployed
+        | BlockReason::StillRunning
         | BlockReason::Missing => false,
     }
 }

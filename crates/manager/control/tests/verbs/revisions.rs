@@ -1,8 +1,9 @@
 use control::{Control, Error, RollbackTarget};
-use model::{RegistryAuth, Timestamp, UpdateState, UpdateStatus};
+use model::{RegistryAuth, Timestamp};
 use orchestrator::revision::Author;
 use store::{Change, Draft, Env, Touched};
 
+use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec};
 
 fn deployment(cluster: &Cluster) -> Control {
@@ -128,26 +129,17 @@ async fn pruned_service_returns_with_its_port_and_credentials_until_the_stack_is
 
 #[tokio::test]
 async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
-    let cluster = Cluster::new().await;
-    deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
-    deploy(&cluster, "web x1 image=v2 | api x0 image=a2").await;
-    let mut web = cluster.service("web");
-    (web.spec, web.spec_version) = *web.previous.take().unwrap();
-    web.update_status = Some(UpdateStatus {
-        state: UpdateState::RollbackCompleted,
-        started_at: None,
-        completed_at: None,
-        message: String::new(),
-        image_error: None,
-    });
-    cluster.put(vec![Change::Put(web.into())]).await;
+    let mut planned = PlannedCluster::with(&[]).await;
+    for services in ["web image=v1 | api image=a1", "web image=bad on-failure=rollback | api image=a2"] {
+        deploy(&planned.manager, services).await;
+        planned.run(30).await;
+    }
 
-    run_stage(&cluster).await;
-    run_stage(&cluster).await;
-
-    assert_eq!(history(&cluster, "web")[1..], ["2 ci Update Failed", "3  AutomaticRollback Succeeded"]);
-    deploy(&cluster, "web x0 image=v3 | api x0 image=a3").await;
-    assert_eq!(roll_back(&cluster, None).await.unwrap(), "a1 v1", "a2 belongs to the failed release");
+    let cluster = &planned.manager;
+    assert_eq!(history(cluster, "web")[1..], ["2 ci Update Failed", "3  AutomaticRollback Succeeded"]);
+    assert_eq!(cluster.service("web").revisions.active, Some(3));
+    deploy(cluster, "web x0 image=v3 | api x0 image=a3").await;
+    assert_eq!(roll_back(cluster, None).await.unwrap(), "a1 v1", "a2 belongs to the failed release");
 }
 
 #[tokio::test]

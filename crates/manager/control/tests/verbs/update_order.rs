@@ -71,7 +71,12 @@ async fn restarts_and_scaling_use_the_old_version_after_a_failure() {
     cluster.run(1).await;
     assert_eq!(cluster.running("web"), "v1 v1 v1");
 
-    cluster.update(&migrate("v2")).await;
+    cluster
+        .deploy(&[
+            &migrate("v2"),
+            &web("image=v2 publish=82:90 x3 drover.autoscale=1..5 drover.autoscale.target=cpu=1"),
+        ])
+        .await;
     cluster.run(20).await;
     assert_eq!(cluster.running("web"), "v2 v2 v2");
 }
@@ -224,15 +229,16 @@ async fn only_the_success_of_a_new_version_starts_an_update() {
         let mut cluster = api_release(&format!("image=bad on-failure={action}")).await;
         cluster.run(seconds).await;
 
-        for edit in edits {
+        for (number, edit) in edits.iter().enumerate() {
             cluster.update(&format!("api {edit}")).await;
             cluster.run(20).await;
-            cluster.update("web after=api image=edited").await;
+            cluster.update(&format!("web after=api image=edit{number}")).await;
             cluster.run(1).await;
             assert_eq!(cluster.running("web"), "v1", "{action}, {edit}");
         }
 
         cluster.update("api image=v3").await;
+        cluster.update("web after=api image=edited").await;
         cluster.run(20).await;
         assert_eq!(cluster.running("web"), "edited", "{action}");
     }

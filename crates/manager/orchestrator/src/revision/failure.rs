@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    BlockReason, Blocker, Condition, Failure, FailureCause, Service, Task, TaskState, Timestamp, UpdateState,
+    BlockReason, Blocker, Condition, Failure, FailureCause, Mode, Service, Task, TaskState, Timestamp,
+    UpdateState,
 };
 use store::View;
 
-use crate::dependencies;
 use crate::scope::Scope;
 use crate::slots::{Slot, Slots};
+use crate::{dependencies, global};
 
 /// The number of failed tasks of one slot at which a revision fails. A service that needs another one, which starts at
 /// the same time, fails a few times first.
@@ -59,6 +60,9 @@ pub(super) fn of_tasks(
     if service.pending.is_some() || is_rolling_back {
         return None;
     }
+    if lacks_nodes(view, service) {
+        return Some(Failure { cause: FailureCause::Tasks, message: "no node is eligible".into() });
+    }
     let slots = Slots::of(view, service, scope);
     let message = slots
         .iter()
@@ -102,8 +106,15 @@ pub(super) fn of_any_task(view: &View, service: &Service) -> Option<Failure> {
     Some(Failure { cause: FailureCause::Tasks, message: format!("its task failed ({})", task.status.err) })
 }
 
+/// Returns `true` for a global job that has no task, and no node for one.
+pub(super) fn lacks_nodes(view: &View, job: &Service) -> bool {
+    job.spec.mode == Mode::GlobalJob
+        && view.tasks_of_service(job.id).all(|task| task.spec_version != job.spec_version)
+        && global::eligible_nodes(view, job).is_empty()
+}
+
 /// Returns `true` for a job on whose completion another service depends.
-fn is_migration(view: &View, job: &Service) -> bool {
+pub(super) fn is_migration(view: &View, job: &Service) -> bool {
     let mut all = view.services().flat_map(|it| &it.requested_spec().labels.extensions().dependencies);
     job.spec.mode.is_job()
         && all

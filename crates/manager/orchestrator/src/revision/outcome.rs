@@ -61,6 +61,9 @@ pub(crate) fn succeeds_at(view: &View, service: &Service, now: Timestamp) -> Opt
         }
         Mode::Global if view.tasks_of_service(service.id).next().is_none() => Some(now),
         Mode::ReplicatedJob { total_completions, .. } => has_completed(total_completions).then_some(now),
+        Mode::GlobalJob if failure::lacks_nodes(view, service) => {
+            (!failure::is_migration(view, service)).then_some(now)
+        }
         Mode::GlobalJob => has_completed(1).then_some(now),
         Mode::Replicated { .. } | Mode::Global => {
             match monitor_ends(view, service).map(|(_, end)| end).min() {
@@ -76,7 +79,7 @@ pub(crate) fn succeeds_at(view: &View, service: &Service, now: Timestamp) -> Opt
 fn recovers_at(view: &View, service: &Service, earliest: Timestamp) -> Option<Timestamp> {
     tasks(view, service)
         .filter(|task| task.is_live() && task.restarts.consecutive > 0)
-        .filter(|task| view.predecessor(task).is_some_and(|ended| ended.has_failed()))
+        .filter(|task| view.tasks_in_slot_of(task).any(|ended| ended.has_failed()))
         .try_fold(earliest, |latest, task| Some(latest.max(monitor_end(service, task)?)))
 }
 
