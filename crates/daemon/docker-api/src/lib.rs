@@ -19,6 +19,7 @@ mod openapi;
 mod permission;
 mod routes;
 mod server;
+mod stack_deploy;
 mod terminal_screen;
 
 use crate::api_http::{

@@ -33,6 +33,7 @@ use crate::hijack::UpgradeTask;
 use crate::request::{App, Version};
 use crate::routes::{ClientRole, MatchedRoute, RouteTable};
 use crate::shared_body::SharedBody;
+use crate::stack_deploy::{StackDeploy, Step};
 use crate::{audit, masking, respond, routes};
 use cross_origin::Transport;
 use disconnect::DisconnectWatch;
@@ -83,6 +84,7 @@ pub async fn serve(
         image_volumes: Arc::default(),
         access,
         principal: None,
+        stack_deploy: StackDeploy::default(),
     };
     let (router, routes) = routes::router(app);
     let forwarder = (!matches!(access, Access::Forwarded | Access::Metrics))
@@ -247,10 +249,13 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
     let client = Arc::new(client);
     let upgrade_task = UpgradeTask::default();
     let handler_upgrade_task = upgrade_task.clone();
+    let (stack_deploy, backend) = (StackDeploy::default(), api.backend.clone());
+    let handler_stack_deploy = stack_deploy.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
         let (api, client) = (api.clone(), client.clone());
         request.extensions_mut().insert(handler_upgrade_task.clone());
         request.extensions_mut().insert(client.clone());
+        request.extensions_mut().insert(handler_stack_deploy.clone());
         async move {
             let (parts, body) = request.into_parts();
             let body = SharedBody::new(body);
@@ -281,8 +286,9 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
                 tracing::debug!(%error, "a connection to the Engine API was aborted");
             }
         }
-        () = disconnected => return,
+        () = disconnected => return stack_deploy.end(&*backend).await,
     }
+    stack_deploy.end(&*backend).await;
     upgrade_task.run().await;
 }
 
@@ -313,7 +319,13 @@ async fn handle_request(mut request: Request, client: &Client, api: &Api) -> Res
         }
         Ok(()) => {
             let media_type = event_format::negotiate(&request);
-            event_format::convert(api.route(request, client).await, media_type)
+            let step = Step::of(&request).zip(request.extensions().get::<StackDeploy>().cloned());
+            let response = api.route(request, client).await;
+            let status = response.status();
+            if let Some((step, stack_deploy)) = step {
+                stack_deploy.advance(step, status, &*api.backend).await;
+            }
+            event_format::convert(response, media_type)
         }
     };
     let headers = response.headers_mut();

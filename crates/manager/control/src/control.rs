@@ -21,6 +21,8 @@ pub struct Control {
     /// The registry credentials of the client, for the images of services.
     pub(crate) registry_auth: Option<RegistryAuth>,
     pub(crate) is_dry_run: bool,
+    /// Present for a write of `docker stack deploy`.
+    pub(crate) stack_writes: Option<Arc<crate::StackWrites>>,
     pub(crate) skips_request_check: bool,
     pub(crate) risk_facts: RiskFacts,
     pub(crate) accepted_risks: BTreeSet<Risk>,
@@ -33,6 +35,7 @@ thread_safe::declare!(Control {
     clock,
     registry_auth,
     is_dry_run,
+    stack_writes,
     skips_request_check,
     risk_facts,
     accepted_risks,
@@ -48,6 +51,7 @@ impl Control {
             clock,
             registry_auth: None,
             is_dry_run: false,
+            stack_writes: None,
             skips_request_check: false,
             risk_facts: RiskFacts::default(),
             accepted_risks: BTreeSet::new(),

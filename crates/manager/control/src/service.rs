@@ -134,6 +134,7 @@ impl Control {
         volume_options::check(view, &spec, None)?;
         let recorded_risks = self.check_risks(view, &mut spec)?;
         let mut service = Service { recorded_risks, ..new_service(view, id, spec) };
+        service.hold = self.hold(view, &service, &service.spec).filter(|hold| hold.until.is_some());
         route_resolution::bind(view, &mut service);
         let template = self.template(view, &service, &service.spec, service.spec_version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])

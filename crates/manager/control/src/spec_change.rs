@@ -37,6 +37,9 @@ impl Control {
             next.pending = Some(Box::new(PendingUpdate { spec, ..pending.clone() }));
             return Ok(self.changes(view, service, next, kind));
         }
+        next.hold = self.hold(view, service, &spec);
+        let mut blockers = orchestrator::hold_blockers(view, &next, &spec);
+        next.hold.take_if(|_| blockers.is_empty());
         // Each update of a job runs it again, and each run has its own version.
         if !spec.mode.is_job() && has_same_tasks(&spec, &service.spec) {
             keep_version(view, &mut next, spec, kind);
@@ -50,7 +53,9 @@ impl Control {
         let spec_version = edited.map_or_else(|| new_version(&mut next), |pending| pending.spec_version);
         let only_reschedules = spec.schedule().is_some() && has_same_tasks(&spec, &service.spec);
         let may_wait = !self.is_dry_run && !service.is_awaiting_dependencies && !only_reschedules;
-        let blockers = orchestrator::update_blockers(view, service, &spec, deployment);
+        if blockers.is_empty() {
+            blockers = orchestrator::update_blockers(view, service, &spec, deployment);
+        }
         if blockers.is_empty() || !may_wait {
             orchestrator::start_version(view, &mut next, (spec, spec_version), now);
             return Ok(self.changes(view, service, next, kind));
@@ -157,6 +162,9 @@ impl Control {
     fn changes(&self, view: &View, service: &Service, mut next: Service, kind: WriteKind) -> Vec<Change> {
         let is_new = self.is_new_revision(view, service, &next, kind);
         revision::refer_to(&mut next, revision::requested(view, service).number + u32::from(is_new));
+        if !next.is_blocked() {
+            next.hold = None;
+        }
         route_resolution::bind(view, &mut next);
         let version = next.requested_version();
         let template = match version > service.spec_version_max {

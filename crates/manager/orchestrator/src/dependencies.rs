@@ -6,6 +6,7 @@
 
 mod awaited;
 mod graph;
+mod hold;
 mod state;
 
 use std::collections::BTreeSet;
@@ -21,6 +22,7 @@ use store::{Draft, ServiceExtent, Touched, View};
 use crate::{revision, rollout};
 use graph::Edge;
 pub(crate) use graph::depends_on;
+pub use hold::{dependencies_in_stack, hold_blockers};
 pub(crate) use state::{has_failed, is_given_up};
 
 /// The time for which a first start waits for a dependency that does not exist. The services of a stack are created one
@@ -29,6 +31,7 @@ const MISSING_SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lets a waiting service or update start if its dependencies are ready.
 pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
+    hold::plan(draft, id, now);
     let Some(mut service) = draft.view().service(id).cloned() else { return };
     if let Some(pending) = &service.pending {
         return plan_update(draft, &service, pending, now);
@@ -57,6 +60,9 @@ fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, no
 
 /// Returns the present blockers of a pending update. Once one of them is final, one always is.
 pub(crate) fn pending_blockers(view: &View, service: &Service, pending: &PendingUpdate) -> Vec<Blocker> {
+    if service.hold.is_some() {
+        return pending.blockers.clone();
+    }
     let mut present = blockers(view, service.id, &pending.spec, Some(pending), |edge, _| {
         listed(pending, edge).is_some() || has_changed_since(view, edge, pending.since)
     });
@@ -121,11 +127,14 @@ pub fn start_blockers(view: &View, service: &Service, now: Timestamp) -> Vec<Blo
     if !service.is_awaiting_dependencies {
         return Vec::new();
     }
-    let mut blockers = blockers(view, service.id, &service.spec, None, |edge, reason| match reason {
-        BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
-        BlockReason::RolledBack => has_changed_since(view, edge, state::changed_at(view, service)),
-        reason => edge.is_direct || is_unfinished(edge, reason),
-    });
+    let mut blockers = hold_blockers(view, service, &service.spec);
+    if blockers.is_empty() {
+        blockers = self::blockers(view, service.id, &service.spec, None, |edge, reason| match reason {
+            BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
+            BlockReason::RolledBack => has_changed_since(view, edge, state::changed_at(view, service)),
+            reason => edge.is_direct || is_unfinished(edge, reason),
+        });
+    }
     let is_cancelled =
         view.latest_revision(service.id).is_some_and(|it| it.state == RevisionState::Cancelled);
     if is_cancelled && !blockers.iter().any(Blocker::is_final) {

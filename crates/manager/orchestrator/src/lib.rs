@@ -47,7 +47,9 @@ use model::{Mode, ServiceId, StopCause, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
 pub use crate::delayed_start::{DelayedStart, delayed_starts};
-pub use crate::dependencies::{interrupted_dependency, start_blockers, update_blockers};
+pub use crate::dependencies::{
+    dependencies_in_stack, hold_blockers, interrupted_dependency, start_blockers, update_blockers,
+};
 pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{

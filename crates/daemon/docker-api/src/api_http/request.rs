@@ -42,9 +42,20 @@ pub struct App {
     pub access: Access,
     /// Absent for a client with full access.
     pub principal: Option<Principal>,
+    /// That of the connection.
+    pub(crate) stack_deploy: crate::stack_deploy::StackDeploy,
 }
 
-thread_safe::declare!(App { engine, backend, nodes, deleted_tasks, image_volumes, access, principal });
+thread_safe::declare!(App {
+    engine,
+    backend,
+    nodes,
+    deleted_tasks,
+    image_volumes,
+    access,
+    principal,
+    stack_deploy
+});
 
 /// The result of a route.
 pub type RouteResult = Result<Response, ApiError>;
@@ -53,7 +64,8 @@ impl FromRequestParts<App> for App {
     type Rejection = std::convert::Infallible;
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Self::Rejection> {
-        Ok(Self { principal: parts.extensions.get().cloned(), ..app.clone() })
+        let stack_deploy = parts.extensions.get().cloned().unwrap_or_default();
+        Ok(Self { principal: parts.extensions.get().cloned(), stack_deploy, ..app.clone() })
     }
 }
 

@@ -138,7 +138,7 @@ async fn create(
     let view = control.view();
     let facts = super::risk::facts(&app, &view, &spec, credentials.as_ref()).await;
     warnings.extend(control::risk_warnings(&view, &spec, &facts));
-    let control = control.with_risk_facts(facts);
+    let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
     warnings.extend(placement_warning(&control, id).await);
     warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
@@ -190,7 +190,8 @@ async fn update(
             }
             let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
             warnings.extend(control::risk_warnings(&view, &spec, &facts));
-            control.clone().with_risk_facts(facts).update_service(id, based_on, spec).await?;
+            let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
+            control.update_service(id, based_on, spec).await?;
             warnings
                 .extend(control.view().service(id).and_then(|it| control::waiting_edit_warning(service, it)));
             warnings
