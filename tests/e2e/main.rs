@@ -89,6 +89,7 @@ mod registry_private;
 mod release_queue;
 mod release_series;
 mod remote_containers;
+mod request_checks;
 mod request_fields;
 mod restricted_listeners;
 mod revisions;

@@ -50,6 +50,7 @@ pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "backups", create: backups },
     Controller { name: "state-history", create: state_history },
     Controller { name: "autoscaler", create: autoscaler },
+    Controller { name: "request-check", create: check_requests },
     Controller { name: "problems", create: problems },
     Controller { name: "notifications", create: notifications },
 ];
@@ -130,6 +131,10 @@ fn backups(context: &mut Context) -> Loop {
 fn autoscaler(context: &mut Context) -> Loop {
     let client = NodeClient::new(context.dispatcher.clone());
     autoscaler::run(context.proposer(), client, context.resources.autoscaling.clone()).boxed()
+}
+
+fn check_requests(context: &mut Context) -> Loop {
+    request_check::run(context.proposer(), NodeClient::new(context.dispatcher.clone())).boxed()
 }
 
 fn problems(context: &mut Context) -> Loop {

@@ -8,6 +8,7 @@ mod autoscaling;
 mod backups;
 mod data_path;
 mod procedures;
+mod request_check;
 mod routes;
 mod webhook;
 
@@ -26,6 +27,7 @@ pub use acme_server::{DIRECTORY as ACME_DIRECTORY, observe_assignments};
 pub use autoscaling::report_load;
 pub use backups::check_files as check_backups;
 pub use procedures::Procedure;
+pub use request_check::report_responses;
 
 /// The time in which a controller must do its work while nothing fails.
 const LIMIT: Duration = Duration::from_secs(15);

@@ -25,6 +25,7 @@ pub fn serve(host: HostId, problems: Arc<ProblemState>) -> mpsc::Sender<GrpcStre
             let routes = Router::new()
                 .route("/drover/volumes/{name}/import", post(import))
                 .route("/drover/load", post(crate::controllers::report_load))
+                .route("/drover/responses/node", post(crate::controllers::report_responses))
                 .route("/drover/problems/state", get(problem_state).with_state(problems.clone()))
                 .with_state(host);
             let service = TowerToHyperService::new(routes);

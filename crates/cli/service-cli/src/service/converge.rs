@@ -178,6 +178,7 @@ async fn until_converged(
         let is_done = match update_state(&service, target) {
             Err(error) => {
                 last_output::print_cause(context, &service).await;
+                super::verdict::print(context, &service);
                 bail!("{error}; see `drover service why {name}`");
             }
             Ok(UpdateState::Completed) => is_verified || stability.since.is_none(),

@@ -29,7 +29,7 @@ pub enum Procedure {
     AfterFaults(fn(&mut Cluster)),
 }
 
-const PROCEDURES: [Procedure; 7] = [
+const PROCEDURES: [Procedure; 8] = [
     Procedure::BeforeFaults(super::data_path::switch_with_obstacles),
     Procedure::BeforeFaults(super::autoscaling::follow_load),
     Procedure::Upgrade(|cluster| {
@@ -40,6 +40,7 @@ const PROCEDURES: [Procedure; 7] = [
     Procedure::BeforeFaults(join_again),
     Procedure::BeforeFaults(request_missing_content),
     Procedure::AfterFaults(enable_autolock),
+    Procedure::BeforeFaults(super::request_check::reject_broken_version),
 ];
 
 impl Procedure {

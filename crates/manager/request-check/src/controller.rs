@@ -1,0 +1,128 @@
+//! The loop of the leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use consensus::Proposer;
+use engine_json::extension::{ResponseQuery, ServiceResponseQuery};
+use futures_util::future::join_all;
+use model::{NodeState, Service, Verdict};
+use node_client::NodeClient;
+use store::{Change, View};
+use tokio::time::Instant;
+
+use crate::decision;
+use crate::evidence::Reports;
+
+/// The pause between two polls during an update. It grows with the cluster, which bounds the calls per second.
+const INTERVAL: Duration = Duration::from_millis(200);
+const INTERVAL_PER_NODE: Duration = Duration::from_millis(5);
+/// A service whose update has its result is part of one in so many polls.
+const POLLS_PER_OBSERVATION: usize = 15;
+/// The time for which results wait for nodes that do not answer, as after a change of the leader.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Stores verdicts while this manager is the leader. Returns when the manager stops.
+pub async fn run(proposer: Proposer, client: NodeClient) {
+    let mut roles = proposer.statuses();
+    loop {
+        let is_leader = roles.wait_for(|status| status.is_leader() || status.stopped.is_some()).await;
+        if !is_leader.is_ok_and(|status| status.stopped.is_none()) {
+            return;
+        }
+        let controller =
+            Controller { proposer: &proposer, client: &client, poll_count: 0, incomplete_since: None };
+        tokio::select! {
+            () = controller.lead() => return,
+            _ = roles.wait_for(|status| !status.is_leader() || status.stopped.is_some()) => {}
+        }
+    }
+}
+
+struct Controller<'a> {
+    proposer: &'a Proposer,
+    client: &'a NodeClient,
+    poll_count: usize,
+    incomplete_since: Option<Instant>,
+}
+
+type Observed = (Arc<Service>, Verdict);
+
+impl Controller<'_> {
+    async fn lead(mut self) {
+        let mut views = self.proposer.views();
+        for turn in (0..POLLS_PER_OBSERVATION).cycle() {
+            views.mark_unchanged();
+            let (view, now) = (self.proposer.view(), self.proposer.now());
+            let mut observed: Vec<Observed> = view
+                .services()
+                .filter_map(|service| {
+                    decision::observed(&view, service, now).map(|it| (Arc::clone(service), it))
+                })
+                .collect();
+            let is_idle = observed.is_empty();
+            observed.retain(|(_, verdict)| turn == 0 || verdict.state.is_pending());
+            if !observed.is_empty() {
+                let reports = self.poll(&view, &observed).await;
+                join_all(observed.iter().map(|it| self.store(&view, it, &reports))).await;
+            }
+            let interval = INTERVAL.max(INTERVAL_PER_NODE * view.nodes().count() as u32);
+            drop(view);
+            tokio::time::sleep(interval).await;
+            if is_idle {
+                self.incomplete_since = None;
+                if views.changed().await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Asks all nodes for their samples. They take turns in sending the probes.
+    async fn poll(&mut self, view: &View, observed: &[Observed]) -> Reports {
+        let nodes: Vec<_> =
+            view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| node.id).collect();
+        self.poll_count += 1;
+        let prober = nodes.get(self.poll_count % nodes.len().max(1)).copied();
+        let probing = ResponseQuery { services: observed.iter().map(query).collect() };
+        let mut plain = probing.clone();
+        plain.services.values_mut().for_each(|service| service.probes.clear());
+        let (proposer, client, mut calls) = (self.proposer, self.client, Vec::new());
+        for &node in &nodes {
+            let query = if Some(node) == prober { &probing } else { &plain };
+            calls.push(async move {
+                let result = client.responses(node, query).await;
+                let report = result.inspect_err(
+                    |error| tracing::debug!(%node, %error, "cannot read the responses of a node"),
+                );
+                report.ok().map(|report| (proposer.now(), report))
+            });
+        }
+        let received: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
+        self.incomplete_since =
+            (received.len() < nodes.len()).then(|| self.incomplete_since.unwrap_or_else(Instant::now));
+        let is_incomplete = self.incomplete_since.is_some_and(|since| since.elapsed() < SILENCE_TIMEOUT);
+        Reports { received, is_incomplete }
+    }
+
+    /// Each service has an entry of its own, so that a conflict delays no other.
+    async fn store(&self, view: &View, (service, verdict): &Observed, reports: &Reports) {
+        let Some(next) = decision::decide(view, service, *verdict, reports, self.proposer.now()) else {
+            return;
+        };
+        let mut service = Service::clone(service);
+        service.request_check.record(next);
+        if let Err(error) = self.proposer.propose(vec![Change::Put(service.into())]).await {
+            tracing::debug!(%error, "cannot store a verdict yet, deciding again");
+        }
+    }
+}
+
+fn query((service, verdict): &Observed) -> (String, ServiceResponseQuery) {
+    let is_probed = verdict.state.is_pending() || verdict.is_failing;
+    let probes = if is_probed { service.spec.labels.extensions().update_probes.clone() } else { Vec::new() };
+    (
+        service.id.to_string(),
+        ServiceResponseQuery { versions: vec![verdict.baseline.0, verdict.version.0], probes },
+    )
+}

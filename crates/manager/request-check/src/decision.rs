@@ -1,0 +1,85 @@
+//! Which services are observed, and when their verdicts change.
+
+use std::time::Duration;
+
+use model::{Service, Timestamp, Verdict, VerdictState};
+use store::View;
+
+use crate::evidence::{Evidence, Reports};
+
+/// The time after an update in which errors are reported with its revision.
+const OBSERVATION_TIME: Duration = Duration::from_secs(30 * 60);
+/// The probes of each path that the old version gets before an update replaces tasks, and the longest wait for them.
+const BASELINE_PROBES: usize = 10;
+const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns the verdict that needs evidence: a stored one, or a new one for an update that has started.
+pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option<Verdict> {
+    let status = service.update_status.as_ref();
+    let stored = service.request_check.of_version(service.spec_version).copied();
+    if orchestrator::needs_verdict(view, service) && service.current_verdict().is_none() {
+        let target = service.fallback.as_ref().or(service.previous.as_ref()).map(|target| target.1);
+        let baseline = target.filter(|version| *version != service.spec_version);
+        let latest = view.latest_revision(service.id).map_or(1, |revision| revision.id.number);
+        return Some(Verdict {
+            started_at: status?.started_at?,
+            revision: service.revisions.active.unwrap_or(latest),
+            version: service.spec_version,
+            baseline: baseline.or(stored.map(|verdict| verdict.baseline)).unwrap_or_default(),
+            ..Verdict::default()
+        });
+    }
+    stored.filter(|verdict| {
+        let end = service.current_verdict().and(status).and_then(|status| status.completed_at);
+        verdict.state.is_pending()
+            || verdict.state == VerdictState::Worse
+            || verdict.is_failing
+            || now < end.unwrap_or(verdict.started_at).plus(OBSERVATION_TIME)
+    })
+}
+
+/// Returns the verdict to store, if it differs in more than its counts. The reports have to be later than the view.
+pub(crate) fn decide(
+    view: &View,
+    service: &Service,
+    verdict: Verdict,
+    reports: &Reports,
+    now: Timestamp,
+) -> Option<Verdict> {
+    let evidence = Evidence::merge(reports, service.id, &verdict);
+    if !service.request_check.verdicts.contains(&verdict) {
+        let needed = BASELINE_PROBES * service.spec.labels.extensions().update_probes.len();
+        let answered = evidence.probes.old.iter().filter(|probe| probe.at >= verdict.started_at).count();
+        let is_ready = answered >= needed || now >= verdict.started_at.plus(BASELINE_TIMEOUT);
+        return is_ready.then_some(verdict);
+    }
+    let tests = [&evidence.requests, &evidence.probes];
+    let (results, failing) = (tests.map(|it| it.compare()), tests.map(|it| it.is_failing(now)));
+    let has_recovered = failing == [Some(false); 2] && !reports.is_incomplete;
+    let mut next = Verdict {
+        is_failing: failing.contains(&Some(true)) || (verdict.is_failing && !has_recovered),
+        ..verdict
+    };
+    let is_monitored =
+        verdict.state == VerdictState::Collecting && orchestrator::needs_verdict(view, service);
+    if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
+        if results.contains(&VerdictState::Worse) {
+            next.state = VerdictState::Worse;
+            next.is_failing = !has_recovered;
+            next.fails_update = verdict.state.is_pending() && orchestrator::enforces_verdict(view, service);
+        } else if !is_monitored && !reports.is_incomplete {
+            let has_passed = results.contains(&VerdictState::Passed) && !next.is_failing;
+            next.state = if has_passed { VerdictState::Passed } else { VerdictState::TooLittleEvidence };
+        }
+    }
+    // The counts remain those that have led to the result, or that show the errors.
+    let has_news = next.state != verdict.state || next.is_failing;
+    (next != verdict).then_some(if has_news {
+        Verdict { new: evidence.new, old: evidence.old, ..next }
+    } else {
+        next
+    })
+}
+
+#[cfg(test)]
+mod tests;

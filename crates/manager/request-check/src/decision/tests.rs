@@ -1,0 +1,134 @@
+//! The decisions together with the orchestrator.
+
+use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
+use model::UpdateState::{self, Completed, Paused, RollbackStarted, Updating};
+use model::VerdictState::{Collecting, Due, Passed, TooLittleEvidence, Worse};
+use model::{Cluster, FormatVersion, SpecVersion};
+use testkit::TestCluster;
+use testkit::notation::NOW;
+
+use super::*;
+
+const CHECKED: &str = "drover.update.check_requests=true";
+const REPLACED: &str = "status=updating/20s : 1→a shutdown to-shutdown v1, 1→a running 9s made=10s";
+
+fn cluster(words: &str, tasks: &str) -> TestCluster {
+    let mut cluster = TestCluster::parse(&format!(
+        "cluster history=5 | node a | web v2 previous=v1 drover.balance_requests=80 {words} {tasks}"
+    ));
+    edit_settings(&mut cluster, |settings| settings.format = FormatVersion::V5);
+    cluster
+}
+
+fn edit_settings(cluster: &mut TestCluster, change: fn(&mut Cluster)) {
+    let mut settings = Cluster::clone(cluster.view.cluster().expect("it is in the notation"));
+    change(&mut settings);
+    cluster.edit(|draft| draft.put(settings));
+}
+
+fn web(cluster: &TestCluster) -> Service {
+    Service::clone(cluster.view.service_by_name("web").expect("the service exists"))
+}
+
+/// Returns 50 successes of the old version, followed by responses of the new one, of which the first fail.
+fn reports(cluster: &TestCluster, requests: u32, errors: u32) -> Reports {
+    let versions = [(1, 50, 0), (2, requests, errors)].map(|(version, requests, errors)| {
+        let sample = |index: u32| ResponseSample {
+            age_ms: 3000 - 1000 * version - index,
+            source: 0,
+            is_error: index < errors,
+        };
+        let samples = (0..requests).map(sample).collect();
+        VersionResponses {
+            version,
+            requests: requests.into(),
+            errors: errors.into(),
+            samples,
+            probes: Vec::new(),
+        }
+    });
+    let services = [(web(cluster).id.to_string(), versions.to_vec())].into();
+    Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false }
+}
+
+/// Lets the controller and the orchestrator take turns.
+fn settle(cluster: &mut TestCluster, reports: &Reports) -> (Option<VerdictState>, UpdateState) {
+    for _ in 0..3 {
+        let (mut service, view) = (web(cluster), &cluster.view);
+        if let Some(next) =
+            observed(view, &service, NOW).and_then(|it| decide(view, &service, it, reports, NOW))
+        {
+            service.request_check.record(next);
+            cluster.edit(|draft| draft.put(service));
+        }
+        cluster.run_stage(orchestrator::plan);
+    }
+    let Service { request_check, update_status, .. } = web(cluster);
+    (request_check.verdicts.first().map(|it| it.state), update_status.expect("it has started").state)
+}
+
+#[test]
+fn only_a_worse_version_with_the_setting_fails_its_update() {
+    for (setting, words, requests, errors, verdict, update) in [
+        ("", "", 9, 9, Worse, Completed),
+        (CHECKED, "", 9, 9, Worse, Paused),
+        (CHECKED, "on-failure=rollback", 9, 9, Worse, RollbackStarted),
+        (CHECKED, "on-failure=continue", 9, 9, Worse, Completed),
+        (CHECKED, "", 3, 3, TooLittleEvidence, Completed),
+        (CHECKED, "", 30, 0, Passed, Completed),
+        (CHECKED, "monitor=60s", 30, 0, Collecting, Updating),
+        (CHECKED, "monitor=60s", 9, 9, Worse, Paused),
+    ] {
+        let cluster = &mut cluster(&format!("{setting} {words}"), REPLACED);
+        let reports = reports(cluster, requests, errors);
+
+        assert_eq!(settle(cluster, &reports), (Some(verdict), update), "{setting} {words} {errors}");
+        assert_eq!(
+            web(cluster).is_version_rejected(SpecVersion(2)),
+            matches!(update, Paused | RollbackStarted)
+        );
+    }
+}
+
+#[test]
+fn service_and_deployment_override_the_setting_of_the_cluster() {
+    for (words, skipped, update) in
+        [("", 1, Paused), ("", 2, Completed), ("drover.update.check_requests=false", 1, Completed)]
+    {
+        let cluster = &mut cluster(words, REPLACED);
+        edit_settings(cluster, |settings| {
+            settings.spec.labels.insert("drover.check_requests".into(), "true".into());
+        });
+        let (mut service, reports) = (web(cluster), reports(cluster, 9, 9));
+        service.request_check.skipped_version = Some(SpecVersion(skipped));
+        cluster.edit(|draft| draft.put(service));
+
+        assert_eq!(settle(cluster, &reports), (Some(Worse), update), "{words} {skipped}");
+    }
+}
+
+#[test]
+fn update_waits_for_the_controller_and_for_the_reports() {
+    let cluster = &mut cluster(CHECKED, REPLACED);
+
+    cluster.run_stage(orchestrator::plan);
+
+    assert_eq!(
+        settle(cluster, &Reports { is_incomplete: true, ..Reports::default() }),
+        (Some(Due), Updating)
+    );
+}
+
+#[test]
+fn errors_after_the_update_are_reported_until_they_end() {
+    let cluster = &mut cluster(CHECKED, REPLACED);
+    for (requests, errors, verdict, is_failing) in
+        [(0, 0, TooLittleEvidence, false), (9, 9, Worse, true), (99, 9, Worse, false)]
+    {
+        let reports = reports(cluster, requests, errors);
+
+        assert_eq!(settle(cluster, &reports), (Some(verdict), Completed));
+        assert_eq!(web(cluster).current_verdict().unwrap().is_failing, is_failing);
+        assert!(!web(cluster).is_version_rejected(SpecVersion(2)));
+    }
+}
