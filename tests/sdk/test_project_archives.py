@@ -29,6 +29,20 @@ def archive(content: bytes) -> tuple[str, bytes]:
 
 
 class ProjectArchives(TestCase):
+    def test_written_path_and_salt_outlive_the_services_of_a_stack(self) -> None:
+        before, other = (send(manager, "GET", f"/drover/stacks/{name}/project").json() for name in ["paths", "other"])
+        task = {"ContainerSpec": {"Image": IMAGE, "Mounts": [{"Type": "bind", "Source": "/data", "Target": "/d"}]}}
+        labels, mode = {"com.docker.stack.namespace": "paths"}, {"Replicated": {"Replicas": 0}}
+        spec = {"Name": "paths_db", "Labels": labels, "Mode": mode, "TaskTemplate": task}
+        send(manager, "POST", "/services/create", json=spec)
+        manager.api.remove_service("paths_db")
+
+        after = send(manager, "GET", "/drover/stacks/paths/project").json()
+
+        self.assertEqual([path["Location"] for path in after["Paths"]], ["/data"])
+        self.assertEqual(after["Salt"], before["Salt"])
+        self.assertNotEqual(after["Salt"], other["Salt"])
+
     def test_uploaded_archive_is_listed_and_mounted_on_another_node(self) -> None:
         identifier, tar = archive(b"shipped\n")
         name, path = f"{REPOSITORY}@{identifier}", f"{ARCHIVES}/{identifier}"

@@ -7,7 +7,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::{Context, Error, Route};
 use engine_json::{
-    AbandonedPath, DryRunRequest, ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec,
+    DryRunRequest, ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec,
 };
 use format::escape;
 
@@ -40,8 +40,8 @@ pub(crate) struct RiskReport {
     found: Vec<(String, RiskFinding)>,
     /// What the client has ruled out, although it may be recorded.
     ended: Vec<(String, RiskFinding)>,
-    /// The locations that a deployment leaves behind.
-    abandoned: Vec<AbandonedPath>,
+    /// The locations that a deployment leaves behind, with the names of the services.
+    abandoned: Vec<(String, String)>,
     /// The services whose images are yet to be built, so that the risks of these are unknown.
     pub unbuilt: BTreeSet<String>,
     /// Set if the command or the cluster refuses risks.
@@ -77,7 +77,7 @@ impl RiskOptions {
         mut request: DryRunRequest,
         own: &RiskReport,
     ) -> Result<RiskReport> {
-        let (mut risks, mut abandoned, mut last) = (Vec::new(), Vec::new(), RiskAssessment::default());
+        let (mut risks, mut reports, mut last) = (Vec::new(), BTreeMap::new(), RiskAssessment::default());
         for batch in std::mem::take(&mut request.services).chunks(BATCH_SERVICES) {
             request.services = batch.to_vec();
             let response: Result<RiskAssessment, Error> = context
@@ -87,23 +87,22 @@ impl RiskOptions {
             match response {
                 Ok(assessment) => last = assessment,
                 // An earlier daemon lacks the route. Any other cause also fails the write, with a better message.
+                // Mounts of the project, which only a later daemon gets, are never deployed unchecked.
                 Err(Error::ErrorResponse { message, .. }) => {
                     ensure!(
-                        !self.refuse_risks,
+                        !self.refuse_risks
+                            && request.deployment.as_ref().is_none_or(|it| it.mounts.is_empty()),
                         "the daemon cannot check risks, so nothing was changed: {message}"
                     );
                 }
                 Err(error) => return Err(error.into()),
             }
-            abandoned.append(&mut last.abandoned);
+            reports.append(&mut last.reports);
             risks.append(&mut last.risks);
         }
         let mut merged = own.merge(risks);
-        for path in &abandoned {
-            let finding = RiskFinding::try_from(path.risk.clone())?;
-            if merged.covers(&finding.warning(&path.service)) {
-                merged.found.push((path.service.clone(), finding));
-            }
+        for (service, report) in reports {
+            merged.add_report(&service, report)?;
         }
         merged.found.retain(|(_, it)| !(it.risk.is_of_change() && self.accept_risk.contains(&it.risk)));
         let (accepted, open): (Vec<_>, Vec<_>) = merged
@@ -118,14 +117,7 @@ impl RiskOptions {
             lines(&refused).join("\n")
         );
         let are_refused = self.refuse_risks || last.refuses_risks;
-        Ok(RiskReport {
-            open,
-            accepted,
-            abandoned,
-            are_refused,
-            stores_acceptance: last.stores_acceptance,
-            ..merged
-        })
+        Ok(RiskReport { open, accepted, are_refused, stores_acceptance: last.stores_acceptance, ..merged })
     }
 }
 
@@ -143,11 +135,19 @@ impl RiskReport {
         }
     }
 
-    /// Like [`Self::add`], for a risk that the service has without the change.
-    pub(crate) fn add_present(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
-        let count = self.open.len();
-        self.add(spec, finding);
-        self.open.iter_mut().skip(count).for_each(|risk| risk.is_new = false);
+    /// Adds what the manager has concluded from the facts of this client, and is to be recorded.
+    fn add_report(&mut self, service: &str, report: ReportedRisks) -> Result<()> {
+        for finding in report.found {
+            let finding = RiskFinding::try_from(finding)?;
+            if self.covers(&finding.warning(service)) {
+                self.found.push((service.to_owned(), finding));
+            }
+        }
+        for finding in report.ended {
+            self.ended.push((service.to_owned(), finding.try_into()?));
+        }
+        self.abandoned.extend(report.abandoned.into_iter().map(|location| (service.to_owned(), location)));
+        Ok(())
     }
 
     /// Notes that a service does not have a risk that an earlier command may have recorded.
@@ -183,8 +183,8 @@ impl RiskReport {
         for (service, finding) in self.ended.iter().filter(is_selected) {
             reports.entry(service).or_default().ended.push(finding.clone().into());
         }
-        for path in self.abandoned.iter().filter(|it| services.contains(&it.service.as_str())) {
-            reports.entry(&path.service).or_default().abandoned.push(path.location.clone());
+        for (service, location) in self.abandoned.iter().filter(|it| services.contains(&it.0.as_str())) {
+            reports.entry(service).or_default().abandoned.push(location.clone());
         }
         for (service, report) in reports {
             let route = Route::new(format!("/drover/services/{service}/risks"));

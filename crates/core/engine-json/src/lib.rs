@@ -130,7 +130,7 @@ pub use service::{
     EmptyObject, JobStatus, Mode, Replicated, ReplicatedJob, Service, ServiceCreated, ServiceSpec,
     ServiceStatus, ServiceUpdated,
 };
-pub use stack_project::{AbandonedPath, DeploymentFacts, StackProject, WrittenPath};
+pub use stack_project::{DeploymentFacts, DirectoryFacts, MountFacts, StackProject, WrittenPath};
 pub use stream::{Channel, Frame, InvalidFrame};
 pub use swarm::{ClusterInfo, FormatStatus, InitRequest, JoinRequest, JoinTokens, Swarm, UnlockKey};
 pub use swarm_spec::{

@@ -1,5 +1,7 @@
 //! The risks of planned changes; an extension to Docker's API.
 
+use std::collections::BTreeMap;
+
 use model::RiskFinding;
 use serde::{Deserialize, Serialize};
 
@@ -12,9 +14,9 @@ pub struct RiskAssessment {
     pub refuses_risks: bool,
     /// Set if the active format has the label of acceptances.
     pub stores_acceptance: bool,
-    /// What the client reports once it has written the services.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub abandoned: Vec<crate::AbandonedPath>,
+    /// What the client reports once it has written the services, by their names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub reports: BTreeMap<String, ReportedRisks>,
 }
 
 /// A risk of a service that is not accepted.

@@ -1,5 +1,7 @@
 //! The written paths of stacks; an extension to Docker's API.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 /// The response of `GET /drover/stacks/{name}/project`.
@@ -39,13 +41,60 @@ pub struct DeploymentFacts {
     pub written: Vec<String>,
     /// The recorded host paths at which a node may have content.
     pub host_data: Vec<String>,
+    /// The names of the nodes that were asked for paths. Sets of nodes have indexes into this list.
+    pub nodes: Vec<String>,
+    /// The mounts of the project, and the writable ones of the services that are not in the files.
+    pub mounts: Vec<MountFacts>,
+    pub directories: Vec<DirectoryFacts>,
 }
 
-/// A location that a deployment leaves behind, although none of its writes shows that.
+/// A mount of the project. Its nodes were asked for its host path, or else for `path`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-pub struct AbandonedPath {
+pub struct MountFacts {
     pub service: String,
+    pub target: String,
+    /// The path in the project, such as `./data`.
+    pub source: String,
+    /// The absolute path on the client.
+    pub path: String,
+    /// What the client has there.
+    pub kind: crate::PathKind,
+    /// Empty if it is shipped.
     pub location: String,
-    pub risk: crate::ReportedRisk,
+    pub is_read_only: bool,
+    pub is_relative: bool,
+    /// Set if the file has `x-ship`.
+    pub is_explicit: bool,
+    /// Set if a host path can bind the service to a node.
+    pub is_single: bool,
+    /// Set if the service has this location already.
+    pub is_running: bool,
+    /// Set if the client has files there that may not be among the initial ones of the volume.
+    pub has_newer_files: bool,
+    /// Set if it is a file, and no eligible node has it on a network file system.
+    pub is_local_file: bool,
+    /// The nodes that match the placement; empty for all.
+    pub eligible: BTreeSet<usize>,
+    /// The nodes that have the path.
+    pub present: BTreeSet<usize>,
+    /// The nodes that have not answered.
+    pub unknown: BTreeSet<usize>,
+    /// The nodes with content at `path` that the client does not have.
+    pub different: BTreeSet<usize>,
+}
+
+/// A written host path on the local disks of nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DirectoryFacts {
+    pub path: String,
+    /// The nodes with content there; none if all have the same.
+    pub holders: BTreeSet<usize>,
+    /// The nodes to which it is bound after the deployment.
+    pub bound: BTreeSet<usize>,
+    /// Set if one of these has no content there.
+    pub is_bound_empty: bool,
+    /// Set if a service of the files runs with it.
+    pub is_in_use: bool,
 }

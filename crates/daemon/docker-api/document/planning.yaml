@@ -93,6 +93,16 @@ paths:
           description: Up to eight decisions, newest first; none for a service that is not autoscaled.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ScalingDecision'}}}}
 
+  /drover/stacks/{name}/project:
+    get:
+      operationId: inspectStackProject
+      summary: Return the written paths of a stack, also after its removal, and the salt of its archives
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The record of the stack.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StackProject'}}}
+
   /drover/risks:
     post:
       operationId: assessRisks
@@ -149,6 +159,7 @@ components:
       description: The risks to record, and the recorded ones that have ended.
       properties:
         Found: {type: array, items: {$ref: '#/components/schemas/ReportedRisk'}}
+        Abandoned: {type: array, items: {type: string}, description: The locations of the stack whose risk the user has seen.}
         Ended: {type: array, items: {$ref: '#/components/schemas/ReportedRisk'}}
 
     ReportedRisk:
@@ -244,6 +255,7 @@ components:
           description: >-
             The new availability of nodes, by their names or ids. The response then starts with the services that have
             tasks on them: first those that would have no running replica, then those with fewer replicas.
+        Deployment: {$ref: '#/components/schemas/DeploymentFacts'}
         RemovedNodes:
           type: array
           items: {type: string}
@@ -252,11 +264,75 @@ components:
             with a warning for each volume whose data they would leave behind.
         Names: {type: array, items: {type: string}, description: Names of the services whose result is returned.}
 
+    StackProject:
+      type: object
+      description: The record of a stack.
+      properties:
+        Salt: {type: string, description: 'The secret that clients put in the archives of the stack.'}
+        Paths: {type: array, items: {$ref: '#/components/schemas/WrittenPath'}}
+
+    WrittenPath:
+      type: object
+      description: A present or former writable mount of a host path or a project volume.
+      properties:
+        Service: {type: string}
+        Target: {type: string}
+        Location: {type: string}
+        Source: {type: string}
+        IsAbandoned: {type: boolean}
+
+    DeploymentFacts:
+      type: object
+      description: What only the client knows about the deployment of a whole stack.
+      properties:
+        Services: {type: array, items: {type: string}, description: 'The names of all services of the files.'}
+        Written: {type: array, items: {type: string}, description: 'The locations of their writable mounts.'}
+        HostData: {type: array, items: {type: string}, description: 'The recorded host paths at which a node may have content.'}
+        Nodes: {type: array, items: {type: string}, description: 'The names of the nodes that were asked for paths. Sets of nodes have indexes into this list.'}
+        Mounts: {type: array, items: {$ref: '#/components/schemas/MountFacts'}, description: 'The mounts of the project, and the writable ones of the services that are not in the files.'}
+        Directories: {type: array, items: {$ref: '#/components/schemas/DirectoryFacts'}}
+
+    MountFacts:
+      type: object
+      description: A mount of the project.
+      properties:
+        Service: {type: string}
+        Target: {type: string}
+        Source: {type: string, description: 'The path in the project, such as `./data`.'}
+        Path: {type: string, description: 'The absolute path on the client.'}
+        Kind: {type: string, enum: [unknown, missing, file, directory, other], description: 'What the client has there.'}
+        Location: {type: string, description: 'Empty if it is shipped.'}
+        IsReadOnly: {type: boolean}
+        IsRelative: {type: boolean}
+        IsExplicit: {type: boolean, description: 'Set if the file has `x-ship`.'}
+        IsSingle: {type: boolean, description: 'Set if a host path can bind the service to a node.'}
+        IsRunning: {type: boolean, description: 'Set if the service has this location already.'}
+        HasNewerFiles: {type: boolean, description: 'Set if the client has files there that may not be among the initial ones of the volume.'}
+        IsLocalFile: {type: boolean, description: 'Set if it is a file, and no eligible node has it on a network file system.'}
+        Eligible: {type: array, items: {type: integer}, description: 'The nodes that match the placement; empty for all.'}
+        Present: {type: array, items: {type: integer}, description: 'The nodes that have the path.'}
+        Unknown: {type: array, items: {type: integer}, description: 'The nodes that have not answered.'}
+        Different: {type: array, items: {type: integer}, description: 'The nodes with content at `Path` that the client does not have.'}
+
+    DirectoryFacts:
+      type: object
+      description: A written host path on the local disks of nodes.
+      properties:
+        Path: {type: string}
+        Holders: {type: array, items: {type: integer}, description: 'The nodes with content there; none if all have the same.'}
+        Bound: {type: array, items: {type: integer}, description: 'The nodes to which it is bound after the deployment.'}
+        IsBoundEmpty: {type: boolean, description: 'Set if one of these has no content there.'}
+        IsInUse: {type: boolean, description: 'Set if a service of the files runs with it.'}
+
     RiskAssessment:
       type: object
       description: The risks of planned changes.
       properties:
         Risks: {type: array, items: {$ref: '#/components/schemas/ServiceRisk'}}
+        Reports:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/ReportedRisks'}
+          description: What the client reports once it has written the services, by their names.
         RefusesRisks: {type: boolean, description: Set if the cluster refuses new risks.}
         StoresAcceptance: {type: boolean, description: Set if the active format has the label of acceptances.}
 

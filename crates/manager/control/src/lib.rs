@@ -103,9 +103,7 @@ pub use proxy_subnet::check_proxy_subnet;
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
 pub use restore::{NewManager, restored_view};
-pub use risk::{
-    DeploymentFacts, OpenRisk, RiskFacts, UnpushedBuild, abandoned_by_deployment, risk_warnings, risks,
-};
+pub use risk::{OpenRisk, RiskFacts, UnpushedBuild, deployment_report, risk_warnings, risks};
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};

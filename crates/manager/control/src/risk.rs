@@ -1,18 +1,23 @@
 //! The named risks of a service; pure.
 
+mod deployment;
 mod directory;
 mod enforcement;
 mod placement;
+mod project_mount;
 mod report;
 mod rollback;
 mod volume;
 mod written_path;
 
+use std::sync::Arc;
+
+use engine_json::DeploymentFacts;
 use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
 use store::View;
 
+pub use deployment::deployment_report;
 pub(crate) use enforcement::with_acceptance;
-pub use written_path::{DeploymentFacts, abandoned_by_deployment};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -25,7 +30,9 @@ pub struct RiskFacts {
     /// Set if the spec is an earlier one of the service.
     pub is_rollback: bool,
     /// Set if the change is part of the deployment of a whole stack.
-    pub deployment: Option<DeploymentFacts>,
+    pub deployment: Option<Arc<DeploymentFacts>>,
+    /// The locations that were reported with earlier services of that deployment.
+    pub abandoned: Vec<String>,
 }
 
 /// A build that the service may not get, since the registry has another image for its tag.
@@ -52,8 +59,15 @@ pub fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk
         .into_iter()
         .flatten()
         .find_map(|it| it.labels.extensions().accepted_risks.as_ref());
-    let mut found = findings(view, spec, facts);
-    found.retain(|finding| accepted.is_none_or(|accepted| !accepted.contains(&finding.risk)));
+    let mut open = of_write(view, spec, facts);
+    deployment::complete(view, spec, facts, &mut open);
+    open.retain(|it| accepted.is_none_or(|accepted| !accepted.contains(&it.finding.risk)));
+    open
+}
+
+fn of_write(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
+    let service = view.service_by_name(&spec.name);
+    let found = findings(view, spec, facts);
     if found.is_empty() {
         return Vec::new();
     }
@@ -80,11 +94,18 @@ pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<
 }
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
-    let RiskFacts { anonymous_data, added_by_image: _, unpushed_builds, is_rollback, deployment } = facts;
+    let RiskFacts {
+        anonymous_data,
+        added_by_image: _,
+        unpushed_builds,
+        is_rollback,
+        deployment: _,
+        abandoned: _,
+    } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
     found.extend(placement::risks(view, spec));
-    found.extend(written_path::risks(view, spec, deployment.as_ref()));
+    found.extend(written_path::risks(view, spec));
     if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
         rollback::add(&service.spec, spec, &mut found);
     }

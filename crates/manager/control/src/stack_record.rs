@@ -85,3 +85,24 @@ fn expired(view: &View, written: &BTreeSet<&str>) -> Vec<Change> {
     records.truncate(records.len().saturating_sub(REMOVED_STACKS_MAX));
     records.iter().map(|record| Change::Delete(Key::StackRecord(record.id), record.meta.version)).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use testkit::notation;
+
+    use super::*;
+
+    #[test]
+    fn records_of_removed_stacks_are_limited() {
+        let mut view = notation::parse("cluster | web stack=0");
+        for stack in 0..REMOVED_STACKS_MAX + 2 {
+            let change = Change::Put(StackRecord::new(&stack.to_string()).into());
+            view.apply(view.index() + 1, notation::NOW, [change]).unwrap();
+        }
+
+        let changes = record_paths(&view, &[Change::Put(notation::service("db bind=/d stack=new").into())]);
+
+        let keys: Vec<Key> = changes.iter().map(Change::key).collect();
+        assert_eq!(keys, ["new", "1"].map(|stack| Key::StackRecord(StackRecordId::of_stack(stack))));
+    }
+}

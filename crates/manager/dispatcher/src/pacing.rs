@@ -73,7 +73,11 @@ pub(crate) fn debounce(published: &View, checked: &View, latest: &View) -> Optio
 /// Returns `true` for new objects, their allocation and the start of tasks. No node must go on using what has ended.
 fn is_addition(difference: &Difference) -> bool {
     match difference.sides() {
-        (None, _) | (_, Some(Object::Revision(_) | Object::Release(_) | Object::KeptImage(_))) => true,
+        (None, _)
+        | (
+            _,
+            Some(Object::Revision(_) | Object::Release(_) | Object::KeptImage(_) | Object::StackRecord(_)),
+        ) => true,
         (Some(Object::Task(old)), Some(Object::Task(new))) => {
             new.desired_state <= TaskState::Running
                 && !new.status.state.is_terminal()

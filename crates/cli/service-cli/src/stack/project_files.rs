@@ -1,9 +1,8 @@
 //! The files of a project that its services mount.
 //!
-//! `facts` asks the cluster, `decision` chooses what each mount becomes, `check` finds the risks of that, and
+//! `facts` asks the cluster, `decision` chooses what each mount becomes, `risk_facts` describes that to managers, and
 //! `conversion` changes the specs. Nothing is sent before [`ProjectFiles::upload`].
 
-mod check;
 mod conversion;
 mod decision;
 mod facts;
@@ -13,6 +12,7 @@ mod names;
 mod orphans;
 mod record;
 mod report;
+mod risk_facts;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +27,9 @@ use image_reference::ProjectArchive;
 use model::FormatVersion;
 use serde_json::{Value, json};
 
-use self::check::MountRisk;
 use self::conversion::Converter;
 use super::files::warn;
 use super::state::StackState;
-use crate::risk::RiskReport;
 
 /// The part of a deployment that concerns the files of the project.
 #[derive(Default)]
@@ -40,12 +38,9 @@ pub(super) struct ProjectFiles {
     /// The archives that the specs refer to, as far as this computer has their content.
     archives: BTreeMap<ProjectArchive, LocalArchive>,
     mounts: Vec<PlannedMount>,
-    /// With the names of their services.
-    risks: Vec<(String, MountRisk)>,
     /// The ids of the nodes with the data of host paths that are not bound yet.
     bindings: BTreeMap<String, String>,
-    /// See [`DeploymentFacts::host_data`].
-    host_data: Vec<String>,
+    risk_facts: DeploymentFacts,
 }
 
 struct LocalArchive {
@@ -64,6 +59,8 @@ struct PlannedMount {
     description: String,
     /// The files that differ from those that the service has.
     changes: Vec<String>,
+    /// See [`engine_json::MountFacts::has_newer_files`].
+    has_newer_files: bool,
 }
 
 impl ProjectFiles {
@@ -98,7 +95,7 @@ impl ProjectFiles {
         if !errors.is_empty() {
             return Err(Problems(errors.into_iter().collect()).into());
         }
-        let (mut files, mut warnings) = converter.finish();
+        let (files, mut warnings) = converter.finish();
         let all = orphans::with_writers(&facts, &decisions);
         let data = host_directories::data_paths(&facts, &all);
         for service in &mut stack.services {
@@ -111,15 +108,17 @@ impl ProjectFiles {
         let mut seen = BTreeSet::new();
         warnings.retain(|warning| seen.insert(warning.what.clone()));
         warn(context, &warnings);
-        files.risks.extend(check::risks(&facts, &decisions, &data));
-        Ok(Self {
-            bindings: host_directories::first_bindings(&data),
-            host_data: record::host_data(&facts),
-            ..files
-        })
+        let mut risk_facts = risk_facts::collect(&facts, &all, &data);
+        for mount in &mut risk_facts.mounts {
+            mount.has_newer_files = files
+                .mounts
+                .iter()
+                .any(|it| it.has_newer_files && it.service == mount.service && it.target == mount.target);
+        }
+        Ok(Self { bindings: host_directories::first_bindings(&data), risk_facts, ..files })
     }
 
-    /// Returns what managers need to find the data that a deployment of these services leaves behind.
+    /// Returns what managers need to find the risks of a deployment of these services.
     pub(super) fn deployment(&self, specs: &[ServiceSpec]) -> DeploymentFacts {
         DeploymentFacts {
             services: specs.iter().map(|spec| spec.name.clone()).collect(),
@@ -129,18 +128,7 @@ impl ProjectFiles {
                 .filter(|mount| !mount.read_only)
                 .filter_map(|mount| model::Mount::try_from(mount.clone()).ok()?.location())
                 .collect(),
-            host_data: self.host_data.clone(),
-        }
-    }
-
-    /// Adds the risks of the mounts of a service to a report.
-    pub(super) fn add_risks(&self, spec: &ServiceSpec, report: &mut RiskReport) {
-        for (_, risk) in self.risks.iter().filter(|(service, _)| *service == spec.name) {
-            match risk {
-                MountRisk::New(finding) => report.add(spec, finding),
-                MountRisk::Present(finding) => report.add_present(spec, finding),
-                MountRisk::RuledOut(finding) => report.rule_out(spec, finding.clone()),
-            }
+            ..self.risk_facts.clone()
         }
     }
 
@@ -180,7 +168,8 @@ impl ProjectFiles {
     /// Adds the mounts of a service to its step in the output of `stack plan`.
     pub(super) fn add_to_step(&self, step: &mut Value) {
         let own = self.mounts.iter().filter(|mount| step["Name"] == mount.service);
-        let to_json = |PlannedMount { service: _, source, target, description, changes }: &PlannedMount| json!({"Source": source, "Target": target, "Description": description, "Changes": changes});
+        let to_json =
+            |PlannedMount { service: _, source, target, description, changes, .. }: &PlannedMount| json!({"Source": source, "Target": target, "Description": description, "Changes": changes});
         let mounts: Vec<Value> = own.map(to_json).collect();
         if !mounts.is_empty() {
             step["ProjectMounts"] = mounts.into();

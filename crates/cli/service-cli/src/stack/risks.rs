@@ -16,7 +16,6 @@ pub(super) async fn assess(
     plan: &mut DeploymentPlan,
 ) -> Result<()> {
     for change in &plan.services {
-        plan.files.add_risks(&change.spec, &mut plan.risks);
         let Some(current) = &change.current else { continue };
         for finding in changed_variables(&plan.stack, &current.spec, &change.spec) {
             plan.risks.add(&change.spec, &finding);

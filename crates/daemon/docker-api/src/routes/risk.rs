@@ -1,6 +1,9 @@
 //! The risks of changes to services, before anything is written.
 
-use control::{DeploymentFacts, OpenRisk, RiskFacts};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use control::{OpenRisk, RiskFacts};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
 use model::{Risk, RiskFinding, Service, ServiceSpec};
@@ -8,10 +11,12 @@ use store::{Change, Key, View};
 
 use super::{anonymous_volume, network, service, service_image};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
-use crate::respond;
+use crate::{ApiError, respond};
 
 /// The number of services whose images one request looks up at a time.
 const CONCURRENT_LOOKUPS: usize = 16;
+/// Rules compare all pairs of them.
+const PROJECT_MOUNTS_MAX: usize = 2000;
 
 /// Collects what is known about a spec outside of the cluster state.
 pub(super) async fn facts(
@@ -28,7 +33,7 @@ pub(super) async fn facts(
             .unwrap_or_default(),
         anonymous_data,
         is_rollback: false,
-        deployment: None,
+        ..RiskFacts::default()
     }
 }
 
@@ -50,6 +55,12 @@ pub(super) async fn assess(
     Version(version): Version,
     Json(request): Json<json::DryRunRequest>,
 ) -> RouteResult {
+    let deployment = request.deployment.map(Arc::new);
+    if deployment.as_ref().is_some_and(|it| it.mounts.len().max(it.directories.len()) > PROJECT_MOUNTS_MAX) {
+        return Err(ApiError::bad_request(format!(
+            "risks are checked for at most {PROJECT_MOUNTS_MAX} mounts of a project"
+        )));
+    }
     let mut trial = app.control()?.with_accepted_risks(Risk::ALL.into()).dry_run().await?;
     for name in &request.removed {
         let _ = trial.remove_service(name);
@@ -64,21 +75,19 @@ pub(super) async fn assess(
         let is_allowed = trial.put_service(spec.clone()).is_ok();
         steps.push(Step { before, spec, is_allowed, is_rollback: query.strict_flag("rollback")? });
     }
-    let deployment = request.deployment.map(|json::DeploymentFacts { services, written, host_data }| {
-        DeploymentFacts { services, written, host_data }
-    });
-    let lookups: Vec<_> = steps.iter().map(|step| step.risks(&app, deployment.as_ref())).collect();
+    let lookups: Vec<_> = steps.iter().map(|step| step.facts(&app)).collect();
     let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
     let mut view = trial.into_view();
     for step in &steps {
         step.apply_pending(&mut view);
     }
     let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
-    let (mut risks, mut abandoned) = (Vec::new(), Vec::new());
-    for (step, mut open) in steps.iter().zip(found) {
-        if let Some(facts) = &deployment {
-            step.add_abandoned(facts, &mut open, &mut abandoned);
-        }
+    let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
+    for (step, facts) in steps.iter().zip(found) {
+        let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
+        let facts = RiskFacts { deployment: deployment.clone(), abandoned, ..facts };
+        let mut open = control::risks(&step.before, &step.spec, &facts);
+        reports.insert(step.spec.name.clone(), control::deployment_report(&step.before, &step.spec, &facts));
         if let Some(mut writers) = step.two_writers(&view) {
             // A cluster that refuses risks checks each write, even if a later one ends the risk.
             open.retain(|it| it.finding.risk != Risk::TwoWriters || (refuses_risks && it.is_new));
@@ -90,8 +99,9 @@ pub(super) async fn assess(
             risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&step.spec.name, &finding) });
         }
     }
+    reports.retain(|_, report| *report != json::ReportedRisks::default());
     let stores_acceptance = view.format() >= model::FormatVersion::V5;
-    Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance, abandoned }))
+    Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance, reports }))
 }
 
 /// The write of one service in a dry run.
@@ -103,37 +113,9 @@ struct Step {
 }
 
 impl Step {
-    async fn risks(&self, app: &App, deployment: Option<&DeploymentFacts>) -> Vec<OpenRisk> {
-        let Self { before, spec, is_allowed, is_rollback } = self;
-        let facts = if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() };
-        control::risks(
-            before,
-            spec,
-            &RiskFacts { deployment: deployment.cloned(), is_rollback: *is_rollback, ..facts },
-        )
-    }
-
-    /// Adds the locations that the deployment leaves behind. Only the first service keeps the risk of each.
-    fn add_abandoned(
-        &self,
-        facts: &DeploymentFacts,
-        open: &mut Vec<OpenRisk>,
-        all: &mut Vec<json::AbandonedPath>,
-    ) {
-        for (location, finding) in control::abandoned_by_deployment(&self.before, &self.spec, facts) {
-            if all.iter().all(|it| it.location != location) {
-                all.push(json::AbandonedPath {
-                    service: self.spec.name.clone(),
-                    location,
-                    risk: finding.into(),
-                });
-            } else if control::risks(&self.before, &self.spec, &RiskFacts::default())
-                .iter()
-                .all(|it| it.finding != finding)
-            {
-                open.retain(|it| it.finding != finding);
-            }
-        }
+    async fn facts(&self, app: &App) -> RiskFacts {
+        let Self { before, spec, is_allowed } = self;
+        if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() }
     }
 
     /// Makes a pending spec of the service its current one.

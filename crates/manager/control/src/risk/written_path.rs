@@ -3,22 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use engine_json::DeploymentFacts;
 use model::{FormatVersion, PathMount, Risk, RiskFinding, ServiceSpec, WrittenPath};
 use store::View;
 
+use super::project_mount::is_covered;
 use crate::stack_record::{specs, stack_record};
 use crate::volume_binding::nodes_with_files;
-
-/// What only the client knows about the deployment of a whole stack.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct DeploymentFacts {
-    /// The names of all services of the files.
-    pub services: Vec<String>,
-    /// The locations of their writable mounts.
-    pub written: Vec<String>,
-    /// The recorded host paths at which a node may have content.
-    pub host_data: Vec<String>,
-}
 
 /// A write that changes the mounts of a service of a stack.
 struct MountChange<'a> {
@@ -32,21 +23,19 @@ struct MountChange<'a> {
     added: Vec<PathMount<'a>>,
 }
 
-pub(super) fn risks(
-    view: &View,
-    spec: &ServiceSpec,
-    deployment: Option<&DeploymentFacts>,
-) -> Vec<RiskFinding> {
+pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let Some(change) = MountChange::new(view, spec) else { return Vec::new() };
     let mut left: Vec<&WrittenPath> = change.paths.iter().filter(|path| change.unmounts(path)).collect();
     left.extend(change.added.iter().flat_map(|mount| change.other_locations(mount)));
+    if change.is_rollback() {
+        left.extend(change.paths.iter().filter(|path| change.hides(path)));
+    }
     left.retain(|path| has_data(view, path) && !change.ends_binding(path));
-    left.extend(deployment.into_iter().flat_map(|facts| change.unused(facts)));
     left.into_iter().map(finding).collect()
 }
 
 /// Returns those risks of a spec that only the whole deployment shows, by their locations.
-pub fn abandoned_by_deployment(
+pub(super) fn abandoned_by_deployment(
     view: &View,
     spec: &ServiceSpec,
     facts: &DeploymentFacts,
@@ -91,6 +80,28 @@ impl<'a> MountChange<'a> {
     /// Returns `true` if the service has written to a path, possibly before its removal, and no longer gets it.
     fn unmounts(&self, path: &WrittenPath) -> bool {
         path.service == self.spec.name && !self.spec.shows(path)
+    }
+
+    /// Returns `true` if the service has had these mounts before, when its paths may have had other locations.
+    fn is_rollback(&self) -> bool {
+        let is_same = |spec: &ServiceSpec| spec.task.container.mounts == self.spec.task.container.mounts;
+        self.view.service_by_name(&self.spec.name).is_some_and(|service| {
+            service.stored_specs().any(is_same)
+                || self.view.revisions_of_service(service.id).any(|it| is_same(&it.spec))
+        })
+    }
+
+    /// Returns `true` if a new mount contains a path that has a location of its own, or ships a part of it.
+    fn hides(&self, path: &WrittenPath) -> bool {
+        self.added.iter().any(|PathMount { mount, source, location }| {
+            let Some(source) = source.filter(|_| !path.source.is_empty()) else { return false };
+            let Ok(rest) = Path::new(&path.source).strip_prefix(source) else {
+                return location.is_none() && location_of(path, source).is_some();
+            };
+            let is_shown =
+                location.as_ref().is_some_and(|it| Path::new(it).join(rest) == Path::new(&path.location));
+            !is_shown && !is_covered(self.spec, &mount.target, rest)
+        })
     }
 
     /// Returns `true` if the rules for bindings report the path, with its node.

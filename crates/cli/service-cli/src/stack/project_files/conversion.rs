@@ -6,14 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use client::{EngineClient, Route};
 use compose::{NAMESPACE_LABEL, Problem, Stack};
-use engine_json::{
-    ImageOptions, Mount, PathKind, ProjectArchives, ProjectFile, Risk, RiskFinding, VolumeOptions,
-};
+use engine_json::{ImageOptions, Mount, PathKind, ProjectArchives, ProjectFile, VolumeOptions};
 use image_reference::ProjectArchive;
 use model::EMPTY_PROJECT_SOURCE;
 use project_archive::{Packed, Tree};
 
-use super::check::{MountRisk, is_running};
 use super::decision::{Decided, Decision, has_shipped_files};
 use super::facts::{Facts, Running, Source};
 use super::names::FILE_NAME;
@@ -112,31 +109,18 @@ impl<'a> Converter<'a> {
                 format!("volume {}, filled once from {name}", mount.source)
             }
         };
-        if source.mount.is_read_only {
-            self.check_reader(source, decision).await;
-        }
+        let has_newer_files =
+            source.mount.is_read_only && self.is_outdated(&source.mount.source, decision).await;
         let (service, target) = (source.mount.service.clone(), source.mount.target.clone());
-        self.files.mounts.push(PlannedMount { service, source: name, target, description, changes });
+        self.files.mounts.push(PlannedMount {
+            service,
+            source: name,
+            target,
+            description,
+            changes,
+            has_newer_files,
+        });
         Ok(())
-    }
-
-    /// Checks that a read-only path in a project volume has the files of this computer.
-    async fn check_reader(&mut self, source: &Source, decision: &Decision) {
-        let name = self.facts.names.relative(&source.mount.source);
-        let finding = RiskFinding::new(
-            Risk::MissingDirectory,
-            format!("{name} is in a volume that is filled already, and may lack the files of this computer"),
-            "accept this if it reads what another service writes; to get only the files of this computer, set \
-             `bind: {x-ship: true}` on this mount",
-        );
-        let risk = if !self.is_outdated(&source.mount.source, decision).await {
-            MountRisk::RuledOut(finding)
-        } else if is_running(self.facts, source, decision) {
-            MountRisk::Present(finding)
-        } else {
-            MountRisk::New(finding)
-        };
-        self.files.risks.push((source.mount.service.clone(), risk));
     }
 
     /// Returns `true` if this computer has content at a path in an existing volume, and that is not known to be among

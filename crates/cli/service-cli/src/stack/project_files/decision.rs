@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use engine_json::PathKind;
 
 use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps, rebase};
+use super::names::FILE_NAME;
 use super::record::{self, Recorded};
 use super::{orphans, tree};
 
@@ -44,6 +45,17 @@ pub(super) type Decided = (Source, Decision);
 
 pub(super) fn writes((source, decision): &Decided) -> bool {
     !source.mount.is_read_only && *decision != Decision::Shipped
+}
+
+/// Returns the host path, or the name of the volume followed by the subpath.
+pub(super) fn location(facts: &Facts, (source, decision): &Decided) -> Option<PathBuf> {
+    let path = &source.mount.source;
+    match decision {
+        Decision::HostPath(host) => Some(host.clone()),
+        Decision::Shipped => None,
+        Decision::Volume(root) => rebase(path, root, Path::new(&facts.names.volume(root))),
+        Decision::FileVolume => Some(Path::new(&facts.names.file_volume(path)).join(FILE_NAME)),
+    }
 }
 
 /// Returns the location of a path of the project in a mount that contains it.

@@ -2,16 +2,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use compose::{Location, ProjectMount};
 use engine_json::container::VolumeCopy;
-use engine_json::{NodePaths, PathStatus};
+use engine_json::{NodePaths, PathStatus, StackProject, WrittenPath};
 use image_reference::{Digest, ProjectArchive};
+use test_manager::control::OpenRisk;
 
+use self::manager::Manager;
 use super::*;
-use crate::stack::project_files::check::{MountRisk, risks};
 use crate::stack::project_files::facts::RunningService;
-use crate::stack::project_files::host_directories::{data_paths, first_bindings, record};
+use crate::stack::project_files::host_directories::{data_paths, first_bindings};
 use crate::stack::project_files::names::Names;
 use crate::stack::project_files::report;
 
+mod manager;
 mod sequences;
 
 /// Parses a path in `/p`, followed by its properties. By default, it is a writable directory of a new service.
@@ -76,6 +78,7 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
         sources.push(source);
     }
     Facts {
+        project: StackProject { salt: String::new(), paths: recorded(mounts, cluster, &names) },
         targets: sources
             .iter()
             .map(|it| (it.mount.service.clone(), PathBuf::from(&it.mount.target)))
@@ -88,12 +91,34 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
         services,
         nodes: vec![node("a"), node("b")],
         volumes: volumes.map(|dir| names.volume(Path::new(dir))).collect(),
-        empty_volumes: BTreeSet::new(),
         orphans: BTreeSet::new(),
-        other_mounts: BTreeMap::new(),
         mounted_volumes: BTreeMap::new(),
         names,
     }
+}
+
+/// Returns the record for the arguments of [`facts`]. Only bindings and volumes have sources.
+fn recorded(mounts: &str, cluster: &str, names: &Names) -> Vec<WrittenPath> {
+    let mut paths = Vec::new();
+    for (kind, path) in cluster.split(' ').filter_map(|word| word.split_once(':')) {
+        let location = match kind {
+            "volume" => names.volume(Path::new(path)),
+            "bound" => path.to_owned(),
+            _ => continue,
+        };
+        let source = path.replace("/old/", "./").replace("/p/", "./");
+        paths.push(WrittenPath { service: "s_removed".into(), location, source, ..WrittenPath::default() });
+    }
+    for (Source { mount, .. }, running) in mounts.split(" | ").map(|text| source(text, names)) {
+        let location = match running.filter(|_| !mount.is_read_only) {
+            Some(Running::HostPath(path)) => path.display().to_string(),
+            Some(Running::Volume(name)) => name,
+            Some(Running::Shipped(_)) | None => continue,
+        };
+        let known = paths.iter().find(|it| it.location == location).cloned().unwrap_or_default();
+        paths.push(WrittenPath { service: mount.service, target: mount.target, location, ..known });
+    }
+    paths
 }
 
 fn binding(path: &str, node: &str, service: &str) -> VolumeCopy {
@@ -105,11 +130,9 @@ fn binding(path: &str, node: &str, service: &str) -> VolumeCopy {
     }
 }
 
-fn open_risks(facts: &Facts, decisions: &[Decided]) -> Vec<(String, MountRisk)> {
-    let all = orphans::with_writers(facts, decisions);
-    let mut found = risks(facts, decisions, &data_paths(facts, &all));
-    found.retain(|it| !matches!(it.1, MountRisk::RuledOut(_)));
-    found
+fn open_risks(facts: &Facts, decisions: &[Decided]) -> Vec<OpenRisk> {
+    let (specs, files) = manager::plan(facts, decisions);
+    Manager::of(facts).deploy(&specs, &files)
 }
 
 fn check(cases: &[(&str, &str, &str)]) {
@@ -254,9 +277,9 @@ fn data_that_a_service_does_not_get_is_reported() {
 #[test]
 fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
     for (mounts, cluster, expected) in [
-        ("d", "a:/p/d", "New("),
-        ("d binds=/p/d", "a:/p/d", "Present("),
-        ("d", "a:/p/d b:/p/d", "RuledOut("),
+        ("d", "a:/p/d", "is_new: true"),
+        ("d binds=/p/d", "a:/p/d", "is_new: false"),
+        ("d", "a:/p/d b:/p/d", ""),
         ("d", "b:down", "may have data at /p/d: b"),
         ("d on-a", "b:/p/d=rows", "may have data at /p/d: b"),
         ("d", "a:/p/d=1 b:/p/d=2", "may have at /p/d: a, b"),
@@ -264,18 +287,13 @@ fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
         ("d db", "a:/p/d b:/p/d=1 bound:/p/d", "on which it is empty"),
         ("d db | x db", "a:/p/d=1 b:/p/x=1", "on different nodes"),
         ("d ship | d no-ship", "", "does not get what"),
-        ("e volume=/p/d", "volume:/p/d", "no longer mounts the volume s_d-"),
+        ("e volume=/p/d", "volume:/p/d", "has written to the volume s_d-"),
         ("d", "volume:/p/d/x", "mount ./d/x without"),
-        ("d", "a:/old/d bound:/old/d", "no longer mounts the host path /old/d"),
+        ("x", "a:/old/d bound:/old/d", "has written to the host path /old/d"),
         ("/shared missing", "", "other stacks"),
-        ("e binds=/p/d", "a:/p/d", "no longer mounts the host path /p/d"),
+        ("e binds=/p/d", "a:/p/d=rows", "has written to the host path /p/d"),
     ] {
-        let facts = facts(mounts, cluster);
-
-        let decisions = decide(&facts);
-        let risks = format!("{:?}", risks(&facts, &decisions, &data_paths(&facts, &decisions)));
-
-        assert!(risks.contains(expected), "{mounts}: {risks}");
+        assert_risk(&facts(mounts, cluster), expected, mounts);
     }
 }
 
@@ -322,7 +340,7 @@ fn mount_without_all_data_of_its_path_is_a_risk() {
     for (mounts, cluster, expected) in [
         ("d | d/x ro | x file", "", ""),
         ("d | d/x ro", "volume:/p/d", ""),
-        ("d/x", "volume:/p/d", "whole and writable"),
+        ("d/x", "volume:/p/d", "has written to the volume"),
         ("d/x | d/y ro", "volume:/p/d", "./d/y is shipped"),
         ("d | d/x ro shipped", "", "./d/x is shipped"),
         ("d | d/x ro shipped ship", "", ""),
@@ -355,15 +373,27 @@ fn writer_that_is_not_in_the_files_is_checked() {
 
 #[test]
 fn stack_without_sources_keeps_data_only_with_a_writable_mount() {
-    for (path, read_only, expected) in
-        [("/old", None, ""), ("/old", Some("/t"), "/old/d"), ("/new", None, "/old/d")]
-    {
-        let mut facts = facts("d", "a:/old/d bound:/old/d");
-        facts.sources.clear();
-        let service = facts.other_mounts.entry("s_new".into()).or_default();
-        service.mounts.insert("/t".into(), Running::HostPath(path.into()));
-        service.read_only.extend(read_only.map(PathBuf::from));
+    for (path, mode, count) in [("/old", "d", 0), ("/old", "d ro", 1), ("/new", "d", 1)] {
+        let facts = facts(mode, "a:/old/d bound:/old/d");
+        let spec = manager::spec("s_new", &[manager::mount(&facts.sources[0].mount, Some(path.into()))]);
 
-        assert_risk(&facts, expected, path);
+        assert_eq!(Manager::of(&facts).deploy(&[spec], &Default::default()).len(), count, "{path} {mode}");
+    }
+}
+
+#[test]
+fn reader_of_a_path_that_another_stack_has_bound_gets_its_data_or_a_risk() {
+    for (mounts, cluster, expected) in [
+        ("d ro", "a:/p/d=rows", "another stack writes"),
+        ("d/x ro", "a:/p/d=rows", "another stack writes"),
+        ("d ro", "a:/p/d=rows b:/p/d", "another stack writes"),
+        ("d ro on-a", "a:/p/d=rows", ""),
+        ("d ro ship", "a:/p/d=rows", ""),
+        ("x ro", "a:/p/d=rows", ""),
+    ] {
+        let mut facts = facts(mounts, cluster);
+        facts.bindings.push(binding("/p/d", "a", "other_db"));
+
+        assert_risk(&facts, expected, mounts);
     }
 }

@@ -1,11 +1,174 @@
-//! Random projects, nodes and edits.
+//! Sequences of deployments, through the decisions of the client and of managers.
 
+use engine_json::ServiceSpec;
+use test_manager::control::RiskFacts;
+
+use super::manager::{mount, parsed, spec};
 use super::*;
-use crate::stack::project_files::facts::status;
-use crate::stack::project_files::inventory::{location, running_location};
+use crate::stack::project_files::facts::running_service;
 
 const PATHS: [&str; 3] = ["d", "d/x", "x"];
 const CHECKOUTS: [&str; 2] = ["/p", "/old"];
+
+/// A stack whose services have one mount each, and write a file in each of its directories.
+struct Model {
+    manager: Manager,
+    /// The mounts of the compose file, by service.
+    file: BTreeMap<String, String>,
+    checkout: String,
+    /// The words of [`facts`] for the paths of the nodes.
+    nodes: BTreeSet<String>,
+    /// The location of the latest data in each directory of the project.
+    data: BTreeMap<&'static str, PathBuf>,
+    history: Vec<String>,
+    /// The number of mounts that have started with earlier data.
+    checked: usize,
+}
+
+impl Model {
+    fn new() -> Self {
+        Self {
+            manager: Manager::of(&facts("x", "")),
+            file: BTreeMap::new(),
+            checkout: CHECKOUTS[0].into(),
+            nodes: BTreeSet::new(),
+            data: BTreeMap::new(),
+            history: Vec::new(),
+            checked: 0,
+        }
+    }
+
+    /// Runs comma-separated steps, accepts their risks, and returns those of the last one.
+    fn run(&mut self, steps: &str) -> Vec<OpenRisk> {
+        let mut risks = Vec::new();
+        for step in steps.split(", ") {
+            self.history.push(step.to_owned());
+            let (before, recorded) = (self.manager.services.clone(), self.manager.paths());
+            risks = self.step(step);
+            for spec in self.manager.services.clone().values() {
+                if before.get(&spec.name).map(directories) != Some(directories(spec)) {
+                    self.start(spec, &recorded, &risks);
+                }
+            }
+            self.write_files(&risks);
+        }
+        risks
+    }
+
+    fn step(&mut self, step: &str) -> Vec<OpenRisk> {
+        let (verb, rest) = step.split_once(' ').unwrap_or((step, ""));
+        let mut written = Vec::new();
+        match verb {
+            "cd" => self.checkout = rest.into(),
+            "clone" => self.clone_to_nodes(),
+            "drop" => _ = self.file.remove(rest),
+            "rm" => self.manager.services.clone().keys().for_each(|name| self.manager.remove(name)),
+            "rollback" => written.extend(self.manager.previous.get(rest).cloned()),
+            "docker" => {
+                self.clone_to_nodes();
+                let mounts = self.facts().sources.into_iter().map(|it| it.mount);
+                written.extend(mounts.map(|it| spec(&it.service, &[mount(&it, Some(it.source.clone()))])));
+            }
+            "deploy" => {
+                let mut facts = self.facts();
+                if rest == "--prune" {
+                    std::mem::take(&mut facts.orphans).iter().for_each(|name| self.manager.remove(name));
+                }
+                let (specs, files) = manager::plan(&facts, &decide(&facts));
+                return self.manager.deploy(&specs, &files);
+            }
+            service => _ = self.file.insert(service.into(), rest.into()),
+        }
+        written.iter().flat_map(|spec| self.manager.write(spec, &RiskFacts::default())).collect()
+    }
+
+    fn clone_to_nodes(&mut self) {
+        for node in ["a", "b"] {
+            self.nodes.extend(PATHS.map(|path| format!("{node}:{}/{path}", self.checkout)));
+        }
+    }
+
+    fn facts(&self) -> Facts {
+        let mut facts = facts("x", &Vec::from_iter(self.nodes.clone()).join(" "));
+        facts.names = Names::new("s", Path::new(&self.checkout), &[]);
+        facts.sources.clear();
+        for (service, text) in &self.file {
+            let mut source = source(text, &facts.names).0;
+            source.mount.service.clone_from(service);
+            source.mount.target = if text.contains("moved") { "/u" } else { "/t" }.into();
+            facts.sources.push(source);
+        }
+        facts.targets = facts
+            .sources
+            .iter()
+            .map(|it| (it.mount.service.clone(), it.mount.target.clone().into()))
+            .collect();
+        facts.services =
+            self.manager.services.iter().map(|(name, it)| (name.clone(), running_service(it))).collect();
+        facts.orphans = facts.services.keys().filter(|it| !self.file.contains_key(*it)).cloned().collect();
+        facts.volumes.clone_from(&self.manager.volumes);
+        facts.project.paths = self.manager.paths();
+        facts
+    }
+
+    /// Asserts that a new mount has the data of its directories.
+    fn start(&mut self, spec: &ServiceSpec, recorded: &[WrittenPath], risks: &[OpenRisk]) {
+        let is_deployed = self.history.last().is_some_and(|step| step.starts_with("deploy"));
+        let has_sources = spec.labels.contains_key(label::PROJECT_PATHS.name);
+        for (directory, location) in directories(spec) {
+            let Some(data) = self.data.get(directory).filter(|_| risks.is_empty()) else { continue };
+            // docker sends absolute paths, whose sources managers know only from an earlier write of the service.
+            let is_known = is_deployed
+                || recorded.iter().any(|it| {
+                    let is_own = it.service == spec.name && !it.is_abandoned;
+                    data.starts_with(&it.location) && !it.source.is_empty() && (has_sources || is_own)
+                });
+            if is_known {
+                assert_eq!(location.as_ref(), Some(data), "{} after: {}", spec.name, self.history.join(", "));
+                self.checked += 1;
+            }
+        }
+    }
+
+    fn write_files(&mut self, risks: &[OpenRisk]) {
+        let is_deployed = self.history.last().is_some_and(|step| step.starts_with("deploy"));
+        let recorded = self.manager.paths();
+        // Data is given up with a risk, or when docker unmounts a path of its own, as in Swarm.
+        self.data.retain(|_, data| {
+            let mut around = recorded.iter().filter(|it| data.starts_with(&it.location));
+            around.any(|it| !it.is_abandoned || risks.is_empty() && (is_deployed || !it.source.is_empty()))
+        });
+        let mut written = BTreeMap::<&'static str, BTreeSet<PathBuf>>::new();
+        for spec in self.manager.services.values() {
+            let Some(path) = parsed(spec).written_paths().next() else { continue };
+            self.manager.volumes.extend(path.volume().map(str::to_owned));
+            for (directory, location) in directories(spec) {
+                written.entry(directory).or_default().extend(location);
+            }
+        }
+        for (directory, mut locations) in written {
+            let paths = locations.iter().flat_map(|it| it.ancestors()).filter(|it| it.is_absolute());
+            self.nodes.extend(paths.map(|it| format!("a:{}=rows", it.display())));
+            // With two locations, which a risk has named, neither has all data.
+            self.data.remove(directory);
+            if locations.len() == 1 {
+                self.data.extend(locations.pop_first().map(|it| (directory, it)));
+            }
+        }
+    }
+}
+
+/// Returns the directories of the project that a service mounts, with their locations.
+fn directories(spec: &ServiceSpec) -> Vec<(&'static str, Option<PathBuf>)> {
+    let spec = parsed(spec);
+    let mount = spec.path_mounts().next().expect("it has a mount");
+    let path = mount.source.unwrap_or(&mount.mount.source);
+    let source =
+        ["./", "/p/", "/old/"].iter().find_map(|it| path.strip_prefix(it)).expect("it is in the project");
+    let inside = PATHS.into_iter().filter(|it| Path::new(it).starts_with(source));
+    let locate = |it: &str| rebase(Path::new(it), Path::new(source), Path::new(mount.location.as_ref()?));
+    inside.map(|it| (it, locate(it))).collect()
+}
 
 struct Random(u64);
 
@@ -15,174 +178,60 @@ impl Random {
         items[(self.0 >> 33) as usize % items.len()]
     }
 
-    fn cluster(&mut self) -> String {
-        let mut words = Vec::new();
-        for node in ["a", "b"] {
-            for dir in CHECKOUTS {
-                let content = match self.pick(&["missing", "empty", "data"]) {
-                    "missing" => continue,
-                    "empty" => String::new(),
-                    _ => format!("={node}"),
-                };
-                words.extend(PATHS.map(|path| format!("{node}:{dir}/{path}{content}")));
-            }
+    fn steps(&mut self) -> String {
+        let service = self.pick(&["a", "b", "c"]);
+        let edit =
+            match self.pick(&["mount", "mount", "mount", "mount", "drop", "cd", "clone", "rm", "rollback"]) {
+                "mount" => format!(
+                    "{service} {} {}",
+                    self.pick(&PATHS),
+                    self.pick(&["rw", "rw", "ro", "ro", "moved", "ship"])
+                ),
+                "cd" => format!("cd {}", self.pick(&CHECKOUTS)),
+                verb @ ("drop" | "rollback") => format!("{verb} {service}"),
+                verb => verb.to_owned(),
+            };
+        match self.pick(&["deploy", "deploy", "deploy --prune", "docker", "", ""]) {
+            "" => edit,
+            command => format!("{edit}, {command}"),
         }
-        words.join(" ")
-    }
-}
-
-fn running(facts: &Facts, (source, decision): &Decided) -> Running {
-    match (decision, decision.volume(facts, source)) {
-        (Decision::HostPath(path), _) => Running::HostPath(path.clone()),
-        (_, Some(name)) => Running::Volume(name),
-        (_, None) => Running::Shipped(ProjectArchive::new("s", Digest::of(b""))),
-    }
-}
-
-fn deploy(facts: &mut Facts, decisions: &[Decided]) {
-    let mut bindings = Vec::new();
-    for data in data_paths(facts, decisions) {
-        let node = data.nodes().first().copied().unwrap_or("a");
-        bindings.extend(
-            data.users.iter().map(|it| binding(&data.path.to_string_lossy(), node, &it.0.mount.service)),
-        );
-    }
-    let mut services = BTreeMap::<String, RunningService>::new();
-    for decided in decisions {
-        let mount = &decided.0.mount;
-        let service = services.entry(mount.service.clone()).or_default();
-        service.record =
-            record(facts, decisions, &mount.service).map(|text| text.split(',').map(str::to_owned).collect());
-        service.mounts.insert(PathBuf::from(&mount.target), running(facts, decided));
-        if mount.is_read_only {
-            service.read_only.insert(PathBuf::from(&mount.target));
-        }
-        if let Decision::Volume(root) = &decided.1
-            && *root != mount.source
-        {
-            service.subpaths.extend(
-                rebase(&mount.source, root, Path::new("")).map(|it| (PathBuf::from(&mount.target), it)),
-            );
-        }
-        let volume = decided.1.volume(facts, &decided.0);
-        facts.volumes.extend(volume);
-    }
-    facts.bindings.extend(bindings);
-    facts.services = services;
-}
-
-/// Asserts that all services see the location of a writer, and that it is on the only node with content.
-fn assert_shared(facts: &Facts, decisions: &[Decided], (writer, location): &Decided, history: &str) {
-    for source in &facts.sources {
-        let own = decisions.iter().rev().filter(|it| it.0.mount.service == source.mount.service);
-        let seen: Vec<_> = own.filter_map(|it| location_in(it, &writer.mount.source)).collect();
-        assert!(seen.first().is_none_or(|seen| seen == location), "{history}");
-    }
-    let Decision::HostPath(path) = location else { return };
-    let holders: Vec<_> = facts.nodes.iter().filter(|node| status(node, path).has_content).collect();
-    for data in data_paths(facts, decisions).iter().filter(|it| it.path == path.as_path() && !it.is_in_use) {
-        assert!(
-            holders.is_empty() || holders.iter().any(|node| data.nodes().contains(node.node_id.as_str())),
-            "{history}"
-        );
     }
 }
 
 #[test]
-fn written_path_keeps_one_location_unless_a_risk_is_reported() {
-    let mut checked = 0;
-    for seed in 0..300 {
-        let mut random = Random(seed);
-        let mut history = random.cluster();
-        let mut facts = facts("x", &history);
-        let (mut mounts, mut locations) = (Vec::new(), BTreeMap::new());
-        for step in 0..8 {
-            let edit = random.pick(&["add", "add", "rm", "checkout", "deploy"]);
-            match edit {
-                "add" => {
-                    mounts.push(format!("{} {} {step}", random.pick(&PATHS), random.pick(&["rw", "ro"])))
-                }
-                "rm" => facts.services.clear(),
-                "checkout" => facts.names = Names::new("s", Path::new(random.pick(&CHECKOUTS)), &[]),
-                _ => {}
-            }
-            history = format!("{history}\n{edit}: {mounts:?} in {}", facts.names.dir.display());
-            facts.sources = mounts.iter().map(|text| source(text, &facts.names).0).collect();
-            facts.targets = facts
-                .sources
-                .iter()
-                .map(|it| (it.mount.service.clone(), PathBuf::from(&it.mount.target)))
-                .collect();
+fn mount_starts_with_the_data_of_its_path_unless_a_risk_is_named() {
+    let results = (0..500).map(|seed| {
+        std::panic::catch_unwind(|| {
+            let (mut random, mut model) = (Random(seed), Model::new());
+            (0..12).for_each(|_| drop(model.run(&random.steps())));
+            model.checked
+        })
+        .ok()
+    });
 
-            let decisions = decide(&facts);
-
-            if !open_risks(&facts, &decisions).is_empty() {
-                break;
-            }
-            for writer in decisions.iter().filter(|it| writes(it)) {
-                let old =
-                    locations.insert(facts.names.relative(&writer.0.mount.source), running(&facts, writer));
-                assert!(old.is_none_or(|old| old == running(&facts, writer)), "{history}");
-                assert_shared(&facts, &decisions, writer, &history);
-                checked += 1;
-            }
-            deploy(&mut facts, &decisions);
-        }
-    }
-    assert!(checked > 100, "{checked}");
+    // All failing sequences are printed, so that the shortest can be chosen.
+    let checked: Option<usize> = Vec::from_iter(results).into_iter().sum();
+    assert!(checked > Some(200), "{checked:?}");
 }
 
-/// Edits a project whose services have one mount each, as names and paths. A service that leaves the file is pruned.
-fn edit_project(random: &mut Random, facts: &mut Facts, services: &mut Vec<(u32, &'static str)>, step: u32) {
-    match (random.pick(&["add", "widen", "narrow", "rename", "prune"]), services.pop()) {
-        ("widen", Some((name, _))) => services.push((name, "d")),
-        ("narrow", Some((name, _))) => services.push((name, "d/x")),
-        ("rename", Some((_, path))) => services.push((step, path)),
-        ("prune", Some(_)) => {}
-        (_, last) => services.extend(last.into_iter().chain([(step, random.pick(&PATHS))])),
-    }
-    if random.pick(&["rm", "keep", "keep"]) == "rm" {
-        facts.services.clear();
-    }
-    facts.sources.clear();
-    facts.targets.clear();
-    for (name, path) in services.iter() {
-        let mut new = source(path, &facts.names).0;
-        new.mount.service = format!("s_{name}");
-        facts.targets.insert((new.mount.service.clone(), PathBuf::from(&new.mount.target)));
-        facts.sources.push(new);
+#[test]
+fn path_of_a_removed_stack_is_found_from_another_checkout() {
+    for steps in ["docker, rm", "docker, rm, drop a, b d", "clone, deploy, rm, drop a, b d moved"] {
+        let mut model = Model::new();
+
+        let risks = model.run(&format!("cd /old, a d, {steps}, cd /p, deploy"));
+
+        assert_eq!((risks, &model.data["d"]), (Vec::new(), &PathBuf::from("/old/d")), "{steps}");
     }
 }
 
 #[test]
-fn earlier_data_stays_visible_unless_a_risk_is_reported() {
-    let mut checked = 0;
-    for seed in 0..300 {
-        let mut random = Random(seed);
-        let mut facts = facts("x", &random.cluster());
-        let (mut services, mut written) = (Vec::new(), BTreeSet::<(PathBuf, PathBuf)>::new());
-        for step in 0..8 {
-            edit_project(&mut random, &mut facts, &mut services, step);
+fn abandoned_data_is_reported_once() {
+    for steps in ["deploy, a x", "deploy, rm, a x", "deploy, drop a, b x", "docker, rm, cd /old, a x"] {
+        let mut model = Model::new();
 
-            let decisions = decide(&facts);
-
-            assert_eq!(decisions.len(), facts.sources.len());
-            assert!(facts.sources.iter().all(|source| decisions.iter().any(|it| it.0.mount == source.mount)));
-            if !open_risks(&facts, &decisions).is_empty() {
-                break;
-            }
-            for decided in &decisions {
-                let (dir, now) = (&decided.0.mount.source, location(&facts, decided).unwrap());
-                for (path, earlier) in &written {
-                    let Some(seen) = rebase(path, dir, &now) else { continue };
-                    assert_eq!(seen, *earlier, "seed {seed}, step {step}: {services:?}");
-                    checked += 1;
-                }
-                written.insert((dir.clone(), now));
-            }
-            deploy(&mut facts, &decisions);
-            assert!(decisions.iter().all(|it| running_location(&facts, &it.0) == location(&facts, it)));
-        }
+        assert_eq!(model.run(&format!("a d, {steps}, deploy --prune")).len(), 1, "{steps}");
+        assert_eq!(model.run("c x, deploy"), [], "{steps}");
+        assert_eq!(model.run("rm, deploy"), [], "{steps}");
     }
-    assert!(checked > 100, "{checked}");
 }
