@@ -4,6 +4,7 @@
 mod clients;
 mod cluster;
 mod shop;
+mod updates;
 
 use std::path::PathBuf;
 

@@ -57,3 +57,56 @@ fn old_version_serves_until_a_migration_succeeds_even_across_a_restart_of_the_ma
     docker.run("service rollback -d shop_web").success();
     drover.wait_for_response(8080, "release 1");
 }
+
+/// The migration fails in release 2. The docker client writes one of the other services before it in most deployments.
+const DOCKER_FILE: &str = "
+version: '3.8'
+services:
+  a: &app
+    image: busybox
+    command: [sh, -c, 'echo release RELEASE >/index.html; exec httpd -f -h /']
+    stop_signal: SIGKILL
+    deploy:
+      labels: {drover.depends_on: 'shop_migrate:service_completed_successfully'}
+      update_config: {monitor: 100ms}
+  b: *app
+  c: *app
+  migrate:
+    image: busybox
+    command: test RELEASE != 2
+    deploy: {mode: replicated-job, restart_policy: {condition: none}}
+";
+
+#[test]
+fn docker_stack_deploy_updates_no_service_before_its_migration() {
+    let lab = Lab::start("docker-order", 1, 0);
+    let [drover, docker] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let project = tempfile::tempdir().unwrap();
+    let deploy = |file: &str, release: &str| {
+        std::fs::write(project.path().join("stack.yml"), file.replace("RELEASE", release)).unwrap();
+        let command = "docker stack deploy -d --resolve-image never -c stack.yml shop";
+        lab.workstation("m1", project.path(), command)
+    };
+    let wait_for_all = |command: &str, expected: &str| {
+        for name in ["shop_a", "shop_b", "shop_c"] {
+            drover.wait_for_output(60, &command.replace("NAME", name), expected);
+        }
+    };
+    deploy(DOCKER_FILE, "1").success();
+    wait_for_all("exec NAME.1 cat /index.html", "release 1");
+
+    // A service that is written before the migration would start release 2, or keep the failure in release 3.
+    for next in ["3", "4"] {
+        deploy(DOCKER_FILE, "2").success();
+        wait_for_all("service inspect --pretty NAME", "shop_migrate, which has failed");
+        deploy(DOCKER_FILE, next).success();
+        wait_for_all("exec NAME.1 cat /index.html", &format!("release {next}"));
+    }
+
+    // Neither a file without the migration nor a single update waits for it.
+    deploy(DOCKER_FILE.split_once("  migrate:").unwrap().0, "5").success();
+    wait_for_all("exec NAME.1 cat /index.html", "release 5");
+    docker.run("service update -d --env-add EDITED=1 shop_a").success();
+    drover.wait_for_output(60, "exec shop_a.1 env", "EDITED=1");
+}

@@ -45,8 +45,12 @@ impl TestManager {
 
     /// Initializes a cluster with these settings, whose clock stands still.
     pub async fn with_spec(spec: ClusterSpec) -> Self {
-        Self::initialize(NodeId::from_bits(7 << 100), || Timestamp(1_000), raft_config("127.0.0.1:1"), spec)
-            .await
+        Self::with_spec_and_clock(spec, || Timestamp(1_000)).await
+    }
+
+    /// Initializes a cluster with these settings and this clock.
+    pub async fn with_spec_and_clock(spec: ClusterSpec, clock: fn() -> Timestamp) -> Self {
+        Self::initialize(NodeId::from_bits(7 << 100), clock, raft_config("127.0.0.1:1"), spec).await
     }
 
     /// Initializes a cluster with the address and the timing in `config`.

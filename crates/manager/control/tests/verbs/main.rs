@@ -28,6 +28,8 @@ mod secrets;
 mod service_volumes;
 mod services;
 mod stack_rollbacks;
+mod stack_writes;
+mod stored_specs;
 mod support;
 mod update_order;
 mod upgrade_lock;

@@ -44,8 +44,7 @@ async fn runs_within_a_minute(cluster: &mut PlannedCluster, name: &str) -> bool 
 #[tokio::test]
 async fn failed_migration_is_not_retried_and_its_dependent_never_starts_by_itself() {
     for format in [FormatVersion::V4, FormatVersion::V5] {
-        let mut cluster = PlannedCluster::with(&[]).await;
-        set_format(&cluster, format).await;
+        let mut cluster = PlannedCluster::with_format(format, &[]).await;
         for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
             cluster.deploy(&[&format!("migrate job image={migration}"), &web(image)]).await;
             cluster.run(60).await;
