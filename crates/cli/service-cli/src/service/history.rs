@@ -48,10 +48,11 @@ pub(super) async fn run(context: &mut Context, Arguments { service, options }: A
             details = revision::details(before, &revision.spec);
         }
     }
-    // Only services with HTTP requests have the last column.
-    let has_verdicts = revisions.iter().any(|revision| revision.verdict.is_some());
-    let columns = &COLUMNS[..COLUMNS.len() - usize::from(!has_verdicts)];
-    options.print(context, Listing { columns, extra: &[("CreatedAt", "CREATED AT")], rows })?;
+    let columns = super::verdict::columns(COLUMNS, &revisions);
+    options.print(
+        context,
+        Listing { columns, extra: &[("CreatedAt", "CREATED AT"), ("Requests", "REQUESTS")], rows },
+    )?;
     revision::print_indented(context, details)
 }
 

@@ -1,7 +1,7 @@
 //! The output of request checks.
 
 use client::Context;
-use engine_json::Service;
+use engine_json::{Revision, Service};
 
 /// Returns the line that reports the verdict of the latest update of a service, if it has one.
 pub(crate) fn line(service: &Service) -> Option<String> {
@@ -17,4 +17,9 @@ pub(crate) fn print(context: &mut Context, service: &Service) {
     if let Some(line) = line(service) {
         context.console.write_error_line(&line);
     }
+}
+
+/// Returns the columns of a history. The last one has the verdicts, and is left out if there are none.
+pub(crate) fn columns<'a, T>(all: &'a [T], revisions: &[Revision]) -> &'a [T] {
+    if revisions.iter().any(|revision| revision.verdict.is_some()) { all } else { &all[..all.len() - 1] }
 }

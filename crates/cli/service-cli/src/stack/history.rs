@@ -22,8 +22,9 @@ const COLUMNS: &[(&str, &str)] = &[
     ("Commit", "COMMIT"),
     ("Message", "MESSAGE"),
     ("Reason", "REASON"),
+    ("Requests", "REQUESTS"),
 ];
-const EXTRA_COLUMNS: &[(&str, &str)] = &[("CreatedAt", "CREATED AT"), ("ID", "ID")];
+const EXTRA_COLUMNS: &[(&str, &str)] = &[("CreatedAt", "CREATED AT"), ("ID", "ID"), ("Requests", "REQUESTS")];
 const TEXT_CHARACTERS_MAX: usize = 60;
 /// Without a release, a revision of a stack has the first of these outcomes that one of its changes has.
 const OUTCOMES: [&str; 4] = ["failed", "pending", "superseded", "succeeded"];
@@ -44,7 +45,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let releases = release::list(context, &arguments.stack).await?.unwrap_or_default();
     let rows = rows(context, &arguments, &revisions, &releases);
-    arguments.options.print(context, Listing { columns: COLUMNS, extra: EXTRA_COLUMNS, rows })?;
+    let columns = crate::service::verdict::columns(COLUMNS, &revisions);
+    arguments.options.print(context, Listing { columns, extra: EXTRA_COLUMNS, rows })?;
     arguments.options.revision.map_or(Ok(()), |number| print_services(context, &revisions, number))
 }
 
@@ -109,6 +111,11 @@ fn row(context: &Context, Arguments { stack, options }: &Arguments, changes: &[R
     let mut row = options.row(context, first.stack_revision?, first, &names);
     row["Outcome"] =
         OUTCOMES.into_iter().find(|outcome| changes.iter().any(|it| it.outcome == *outcome)).into();
+    let verdicts = changes.iter().filter_map(|change| {
+        let name = change.spec.name.strip_prefix(&prefix).unwrap_or(&change.spec.name);
+        Some(format!("{name}: {}", change.verdict.as_ref()?.summary()))
+    });
+    row["Requests"] = verdicts.collect::<Vec<_>>().join(", ").into();
     if let Some(number) = first.restored_stack_revision {
         row["Action"] = format!("rollback to {number}").into();
     } else if changes.iter().any(|change| change.action != first.action) {
