@@ -207,6 +207,18 @@ class Services(TestCase):
             self.assertEqual([step["Action"] for step in plan["Steps"]], ["update"])
             self.assertEqual(revisions[-1]["Spec"], revisions[number - 1]["Spec"])
 
+    def test_release_is_created_listed_and_cancelled(self) -> None:
+        path, release = "/drover/stacks/released/releases", "1" * 25
+        task = {"ContainerSpec": {"Image": "drover/whoami"}, "Placement": {"Constraints": ["node.hostname==none"]}}
+        spec = {"Name": "released_web", "Labels": {"com.docker.stack.namespace": "released"}, "TaskTemplate": task}
+
+        created = send(manager, "POST", path, json={"ID": release, "Message": "first", "Services": [{"Spec": spec}]}).json()
+        self.addCleanup(send, manager, "DELETE", "/services/released_web")
+        cancelled = send(manager, "POST", f"{path}/{release}/cancel").json()
+
+        self.assertEqual((created["Services"][0]["Action"], cancelled["State"]), ("create", "cancelled"))
+        self.assertEqual(send(manager, "GET", path).json(), [send(manager, "GET", f"{path}/{release}").json()])
+
     def test_log_outlives_its_task(self) -> None:
         service = self.create_service("brief", "echo hello; sleep 1000", constraints=["node.role==manager"])
         eventually("it logs", lambda: b"hello\n" in send(manager, "GET", f"/services/{service.id}/logs?stdout=1").content)

@@ -21,6 +21,8 @@ pub struct ReleaseRequest {
     pub services: Vec<ReleaseServiceRequest>,
     /// The names of the services to remove.
     pub remove: Vec<String>,
+    /// Set if they are removed without waiting for migrations.
+    pub remove_first: bool,
 }
 
 /// A service to create, update or keep.

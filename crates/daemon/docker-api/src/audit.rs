@@ -143,6 +143,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
         // `docker cp` transfers an archive.
         (_, Some("archive")) => (first, if method == Method::PUT { "copy" } else { "copy out" }),
         ("stacks", None) if method == Method::PUT => (first, "upload"),
+        ("stacks", Some("releases")) if method == Method::POST => (first, "deploy"),
         (_, Some("terminal")) => (first, "exec"),
         (_, Some("get")) => (first, "save"),
         (_, Some("json") | None) => (first, "read"),
@@ -349,6 +350,7 @@ mod tests {
             ("POST /containers/web.1/exec", "container exec: web.1"),
             ("POST /services/create/update", "service update: create"),
             ("POST /drover/services/web/rebalance", "service rebalance: web"),
+            ("POST /drover/stacks/shop/releases", "stack deploy: shop"),
             ("POST /drover/services/dump/run", "service run: dump"),
             ("POST /drover/services/web/exec", "service exec: web"),
             ("DELETE /services/auth", "service remove: auth"),

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = files![
     "nodes",
     "planning",
     "problems",
+    "releases",
     "revisions",
     "routes",
     "secrets",

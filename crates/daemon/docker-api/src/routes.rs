@@ -39,6 +39,7 @@ mod problem;
 mod project_archive;
 mod rebalance;
 mod registry_login;
+mod release;
 mod revision;
 mod risk;
 mod rollback_images;
@@ -121,6 +122,7 @@ fn all() -> Routes {
         .merge(problem::routes())
         .merge(project_archive::routes())
         .merge(rebalance::routes())
+        .merge(release::routes())
         .merge(revision::routes())
         .merge(scaling::routes())
         .merge(dry_run::routes())

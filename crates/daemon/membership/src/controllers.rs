@@ -44,6 +44,7 @@ pub const CONTROLLERS: &[Controller] = &[
         create: |context| leader::reconcile_data_path(context.proposer()).boxed(),
     },
     Controller { name: "format", create: |context| leader::raise_format(context.proposer()).boxed() },
+    Controller { name: "releases", create: |context| context.control.clone().run_releases().boxed() },
     Controller { name: "manager-addresses", create: manager_addresses },
     Controller { name: "autolock", create: autolock },
     Controller { name: "certificates", create: certificates },

@@ -25,13 +25,13 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         Object::TaskTemplate(template) => service::check_template(scope, template),
         Object::Network(new) => network::check_new(scope, &new.spec),
         Object::Secret(secret) if current.is_none() => check_new_secret(scope, secret),
-        Object::Secret(_) => Ok(()),
+        // Each step of a release is authorized when it is executed.
+        Object::Secret(_) | Object::Release(_) => Ok(()),
         Object::Cluster(_)
         | Object::Node(_)
         | Object::Task(_)
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
-        | Object::Release(_)
         | Object::StackRecord(_)
         | Object::Certificate(_)
         | Object::Revision(_)

@@ -3,6 +3,7 @@
 //!
 //! * [`Control`] has the operations on services, nodes, networks, secrets and the cluster, on any manager; followers
 //!   forward proposals to the leader.
+//! * [`ReleaseRequest`] has the changes of a stack that it commits together, and continues on the leader.
 //! * [`NodeVolumes`] has the calls to nodes with which it moves and binds volumes.
 //! * [`DryRun`] applies some of them to a copy of the state.
 //! * [`Attachments`] has those with which nodes attach standalone containers to networks.
@@ -48,6 +49,7 @@ mod proxy_subnet;
 mod rebalance;
 mod registry_auth;
 mod registry_login;
+mod release;
 mod request_check;
 mod reserved_ports;
 mod restore;
@@ -102,6 +104,7 @@ pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
+pub use release::{ReleaseRequest, check_release_format, find_release, release_wait_reason};
 pub use restore::{NewManager, restored_view};
 pub use risk::{OpenRisk, RiskFacts, UnpushedBuild, deployment_report, risk_warnings, risks};
 pub use rollback::RollbackTarget;

@@ -128,8 +128,10 @@ fn check_conflicts(view: &View, spec: &NetworkSpec) -> Result<(), Error> {
 fn check_unused(view: &View, network: &Network) -> Result<(), Error> {
     let refuse = |text: String| Err(Error::new(ErrorKind::FailedPrecondition, text));
     let name = &network.spec.name;
-    if let Some(service) = view.services().find(|service| service_uses(service, network)) {
-        let service = &service.spec.name;
+    let present = view.services().find(|service| service_uses(service, network)).map(|service| &service.spec);
+    let queued = || view.queued_specs().find(|spec| uses_network(&spec.task, &spec.endpoint, network));
+    if let Some(spec) = present.or_else(queued) {
+        let service = &spec.name;
         if network.spec.ingress {
             return refuse(format!(
                 "{name} network cannot be removed because service {service} depends on it"

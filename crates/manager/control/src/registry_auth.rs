@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use authorization::Operation;
 use image_reference::Reference;
-use model::{ProjectArchive, RegistryAuth, Revision, TaskSpec, TaskTemplate, TaskTemplateId};
+use model::{ProjectArchive, RegistryAuth, Revision, Service, TaskSpec, TaskTemplate, TaskTemplateId};
 use store::{Change, View};
 
 use crate::{Control, Error, find};
@@ -16,23 +16,28 @@ impl Control {
         let renewed = self.proposer.update(|view| {
             let service = find::service(view, name)?;
             self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
-            let versions = BTreeSet::from([service.spec_version, service.requested_version()]);
-            let templates = versions
-                .into_iter()
-                .filter_map(|version| view.template(TaskTemplateId { service: service.id, version }));
-            let outdated = templates.filter(|template| {
-                self.registry_auth.is_some()
-                    && template.registry_auth != self.registry_auth
-                    && may_share(&service.requested_spec().task, &template.task)
-            });
-            let renew = |template: &Arc<TaskTemplate>| {
-                Change::Put(
-                    TaskTemplate { registry_auth: self.registry_auth.clone(), ..(**template).clone() }.into(),
-                )
-            };
-            Ok::<_, Error>(outdated.map(renew).collect())
+            Ok::<_, Error>(self.renewal_changes(view, service))
         });
         renewed.await.map(drop)
+    }
+
+    /// Returns the writes of the templates that lack the credentials of the client.
+    pub(crate) fn renewal_changes(&self, view: &View, service: &Service) -> Vec<Change> {
+        let versions = BTreeSet::from([service.spec_version, service.requested_version()]);
+        let templates = versions
+            .into_iter()
+            .filter_map(|version| view.template(TaskTemplateId { service: service.id, version }));
+        let outdated = templates.filter(|template| {
+            self.registry_auth.is_some()
+                && template.registry_auth != self.registry_auth
+                && may_share(&service.requested_spec().task, &template.task)
+        });
+        let renew = |template: &Arc<TaskTemplate>| {
+            Change::Put(
+                TaskTemplate { registry_auth: self.registry_auth.clone(), ..(**template).clone() }.into(),
+            )
+        };
+        outdated.map(renew).collect()
     }
 }
 

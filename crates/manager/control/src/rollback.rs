@@ -101,7 +101,11 @@ impl Control {
             return Err(Error::new(ErrorKind::FailedPrecondition, text));
         }
         if let Some(stack) = target.stack().filter(|_| view.format() >= FormatVersion::V5) {
-            return self.release_rollback(stack, &rollback).await.map(Some);
+            match self.release_rollback(stack, &rollback).await {
+                // The specs are too large for a release.
+                Err(error) if error.kind == ErrorKind::Unimplemented => {}
+                result => return result.map(Some),
+            }
         }
         let mut proposer = self.proposer.for_rollback();
         proposer.author.deployment = rand::random::<u64>().to_string();

@@ -77,7 +77,12 @@ fn check_unused(view: &View, secret: &Secret) -> Result<(), Error> {
         mounted.chain(view.route_secrets(spec).map(|(_, secret)| secret.id)).any(|id| id == secret.id)
     };
     let services = view.services().filter(|service| service.active_specs().any(is_used_by));
-    let services: Vec<&str> = services.map(|service| service.spec.name.as_str()).collect();
+    let mut services: Vec<&str> = services.map(|service| service.spec.name.as_str()).collect();
+    for spec in view.queued_specs() {
+        if is_used_by(spec) && !services.contains(&spec.name.as_str()) {
+            services.push(&spec.name);
+        }
+    }
     let service_word = match services.len() {
         0 => return Ok(()),
         1 => "service",

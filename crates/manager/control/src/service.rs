@@ -100,7 +100,8 @@ impl Control {
         self.proposer
             .update(|view| {
                 let service = find::service(view, name)?;
-                Ok::<_, Error>(vec![Change::Delete(Key::Service(service.id), service.meta.version)])
+                let removal = vec![Change::Delete(Key::Service(service.id), service.meta.version)];
+                Ok::<_, Error>([removal, crate::release::end_for_removal(view, service)].concat())
             })
             .await
             .map(|_| ())

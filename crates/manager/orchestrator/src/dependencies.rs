@@ -38,6 +38,9 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
     }
     let blockers = start_blockers(draft.view(), &service, now);
     if blockers.is_empty() {
+        if has_failed_release(draft.view(), service.id) {
+            return;
+        }
         Arc::make_mut(&mut service).is_awaiting_dependencies = false;
         draft.put(service);
     } else if blockers.iter().any(|blocker| blocker.reason == BlockReason::Missing) {
@@ -49,6 +52,9 @@ fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, no
     let view = draft.view();
     let blockers = pending_blockers(view, service, pending);
     if blockers.is_empty() {
+        if has_failed_release(draft.view(), service.id) {
+            return;
+        }
         let mut next = Service { pending: None, ..service.clone() };
         rollout::start_version(view, &mut next, (pending.spec.clone(), pending.spec_version), now);
         draft.put(next);
@@ -56,6 +62,16 @@ fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, no
         let pending = Some(Box::new(PendingUpdate { blockers, ..pending.clone() }));
         draft.put(Service { pending, ..service.clone() });
     }
+}
+
+/// Returns `true` if another change of the service's release has failed. The controller of releases then cancels this one.
+fn has_failed_release(view: &View, id: ServiceId) -> bool {
+    let Some(requested) = view.latest_revision(id) else { return false };
+    let is_failure = |id| view.revision(id).is_some_and(|revision| revision.state.is_failure());
+    view.unfinished_releases().any(|release| {
+        let written = || release.services.iter().filter(|it| it.action.writes_spec()).map(|it| it.revision);
+        written().any(|id| id == requested.id) && written().any(is_failure)
+    })
 }
 
 /// Returns the present blockers of a pending update. Once one of them is final, one always is.

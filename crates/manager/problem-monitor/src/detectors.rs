@@ -3,6 +3,7 @@
 pub(crate) mod host;
 pub(crate) mod manager;
 pub(crate) mod node;
+mod release;
 
 use model::Timestamp;
 use problem::Detected;
@@ -11,7 +12,7 @@ use store::View;
 
 type DetectFn = fn(&View, &Reports, Timestamp) -> Vec<Detected>;
 
-const DETECTORS: &[DetectFn] = &[node::problems, host::problems];
+const DETECTORS: &[DetectFn] = &[node::problems, host::problems, release::problems];
 
 /// All detectors, with the results that they reuse while their input is unchanged.
 #[derive(Default)]

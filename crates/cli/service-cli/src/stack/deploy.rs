@@ -150,6 +150,7 @@ fn complete_request(
     ReleaseRequest {
         failure_action: arguments.failure_action(plan).unwrap_or_default().to_owned(),
         services: plan.write_batches().into_iter().flatten().map(service).collect(),
+        remove_first: arguments.detach == Some(true),
         remove: plan.removed.iter().map(|service| service.spec.name.clone()).collect(),
         ..request
     }

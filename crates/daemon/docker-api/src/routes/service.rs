@@ -215,7 +215,7 @@ async fn update(
 }
 
 /// Returns the warnings about replicas that do not fit, after a write that keeps the tasks. The leader starts the others meanwhile.
-async fn capacity_warnings(control: &Control, before: &model::Service) -> Vec<String> {
+pub(super) async fn capacity_warnings(control: &Control, before: &model::Service) -> Vec<String> {
     let (view, now) = (control.view(), json::Time::now().into());
     let service = view.service(before.id).filter(|service| {
         let may_wait = service.spec.replicas() > before.spec.replicas() || view.pending_task_count() > 0;
@@ -228,7 +228,7 @@ async fn capacity_warnings(control: &Control, before: &model::Service) -> Vec<St
 
 /// Returns a warning if a global service gets no task, or the maximum of an autoscaled one does not fit. There is then no
 /// pending task that could show the reason.
-async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
+pub(super) async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
     let spec = &control.view().service(id)?.clone().spec;
     if spec.mode.has_slots() && spec.autoscale_bounds().is_none() {
         return None;
@@ -250,7 +250,7 @@ async fn renew_registry_auth(app: App, Name(id): Name, EncodedAuth(auth): Encode
 }
 
 /// Rejects networks of this host, except for the predefined ones, which the cluster knows by name.
-async fn resolve_networks(app: &App, spec: &mut model::ServiceSpec) -> Result<(), ApiError> {
+pub(super) async fn resolve_networks(app: &App, spec: &mut model::ServiceSpec) -> Result<(), ApiError> {
     for attachment in &mut spec.task.networks {
         match network_lookup::find(app, &attachment.target, "").await {
             Ok(FoundNetwork::Local(network)) if is_predefined(&network.name) => {

@@ -14,6 +14,7 @@ thread_local!(static NOW: Cell<Timestamp> = const { Cell::new(notation::NOW) });
 
 pub struct PlannedCluster {
     pub manager: Cluster,
+    pub advances_releases: bool,
     /// The time since which the leader has no contact with the node.
     silent_since: Option<Timestamp>,
     is_reporting: bool,
@@ -43,6 +44,7 @@ impl PlannedCluster {
             manager,
             wakeups: Default::default(),
             last_id: 0,
+            advances_releases: true,
             silent_since: None,
             is_reporting: true,
         };
@@ -89,6 +91,9 @@ impl PlannedCluster {
     pub async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
             while self.plan().await | (self.is_reporting && self.report().await) {}
+            if self.advances_releases {
+                self.manager.control.advance_releases().await.unwrap();
+            }
             NOW.set(self.now().plus(Duration::from_secs(1)));
         }
     }

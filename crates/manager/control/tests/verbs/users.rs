@@ -9,7 +9,7 @@ use model::{RegistryAuth, STACK_LABEL, SecretData, SecretKind, SecretSpec, UserR
 use crate::support::{Cluster, spec};
 
 /// Returns the operations of a new user with the role `deploy` for the stack `shop`.
-async fn deployer(cluster: &Cluster) -> Control {
+pub async fn deployer(cluster: &Cluster) -> Control {
     let validity = Duration::from_secs(86_400);
     cluster.control.create_user("ci", UserRole::Deploy, vec!["shop".into()], validity).await.unwrap();
     let certificate_digest = cluster.view().cluster().unwrap().users["ci"].certificate_digest.clone();

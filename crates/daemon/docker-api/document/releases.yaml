@@ -1,0 +1,95 @@
+paths:
+  /drover/stacks/{name}/releases:
+    get:
+      operationId: listReleases
+      summary: List the releases of a stack
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The releases, oldest first.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Release'}}}}
+    post:
+      operationId: createRelease
+      summary: Check and commit all changes of the services of a stack
+      description: Responds with 501, and changes nothing, below format 5 and if the specs are too large for a release.
+      x-drover-extension: true
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/ReleaseRequest'}}}
+      responses:
+        '201':
+          description: The release. One that neither changes nor awaits a service has succeeded, and is not stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Release'}}}
+
+  /drover/stacks/{name}/releases/{id}:
+    get:
+      operationId: inspectRelease
+      summary: Inspect a release
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The release.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Release'}}}
+
+  /drover/stacks/{name}/releases/{id}/cancel:
+    post:
+      operationId: cancelRelease
+      summary: End a release, so that nothing further of it starts
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The release. One that had ended keeps its outcome.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Release'}}}
+
+components:
+  schemas:
+    ReleaseRequest:
+      type: object
+      description: A deployment of a stack.
+      properties:
+        ID: {type: string, description: 'A random 128-bit number, as 25 digits of base 36. A request with a known one returns that release.'}
+        Message: {type: string}
+        Commit: {type: string}
+        FailureAction: {type: string, enum: ['', pause, rollback], description: Empty for the setting of the cluster.}
+        SkipRequestCheck: {type: boolean}
+        Services: {type: array, items: {$ref: '#/components/schemas/ReleaseServiceRequest'}, description: Also the unchanged ones.}
+        Remove: {type: array, items: {type: string}, description: The names of the services to remove.}
+        RemoveFirst: {type: boolean, description: Remove them without waiting for migrations.}
+
+    ReleaseServiceRequest:
+      type: object
+      description: A service to create, update or keep.
+      properties:
+        Spec: {$ref: '#/components/schemas/ServiceSpec'}
+        RegistryAuth: {type: string, description: Encoded as the header `X-Registry-Auth`.}
+        KeepReplicas: {type: boolean, description: An existing service keeps its number of replicas.}
+        UnchangedAt: {type: integer, description: 'A version of the service. If it still has that spec, the spec is used instead of `Spec`.'}
+
+    Release:
+      type: object
+      description: A deployment or rollback of a stack.
+      properties:
+        ID: {type: string}
+        Stack: {type: string}
+        CreatedAt: {type: string, format: date-time}
+        User: {type: string}
+        Message: {type: string}
+        Commit: {type: string}
+        Kind: {type: string, enum: [deploy, rollback, automatic-rollback]}
+        RestoredRevision: {type: integer}
+        FailureAction: {type: string, enum: [pause, rollback]}
+        State: {type: string, enum: [queued, running, succeeded, failed, cancelled, superseded]}
+        Revision: {type: integer, description: 'The revision of the stack, once the release has made one.'}
+        FailedService: {type: string}
+        Reason: {type: string, description: Why it has failed or was superseded.}
+        WaitsFor: {type: string, description: What delays its start or its next step.}
+        RollbackID: {type: string, description: The automatic rollback that followed its failure.}
+        Services: {type: array, items: {$ref: '#/components/schemas/ReleaseService'}}
+
+    ReleaseService:
+      type: object
+      description: What a release does with one service.
+      properties:
+        Name: {type: string}
+        ID: {type: string}
+        Action: {type: string, enum: [create, update, keep, remove, cancel, undecided]}
+        Warnings: {type: array, items: {type: string}, description: Only in the response to the creation.}

@@ -1,0 +1,192 @@
+//! Routes for the releases of stacks. Responses have neither specs nor credentials.
+
+use std::collections::BTreeMap;
+
+use axum::extract::Path;
+use control::{Control, ReleaseRequest, RiskFacts};
+use engine_json as json;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use http::StatusCode;
+use model::{ReleaseFailureAction, ReleaseId, ReleaseStep};
+use store::View;
+
+use super::revision::RecordingControl;
+use super::route_table::Routes;
+use super::{risk, service, service_image};
+use crate::permission::{Content, Permission};
+use crate::request::{App, Json, Name, RouteResult, Version};
+use crate::{ApiError, respond};
+
+/// The number of services for which registries are asked at a time.
+const CONCURRENT_LOOKUPS: usize = 64;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .get(Permission::Read(Content::Public), "/drover/stacks/{name}/releases", list)
+        .post(Permission::Write, "/drover/stacks/{name}/releases", create)
+        .get(Permission::Read(Content::Public), "/drover/stacks/{name}/releases/{id}", inspect)
+        .post(Permission::Write, "/drover/stacks/{name}/releases/{id}/cancel", cancel)
+}
+
+async fn list(app: App, Name(stack): Name) -> RouteResult {
+    let control = app.control()?;
+    let view = control.linearizable_view().await?;
+    control::check_release_format(&view)?;
+    let releases = view.releases_of_stack(&stack).map(|release| release_json(&control, &view, release));
+    Ok(respond::ok(&releases.collect::<Vec<_>>()))
+}
+
+async fn inspect(app: App, Path((stack, id)): Path<(String, String)>) -> RouteResult {
+    let control = app.control()?;
+    let view = control.linearizable_view().await?;
+    let release = control::find_release(&view, &stack, parse_id(&id)?)?;
+    Ok(respond::ok(&release_json(&control, &view, &release)))
+}
+
+async fn cancel(app: App, Path((stack, id)): Path<(String, String)>) -> RouteResult {
+    let release = app.control()?.cancel_release(&stack, parse_id(&id)?).await?;
+    Ok(respond::ok(&json::Release::from(&*release)))
+}
+
+fn parse_id(id: &str) -> Result<ReleaseId, ApiError> {
+    id.parse().map_err(|_| ApiError::not_found(format!("release {id} not found")))
+}
+
+fn release_json(control: &Control, view: &View, release: &model::Release) -> json::Release {
+    let waits_for = control::release_wait_reason(view, release, control.proposer().now()).unwrap_or_default();
+    json::Release { waits_for, ..json::Release::from(release) }
+}
+
+async fn create(
+    app: App,
+    RecordingControl(control): RecordingControl,
+    Name(stack): Name,
+    Version(version): Version,
+    Json(body): Json<json::ReleaseRequest>,
+) -> RouteResult {
+    let view = control.linearizable_view().await?;
+    control::check_release_format(&view)?;
+    control.authorize_release(&view, &stack)?;
+    let mut request = without_services(&stack, &body)?;
+    let lookups: Vec<_> = body.services.into_iter().map(|it| prepare(&app, &view, it, version)).collect();
+    let prepared: Vec<PreparedStep> =
+        futures_util::stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).try_collect().await?;
+    let mut warnings = spec_warnings(&control, &body.remove, &prepared).await?;
+    for PreparedStep { step, facts, warnings: own } in prepared {
+        warnings.entry(step.name.clone()).or_default().extend(own);
+        request.risk_facts.extend(facts.map(|facts| (step.name.clone(), facts)));
+        request.steps.push(step);
+    }
+    let release = control.create_release(request).await.map_err(ApiError::without_prefix)?;
+    let mut response = release_json(&control, &control.view(), &release);
+    for service in &mut response.services {
+        service.warnings = warnings.remove(&service.name).unwrap_or_default();
+    }
+    add_placement_warnings(&control, &view, &mut response.services).await;
+    Ok(respond::json(StatusCode::CREATED, &response))
+}
+
+fn without_services(stack: &str, body: &json::ReleaseRequest) -> Result<ReleaseRequest, ApiError> {
+    let json::ReleaseRequest {
+        id,
+        message,
+        commit,
+        failure_action,
+        skip_request_check,
+        services: _,
+        remove_first,
+        remove,
+    } = body;
+    let id = id
+        .parse()
+        .map_err(|_| ApiError::bad_request("ID must be a random 128-bit number, as 25 digits of base 36"))?;
+    let action = ReleaseFailureAction::parse(failure_action);
+    if action.is_none() && !failure_action.is_empty() {
+        return Err(ApiError::bad_request(format!(
+            "invalid FailureAction {failure_action:?}: use pause or rollback"
+        )));
+    }
+    Ok(ReleaseRequest {
+        message: message.clone(),
+        commit: commit.clone(),
+        failure_action: action,
+        skips_request_check: *skip_request_check,
+        removes_first: *remove_first,
+        ..ReleaseRequest::new(id, stack, remove.iter().cloned().map(ReleaseStep::remove).collect())
+    })
+}
+
+/// A step with what only the daemon can find out about it.
+struct PreparedStep {
+    step: ReleaseStep,
+    /// Absent for an unchanged service.
+    facts: Option<RiskFacts>,
+    warnings: Vec<String>,
+}
+
+async fn prepare(
+    app: &App,
+    view: &View,
+    request: json::ReleaseServiceRequest,
+    version: json::ApiVersion,
+) -> Result<PreparedStep, ApiError> {
+    let json::ReleaseServiceRequest { spec, registry_auth, keep_replicas, unchanged_at } = request;
+    let credentials =
+        json::RegistryAuth::from_header(&registry_auth).ok().filter(|_| !registry_auth.is_empty());
+    let registry_auth = credentials.is_some().then_some(model::RegistryAuth(registry_auth));
+    let step = |spec| ReleaseStep { registry_auth, keeps_replicas: keep_replicas, ..ReleaseStep::put(spec) };
+    let current = view.service_by_name(&spec.name);
+    if let Some(current) = current {
+        service_image::authorize(app, view, current)?;
+        if unchanged_at.is_some_and(|read| current.spec_based_on.0 < read && read <= current.meta.version.0) {
+            return Ok(PreparedStep {
+                step: step(current.requested_spec().clone()),
+                facts: None,
+                warnings: Vec::new(),
+            });
+        }
+    }
+    let mut warnings = spec.label_warnings();
+    let mut spec: model::ServiceSpec = service::check_spec(spec, version)?.try_into()?;
+    service::resolve_networks(app, &mut spec).await?;
+    let credentials = credentials.or_else(|| current.map(|_| json::RegistryAuth::default()));
+    if let Some((current, credentials)) = current.zip(credentials.as_ref()) {
+        warnings.extend(service_image::resolve_again(app, view, current, &mut spec, credentials).await);
+    }
+    let facts = risk::facts(app, view, &spec, credentials.as_ref()).await;
+    Ok(PreparedStep { step: step(spec), facts: Some(facts), warnings })
+}
+
+/// Returns the warnings and risks of each changed spec, in the state after the steps before it.
+async fn spec_warnings(
+    control: &Control,
+    removed: &[String],
+    prepared: &[PreparedStep],
+) -> Result<BTreeMap<String, Vec<String>>, ApiError> {
+    // The release reports refusals.
+    let mut trial = control.dry_run().await?;
+    for name in removed {
+        let _ = trial.remove_service(name);
+    }
+    let mut warnings = BTreeMap::new();
+    for (spec, facts) in prepared.iter().filter_map(|it| it.step.spec().zip(it.facts.as_ref())) {
+        let found =
+            [control::spec_warnings(trial.view(), spec), control::risk_warnings(trial.view(), spec, facts)];
+        warnings.insert(spec.name.clone(), found.concat());
+        let _ = trial.put_service(spec.clone());
+    }
+    Ok(warnings)
+}
+
+/// Adds the warnings that follow the write of a service.
+async fn add_placement_warnings(control: &Control, before: &View, services: &mut [json::ReleaseService]) {
+    for written in services {
+        let is_written = matches!(written.action, json::ReleaseAction::Create | json::ReleaseAction::Update);
+        let Some(id) = written.id.parse::<model::ServiceId>().ok().filter(|_| is_written) else { continue };
+        if let Some(before) = before.service(id) {
+            written.warnings.extend(service::capacity_warnings(control, before).await);
+        }
+        written.warnings.extend(service::placement_warning(control, id).await);
+        written.warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
+    }
+}

@@ -1,0 +1,187 @@
+//! Releases of stacks: their creation and cancellation, and the controller that continues them.
+//!
+//! All three decide with the same functions on a [`Transaction`], without I/O. A release that has to wait for nothing
+//! therefore writes its services in the entry that creates it.
+
+mod order;
+mod outcome;
+mod progress;
+mod queue;
+mod request;
+mod step;
+mod transaction;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use authorization::Operation;
+use model::{FormatVersion, Release, ReleaseId, ReleaseKind, ReleaseState};
+use orchestrator::revision::Rollback;
+use store::{Change, View};
+
+use crate::{Control, Error, ErrorKind, RiskFacts};
+pub(crate) use outcome::end_for_removal;
+pub use queue::release_wait_reason;
+pub use request::ReleaseRequest;
+use transaction::Transaction;
+
+/// The longest time between two rounds, which limits the delay of timeouts and of a new leader.
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// The shortest one, since every status of a task changes the view.
+const INTERVAL_MIN: Duration = Duration::from_millis(20);
+
+/// Refuses releases below their format.
+pub fn check_release_format(view: &View) -> Result<(), Error> {
+    if view.format() >= FormatVersion::V5 {
+        return Ok(());
+    }
+    let text =
+        format!("releases require format 5, and the active format of the cluster is {}", view.format());
+    Err(Error::new(ErrorKind::Unimplemented, text))
+}
+
+/// Returns a release of a stack.
+pub fn find_release(view: &View, stack: &str, id: ReleaseId) -> Result<Arc<Release>, Error> {
+    check_release_format(view)?;
+    let release = view.release(id).filter(|release| release.stack == stack);
+    release.cloned().ok_or_else(|| Error::not_found("release", &id.to_string()))
+}
+
+impl Control {
+    /// Commits a release, unless its id exists. One that neither changes nor awaits a service is not stored.
+    pub async fn create_release(&self, mut request: ReleaseRequest) -> Result<Arc<Release>, Error> {
+        request.validate()?;
+        let facts = std::mem::take(&mut request.risk_facts);
+        let _routes = self.route_lock.lock().await;
+        self.submit_release(&facts, &|view| self.new_release(view, &request)).await
+    }
+
+    /// Commits the rollback of a stack as a release. The caller holds the lock of routes.
+    pub(crate) async fn release_rollback(
+        &self,
+        stack: &str,
+        rollback: &Rollback,
+    ) -> Result<Arc<Release>, Error> {
+        let id = ReleaseId::from_bits(rand::random());
+        let release = |view: &View| {
+            let request = ReleaseRequest::for_rollback(view, id, stack, rollback);
+            Release { kind: ReleaseKind::Rollback { to: rollback.to }, ..self.new_release(view, &request) }
+        };
+        self.submit_release(&BTreeMap::new(), &release).await
+    }
+
+    /// Refuses a client that may not change a stack.
+    pub fn authorize_release(&self, view: &View, stack: &str) -> Result<(), Error> {
+        let release =
+            self.new_release(view, &ReleaseRequest::new(ReleaseId::from_bits(0), stack, Vec::new()));
+        Ok(self.proposer.authorize(view, Operation::Edit(&release.into()))?)
+    }
+
+    async fn submit_release(
+        &self,
+        facts: &BTreeMap<String, RiskFacts>,
+        release: &(dyn Fn(&View) -> Release + Sync),
+    ) -> Result<Arc<Release>, Error> {
+        let mut submitted = None;
+        let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
+            let release = release(&transaction.view);
+            check_release_format(&transaction.view)?;
+            self.authorize_release(&transaction.view, &release.stack)?;
+            submitted = Some(transaction.submit(release, facts)?);
+            Ok(())
+        };
+        let view = self.commit_transaction(&mut decide).await?;
+        let release = submitted.expect("a transaction is decided before its commit");
+        Ok(view.release(release.id).cloned().unwrap_or_else(|| Arc::new(release)))
+    }
+
+    /// Ends a release without a rollback, so that nothing further of it starts. One that has ended keeps its outcome.
+    pub async fn cancel_release(&self, stack: &str, id: ReleaseId) -> Result<Arc<Release>, Error> {
+        let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
+            self.authorize_release(&transaction.view, stack)?;
+            let mut release = Arc::unwrap_or_clone(find_release(&transaction.view, stack, id)?);
+            if release.state.has_ended() {
+                return Ok(());
+            }
+            transaction.cancel_revisions(&release)?;
+            outcome::end(&mut release, ReleaseState::Cancelled, None);
+            transaction.put(release)
+        };
+        find_release(&self.commit_transaction(&mut decide).await?, stack, id)
+    }
+
+    /// Continues releases while this manager is the leader.
+    pub async fn run_releases(self) {
+        let mut views = self.proposer.views();
+        loop {
+            let status = self.proposer.status();
+            if status.stopped.is_some() {
+                return;
+            }
+            views.mark_unchanged();
+            // After an error, the next round tries again.
+            if !status.is_leader() || self.advance_releases().await.is_err() {
+                tokio::time::sleep(INTERVAL_MAX).await;
+                continue;
+            }
+            tokio::time::sleep(INTERVAL_MIN).await;
+            let has_work = || self.view().unfinished_releases().next().is_some();
+            let changed = async { while views.changed().await.is_ok() && !has_work() {} };
+            let _ = tokio::time::timeout(INTERVAL_MAX, changed).await;
+        }
+    }
+
+    /// Makes the changes that are due in all stacks, and returns the first error.
+    pub async fn advance_releases(&self) -> Result<(), Error> {
+        let view = self.view();
+        let stacks: Vec<&str> = view.stacks_with_releases().collect();
+        let mut result = Ok(());
+        for stack in stacks {
+            let mut decide = |transaction: &mut Transaction| transaction.advance(stack);
+            // Most rounds change nothing, and need no linearizable read.
+            let mut trial = Transaction::new(self, &view, 1);
+            if decide(&mut trial).is_ok() && trial.into_changes().is_empty() {
+                continue;
+            }
+            let _routes = self.route_lock.lock().await;
+            result = result.and(self.commit_transaction(&mut decide).await.map(drop));
+        }
+        result
+    }
+
+    /// Commits a decision, whose steps are authorized for the users of their releases.
+    async fn commit_transaction(&self, decide: &mut Decision<'_>) -> Result<View, Error> {
+        let mut oversized = Vec::new();
+        let updated = self.proposer().update(|view| {
+            oversized = self.fit_transaction(view, decide)?;
+            let fits = self.proposer.fits_one_entry(&oversized);
+            Ok::<_, Error>(if fits { std::mem::take(&mut oversized) } else { Vec::new() })
+        });
+        let view = updated.await?;
+        if oversized.is_empty() {
+            return Ok(view);
+        }
+        // These cancel the revisions of very many services. The release is written last, so that they are repeated
+        // after an interruption.
+        self.proposer().propose_in_parts(oversized).await?;
+        Ok(self.view())
+    }
+
+    /// Returns the changes of a decision, with as many steps as fit one entry.
+    fn fit_transaction(&self, view: &View, decide: &mut Decision<'_>) -> Result<Vec<Change>, Error> {
+        let mut steps_max = usize::MAX;
+        loop {
+            let mut transaction = Transaction::new(self, view, steps_max);
+            decide(&mut transaction)?;
+            let executed = steps_max - transaction.step_budget;
+            let changes = transaction.into_changes();
+            if executed == 0 || self.proposer.fits_one_entry(&changes) {
+                return Ok(changes);
+            }
+            steps_max = executed / 2;
+        }
+    }
+}
+
+type Decision<'a> = dyn FnMut(&mut Transaction) -> Result<(), Error> + Send + 'a;

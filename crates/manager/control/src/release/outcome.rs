@@ -1,0 +1,95 @@
+//! The outcome of a release, which follows from the states of its revisions.
+
+use model::{
+    FailureCause, Release, ReleaseFailure, ReleaseState, ReleasedAction, ReleasedService, RevisionState,
+    Service, Timestamp,
+};
+use orchestrator::revision;
+use store::{Change, View};
+
+use super::queue;
+
+/// Returns the outcome of a running release with its reason, once it has one.
+pub(super) fn decide(
+    view: &View,
+    release: &Release,
+    now: Timestamp,
+) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
+    let states: Vec<(&ReleasedService, RevisionState)> =
+        release.services.iter().filter_map(|it| Some((it, state(view, it, now)?))).collect();
+    let written =
+        || states.iter().filter(|(service, _)| service.action.writes_spec()).map(|(_, state)| state);
+    // The failure of an unchanged service must not cancel the changes of the others.
+    let is_written = release.steps.is_empty() && written().all(RevisionState::is_final);
+    if is_written || written().any(RevisionState::is_failure) {
+        let failed = states.iter().filter(|(_, state)| state.is_failure());
+        let cause = failed.min_by_key(|(service, state)| {
+            (
+                state.cause().is_none(),
+                state.cause() == Some(FailureCause::Dependency),
+                !service.action.writes_spec(),
+            )
+        });
+        if let Some((service, state)) = cause {
+            return Some((ReleaseState::Failed, Some(failure(&service.name, state))));
+        }
+    }
+    if let Some(job) = queue::awaited_migration(view, release, now) {
+        let state = queue::state_of(view, job, now).filter(RevisionState::is_failure)?;
+        return Some((ReleaseState::Failed, Some(failure(&job.spec.name, &state))));
+    }
+    if !is_written || states.iter().any(|(_, state)| !state.is_final()) {
+        return None;
+    }
+    Some(match states.iter().find(|(_, state)| *state == RevisionState::Superseded) {
+        Some((service, _)) => (
+            ReleaseState::Superseded,
+            Some(because(&service.name, "another command has changed the service")),
+        ),
+        None => (ReleaseState::Succeeded, None),
+    })
+}
+
+fn state(view: &View, service: &ReleasedService, now: Timestamp) -> Option<RevisionState> {
+    match service.action {
+        ReleasedAction::Create | ReleasedAction::Update => {
+            Some(revision::state(view, service.revision, now).unwrap_or(RevisionState::Superseded))
+        }
+        ReleasedAction::Keep => revision::state(view, service.revision, now),
+        ReleasedAction::Remove | ReleasedAction::Cancel => None,
+    }
+}
+
+fn failure(service: &str, state: &RevisionState) -> ReleaseFailure {
+    let RevisionState::Failed(failure) = state else { return because(service, "its update was cancelled") };
+    because(service, &failure.message)
+}
+
+pub(super) fn because(service: &str, reason: &str) -> ReleaseFailure {
+    ReleaseFailure { service: service.to_owned(), reason: reason.to_owned() }
+}
+
+/// Sets the outcome, and discards the remaining steps with their credentials.
+pub(super) fn end(release: &mut Release, state: ReleaseState, failure: Option<ReleaseFailure>) {
+    (release.state, release.failure) = (state, failure);
+    release.steps.clear();
+}
+
+/// Returns the changes that end the releases which could create a removed service again, by a step or by a rollback.
+/// `stack rm` is a series of such removals.
+pub(crate) fn end_for_removal(view: &View, service: &Service) -> Vec<Change> {
+    let releases =
+        service.requested_spec().stack().into_iter().flat_map(|stack| view.releases_of_stack(stack));
+    let affected = releases.filter(|release| {
+        !release.state.has_ended()
+            && (!release.steps.is_empty()
+                || release.services.iter().any(|it| it.revision.service == service.id))
+    });
+    let changes = affected.map(|release| {
+        let mut release = Release::clone(release);
+        let failure = because(&service.spec.name, "the service was removed");
+        end(&mut release, ReleaseState::Superseded, Some(failure));
+        Change::Put(release.into())
+    });
+    changes.collect()
+}

@@ -1,0 +1,272 @@
+//! The transitions of the releases of a stack.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{
+    Release, ReleaseFailure, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, ReleasedAction,
+    ReleasedService, RevisionId, RevisionState, ServiceId,
+};
+use orchestrator::revision::{self, Rollback};
+use store::{Change, View};
+
+use super::step::{self, Refusal};
+use super::transaction::Transaction;
+use super::{ReleaseRequest, outcome, queue};
+use crate::{Error, ErrorKind, RiskFacts};
+
+const QUEUED_MAX: usize = 16;
+/// The number of kept releases of a stack. It exceeds that of its revisions.
+const RELEASES_MAX: usize = 64;
+/// The time in which a client can read an outcome although the stack is gone.
+const OUTCOME_RETENTION: Duration = Duration::from_secs(60);
+
+impl Transaction {
+    /// Checks all steps of a new release, and starts or queues it.
+    pub(super) fn submit(
+        &mut self,
+        mut release: Release,
+        facts: &BTreeMap<String, RiskFacts>,
+    ) -> Result<Release, Error> {
+        if let Some(known) = self.view.release(release.id) {
+            let conflict =
+                Error::new(ErrorKind::AlreadyExists, format!("another stack has the release {}", known.id));
+            return if known.stack == release.stack { Ok(Release::clone(known)) } else { Err(conflict) };
+        }
+        // Outcomes that are due come first. The steps of a rollback are those for the present state.
+        if release.kind == ReleaseKind::Deploy {
+            self.advance(&release.stack)?;
+        }
+        self.risk_facts = Arc::new(facts.clone());
+        if queue::start_blocker(&self.view, &release, self.now).is_none() {
+            self.start(&mut release)?;
+            self.conclude(&mut release)?;
+        } else if self.in_state(&release.stack, ReleaseState::Queued).len() < QUEUED_MAX {
+            self.ordered_steps(&release)?;
+        } else {
+            let stack = &release.stack;
+            let text = format!(
+                "stack {stack} has {QUEUED_MAX} queued releases: wait, or end one with `drover stack cancel`"
+            );
+            return Err(Error::new(ErrorKind::FailedPrecondition, text));
+        }
+        if release.state != ReleaseState::Succeeded || !is_observer(&release) {
+            self.put(release.clone())?;
+        }
+        Ok(release)
+    }
+
+    /// Makes the changes that are due in a stack.
+    pub(super) fn advance(&mut self, stack: &str) -> Result<(), Error> {
+        for id in self.in_state(stack, ReleaseState::Running) {
+            let Some(mut release) = self.unfinished(id) else { continue };
+            if !release.steps.is_empty()
+                && outcome::decide(&self.view, &release, self.now).is_none()
+                && let Err(Refusal { service, error }) = self.execute(&mut release)
+            {
+                self.fail(&mut release, outcome::because(&service, &error.message))?;
+            } else {
+                self.conclude(&mut release)?;
+            }
+            self.put(release)?;
+        }
+        if let Some(release) =
+            self.in_state(stack, ReleaseState::Queued).first().and_then(|id| self.unfinished(*id))
+            && queue::start_blocker(&self.view, &release, self.now).is_none()
+        {
+            self.start_unattended(release)?;
+        }
+        self.expire(stack)
+    }
+
+    fn in_state(&self, stack: &str, state: ReleaseState) -> Vec<ReleaseId> {
+        self.view.releases_of_stack(stack).filter(|it| it.state == state).map(|it| it.id).collect()
+    }
+
+    fn unfinished(&self, id: ReleaseId) -> Option<Release> {
+        self.view.release(id).filter(|it| !it.state.has_ended()).map(|it| Release::clone(it))
+    }
+
+    fn start(&mut self, release: &mut Release) -> Result<(), Refusal> {
+        self.supersede(release)?;
+        release.steps = self.ordered_steps(release)?;
+        release.state = ReleaseState::Running;
+        self.execute(release)
+    }
+
+    /// Starts a release whose refusal no request can return. It then fails without any change.
+    fn start_unattended(&mut self, mut release: Release) -> Result<(), Error> {
+        let (mut attempt, mut started) = (self.clone(), release.clone());
+        match attempt.start(&mut started) {
+            Ok(()) => (*self, release) = (attempt, started),
+            Err(Refusal { service, error }) => {
+                outcome::end(
+                    &mut release,
+                    ReleaseState::Failed,
+                    Some(outcome::because(&service, &error.message)),
+                );
+            }
+        }
+        self.put(release)
+    }
+
+    /// Ends the running releases whose services the successor changes. Releases of other files of the stack continue.
+    /// The rollback of a user ends all, also the queued ones.
+    fn supersede(&mut self, successor: &Release) -> Result<(), Error> {
+        let view = self.view.clone();
+        let changed = successor.steps.iter().filter(|step| step::is_change(&view, successor, step));
+        let changed: BTreeSet<&String> = changed.map(|step| &step.name).collect();
+        let ends_all = matches!(successor.kind, ReleaseKind::Rollback { .. });
+        for other in view.releases_of_stack(&successor.stack).filter(|it| !it.state.has_ended()) {
+            let mut names =
+                other.services.iter().map(|it| &it.name).chain(other.steps.iter().map(|it| &it.name));
+            // A remaining step could also undo what the successor keeps.
+            let overlaps = other.state == ReleaseState::Running
+                && (names.any(|name| changed.contains(name))
+                    || other
+                        .steps
+                        .iter()
+                        .any(|step| successor.steps.iter().any(|own| own.name == step.name))
+                    || (is_observer(other) && is_observer_replaced(&view, other)));
+            if !ends_all && !overlaps {
+                continue;
+            }
+            for id in own_revisions(&view, other) {
+                let Some(service) = view.service(id.service) else { continue };
+                let is_repeated = || successor.steps.iter().any(|step| step.name == service.spec.name);
+                if service.pending.is_some()
+                    || (service.is_awaiting_dependencies
+                        && successor.kind == ReleaseKind::Deploy
+                        && is_repeated())
+                {
+                    self.cancel(id)?;
+                }
+            }
+            let mut other = Release::clone(other);
+            let reason = format!("release {} has replaced it", successor.id);
+            outcome::end(&mut other, ReleaseState::Superseded, Some(outcome::because("", &reason)));
+            self.put(other)?;
+        }
+        Ok(())
+    }
+
+    /// Executes steps until one has to wait.
+    fn execute(&mut self, release: &mut Release) -> Result<(), Refusal> {
+        // Services that are created together get their nodes in the order of their ids.
+        let ids: BTreeSet<ServiceId> =
+            release.steps.iter().map(|_| ServiceId::from_bits(rand::random())).collect();
+        for id in ids.into_iter().take(self.step_budget) {
+            if queue::awaited_migration(&self.view, release, self.now).is_some() {
+                break;
+            }
+            if let Some(job) = queue::removed_running_job(&self.view, &release.stack, &release.steps[0]) {
+                let requested = revision::requested(&self.view, job);
+                return Ok(self.cancel(requested)?);
+            }
+            if let Err(error) = self.execute_step(release, id) {
+                let is_conflict = matches!(error.kind, ErrorKind::Invalid | ErrorKind::FailedPrecondition);
+                if is_conflict && queue::may_get_resources(&self.view, release, self.now) {
+                    break;
+                }
+                return Err(Refusal { service: release.steps[0].name.clone(), error });
+            }
+            self.step_budget -= 1;
+        }
+        Ok(())
+    }
+
+    /// Ends a release that has an outcome.
+    fn conclude(&mut self, release: &mut Release) -> Result<(), Error> {
+        match outcome::decide(&self.view, release, self.now) {
+            Some((ReleaseState::Failed, Some(failure))) => return self.fail(release, failure),
+            Some((state, failure)) => outcome::end(release, state, failure),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Error> {
+        self.cancel_revisions(release)?;
+        outcome::end(release, ReleaseState::Failed, Some(failure));
+        self.put(release.clone())?;
+        let Some(rollback) = self.plan_rollback(release) else { return Ok(()) };
+        let id = ReleaseId::from_bits(rand::random());
+        release.rollback = Some(id);
+        let request = ReleaseRequest::for_rollback(&self.view, id, &release.stack, &rollback);
+        let successor = self.control_of(release).new_release(&self.view, &request);
+        self.risk_facts = Arc::default();
+        self.start_unattended(Release {
+            kind: ReleaseKind::AutomaticRollback { to: rollback.to },
+            ..successor
+        })
+    }
+
+    /// Returns the rollback after a failure, unless it would undo a later release.
+    fn plan_rollback(&self, release: &Release) -> Option<Rollback> {
+        let revisions =
+            own_revisions(&self.view, release).into_iter().filter_map(|id| self.view.revision(id));
+        let unsuccessful = revisions.filter(|it| it.state != RevisionState::Succeeded);
+        let failed = release.number.or(unsuccessful.map(|it| it.stack_number).max())?;
+        let has_successor =
+            self.view.releases_of_stack(&release.stack).any(|other| other.number > Some(failed));
+        if has_successor || release.failure_action == ReleaseFailureAction::Pause {
+            return None;
+        }
+        Rollback::automatic(&self.view, &release.stack, failed, self.now)
+    }
+
+    /// Ensures that nothing further of a release starts.
+    pub(super) fn cancel_revisions(&mut self, release: &Release) -> Result<(), Error> {
+        own_revisions(&self.view, release).into_iter().try_for_each(|id| self.cancel(id))
+    }
+
+    fn cancel(&mut self, id: RevisionId) -> Result<(), Error> {
+        let changes = revision::cancel(&self.view, id, self.now);
+        self.apply(changes)
+    }
+
+    /// Deletes the oldest releases, and those of a removed stack.
+    fn expire(&mut self, stack: &str) -> Result<(), Error> {
+        let view = self.view.clone();
+        let is_removed =
+            view.services_of_stack(stack).next().is_none() && view.removals_of_stack(stack).next().is_none();
+        for (age, release) in
+            view.releases_of_stack(stack).rev().enumerate().filter(|(_, it)| it.state.has_ended())
+        {
+            let is_unread = self.now < release.meta.updated_at.plus(OUTCOME_RETENTION);
+            if !is_unread && (age >= RELEASES_MAX || is_removed) {
+                self.apply(vec![Change::Delete(release.id.into(), release.meta.version)])?;
+            } else if is_removed {
+                // The revisions of a stack that is created again start at 1.
+                self.put(Release { number: None, ..Release::clone(release) })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `true` for a started release that keeps all its services, and only waits for their outcomes.
+fn is_observer(release: &Release) -> bool {
+    release.steps.is_empty() && release.services.iter().all(|service| service.action == ReleasedAction::Keep)
+}
+
+/// Limits the running releases of a script that keeps deploying a stack which does not converge.
+fn is_observer_replaced(view: &View, observer: &Release) -> bool {
+    view.releases_of_stack(&observer.stack).filter(|it| it.sequence > observer.sequence).count() >= QUEUED_MAX
+}
+
+/// Returns the revisions that a release has written, or has taken over from a superseded one.
+fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
+    let is_taken_over = |service: &ReleasedService| {
+        let origin = view.revision(service.revision).and_then(|revision| view.release_of(revision));
+        service.action == ReleasedAction::Keep
+            && origin.is_some_and(|it| it.state == ReleaseState::Superseded)
+    };
+    release
+        .services
+        .iter()
+        .filter(|it| it.action.writes_spec() || is_taken_over(it))
+        .map(|it| it.revision)
+        .collect()
+}

@@ -1,0 +1,164 @@
+//! What a release waits for before its start, and between its steps.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{
+    Release, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, RevisionState, Service, ServiceSpec,
+    TaskState, Timestamp,
+};
+use orchestrator::revision;
+use store::View;
+
+use super::step;
+
+/// The time for the leader to plan a write: to create the tasks of a job, or to release a port.
+const PLANNING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time without a change of a task, beyond `monitor` and `delay`, after which a queued release supersedes a running one.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns what delays the start or the next step of a release, in words that follow "waits for".
+pub fn release_wait_reason(view: &View, release: &Release, now: Timestamp) -> Option<String> {
+    if release.state == ReleaseState::Queued {
+        return start_blocker(view, release, now);
+    }
+    let step = release.steps.first()?;
+    let job =
+        awaited_migration(view, release, now).or_else(|| removed_running_job(view, &release.stack, step));
+    Some(match job {
+        Some(job) => format!("job {} to end", job.spec.name),
+        None => format!("other services to be updated before {}", step.name),
+    })
+}
+
+/// Returns the reason why a release may not start. Rollbacks never wait.
+pub(super) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> Option<String> {
+    if release.kind != ReleaseKind::Deploy || mutant::is_active("release-without-queue") {
+        return None;
+    }
+    if let Some(job) = running_migration(view, release, now) {
+        return Some(format!("job {} to end", job.spec.name));
+    }
+    // After a migration, its dependents are updated before the next migration runs.
+    let has_queued = view.release(release.id).is_some();
+    let blocks = |other: &&Arc<Release>| match other.state {
+        ReleaseState::Queued => other.sequence < release.sequence,
+        ReleaseState::Running => {
+            (has_queued || matches!(other.kind, ReleaseKind::AutomaticRollback { .. }))
+                && !is_stalled(view, other, now)
+        }
+        ReleaseState::Succeeded
+        | ReleaseState::Failed
+        | ReleaseState::Cancelled
+        | ReleaseState::Superseded => false,
+    };
+    view.releases_of_stack(&release.stack).find(blocks).map(|other| format!("release {} to end", other.id))
+}
+
+/// Returns a running job that the release would stop, or on which the services of a running release depend.
+fn running_migration<'a>(view: &'a View, release: &Release, now: Timestamp) -> Option<&'a Arc<Service>> {
+    let services = || view.services_of_stack(&release.stack);
+    let changed = || release.steps.iter().filter(|step| step::is_change(view, release, step));
+    let is_awaited = |job: &Service| {
+        let blocked = services().filter(|service| service.is_blocked());
+        let mut awaited = blocked.flat_map(|service| dependencies(service.requested_spec()));
+        awaited.any(|name| name == job.spec.name)
+            && view.releases_of_stack(&release.stack).any(|other| other.state == ReleaseState::Running)
+    };
+    let mut running = services().filter(|job| is_running_job(view, job) || is_starting_job(view, job, now));
+    let id = running
+        .find(|job| {
+            changed().any(|step| step.name == job.spec.name)
+                || (is_awaited(job) && changed().next().is_some())
+        })?
+        .id;
+    view.service(id)
+}
+
+fn is_running_job(view: &View, job: &Service) -> bool {
+    is_unscheduled_job(&job.spec)
+        && view
+            .tasks_of_service(job.id)
+            .any(|task| task.is_live() && task.desired_state > TaskState::Ready && task.may_be_running())
+}
+
+/// Returns `true` if the leader may be starting the first task of a job at this moment.
+fn is_starting_job(view: &View, job: &Service, now: Timestamp) -> bool {
+    is_unscheduled_job(&job.spec)
+        && is_being_planned(job, now)
+        && state_of(view, job, now) == Some(RevisionState::RollingOut)
+        && view.tasks_of_service(job.id).all(|task| task.status.state != TaskState::Pending)
+}
+
+fn is_being_planned(service: &Service, now: Timestamp) -> bool {
+    now < service.meta.updated_at.plus(PLANNING_TIMEOUT)
+}
+
+fn is_stalled(view: &View, release: &Release, now: Timestamp) -> bool {
+    let has_progress = |service: &Arc<Service>| {
+        let configs = service.spec.update.iter().chain(&service.spec.rollback);
+        let pause = configs.map(|it| it.delay.saturating_add(it.monitor.unwrap_or_default())).max();
+        let timeout = STALL_TIMEOUT.saturating_add(pause.unwrap_or_default());
+        view.tasks_of_service(service.id).any(|task| now.duration_since(task.meta.updated_at) < timeout)
+    };
+    let is_unfinished =
+        |service: &&Arc<Service>| state_of(view, service, now).is_some_and(|it| !it.is_final());
+    // The dependents of a job that has just ended have no changed task yet.
+    let mut observed =
+        services_of(view, release).filter(|it| is_unscheduled_job(&it.spec) || is_unfinished(it));
+    now.duration_since(release.meta.updated_at) >= STALL_TIMEOUT && !observed.any(has_progress)
+}
+
+/// Returns a job that has to succeed before the next step.
+pub(super) fn awaited_migration<'a>(
+    view: &'a View,
+    release: &'a Release,
+    now: Timestamp,
+) -> Option<&'a Arc<Service>> {
+    release.steps.first().filter(|step| step.awaits_migrations)?;
+    services_of(view, release).find(|job| {
+        is_unscheduled_job(job.requested_spec()) && state_of(view, job, now) != Some(RevisionState::Succeeded)
+    })
+}
+
+/// Returns the job that a step removes, while a task of it runs.
+pub(super) fn removed_running_job<'a>(
+    view: &'a View,
+    stack: &str,
+    step: &ReleaseStep,
+) -> Option<&'a Arc<Service>> {
+    step::current(view, stack, step)
+        .filter(|job| step.operation == ReleaseOperation::Remove && is_running_job(view, job))
+}
+
+/// Returns `true` if the service of an earlier step may still give up a port, route or volume that the next one needs.
+pub(super) fn may_get_resources(view: &View, release: &Release, now: Timestamp) -> bool {
+    let wanted =
+        release.steps.first().and_then(ReleaseStep::spec).into_iter().flat_map(|it| &it.endpoint.ports);
+    let wanted: BTreeSet<u16> = wanted.map(|port| port.published).collect();
+    services_of(view, release).any(|service| match &service.pending {
+        Some(pending) => !pending.has_failed(),
+        None => {
+            is_being_planned(service, now)
+                && service.endpoint.ports.iter().any(|port| wanted.contains(&port.published))
+        }
+    })
+}
+
+/// Returns the services of the executed steps.
+fn services_of<'a>(view: &'a View, release: &'a Release) -> impl Iterator<Item = &'a Arc<Service>> {
+    release.services.iter().filter_map(|released| view.service(released.revision.service))
+}
+
+pub(super) fn state_of(view: &View, service: &Service, now: Timestamp) -> Option<RevisionState> {
+    revision::state(view, revision::requested(view, service), now)
+}
+
+pub(super) fn is_unscheduled_job(spec: &ServiceSpec) -> bool {
+    spec.mode.is_job() && spec.schedule().is_none()
+}
+
+pub(super) fn dependencies(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    spec.labels.extensions().dependencies.iter().map(|dependency| dependency.service.as_str())
+}

@@ -1,0 +1,121 @@
+//! What a client asks of a release.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{
+    Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep,
+};
+use orchestrator::revision::{Action, Rollback, Step};
+use store::View;
+
+use super::queue;
+use crate::{Control, Error, ErrorKind, RiskFacts, network_references, registry_auth};
+
+const TEXT_BYTES_MAX: usize = 4096;
+
+/// A deployment of a stack.
+#[derive(Debug, Clone)]
+pub struct ReleaseRequest {
+    pub id: ReleaseId,
+    pub stack: String,
+    /// Also those of unchanged services, since an earlier release may yet change them.
+    pub steps: Vec<ReleaseStep>,
+    pub message: String,
+    pub commit: String,
+    /// Absent for the setting of the cluster.
+    pub failure_action: Option<ReleaseFailureAction>,
+    pub skips_request_check: bool,
+    /// Set if removals do not wait for migrations, which may need their reservations.
+    pub removes_first: bool,
+    /// By the names of services.
+    pub risk_facts: BTreeMap<String, RiskFacts>,
+}
+
+impl ReleaseRequest {
+    pub fn new(id: ReleaseId, stack: &str, steps: Vec<ReleaseStep>) -> Self {
+        Self {
+            id,
+            stack: stack.to_owned(),
+            steps,
+            message: String::new(),
+            commit: String::new(),
+            failure_action: None,
+            skips_request_check: false,
+            removes_first: false,
+            risk_facts: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn for_rollback(view: &View, id: ReleaseId, stack: &str, rollback: &Rollback) -> Self {
+        let convert = |Step { name, action, .. }: &Step| match action {
+            Action::Create { target } | Action::Update { target, .. } => Some(ReleaseStep {
+                registry_auth: registry_auth::for_revision(view, target),
+                ..ReleaseStep::put(target.spec.clone())
+            }),
+            Action::Remove { .. } => Some(ReleaseStep::remove(name.clone())),
+            Action::Cancel { .. } => Some(ReleaseStep::new(name.clone(), ReleaseOperation::Cancel)),
+            Action::Keep | Action::Skip => None,
+        };
+        let mut steps: Vec<_> = rollback.steps.iter().filter_map(convert).collect();
+        // The other steps must not wait for the end of a job.
+        steps.sort_by_key(|step| queue::removed_running_job(view, stack, step).is_some());
+        Self { failure_action: Some(ReleaseFailureAction::Pause), ..Self::new(id, stack, steps) }
+    }
+
+    pub(super) fn validate(&self) -> Result<(), Error> {
+        let refuse = |text: String| Err(Error::new(ErrorKind::Invalid, text));
+        if self.message.len().max(self.commit.len()) > TEXT_BYTES_MAX {
+            return refuse(format!(
+                "the message and the commit of a release may have {TEXT_BYTES_MAX} bytes each"
+            ));
+        }
+        let mut names = BTreeSet::new();
+        for step in &self.steps {
+            let (name, stack) = (&step.name, self.stack.as_str());
+            if !names.insert(name) {
+                return refuse(format!("service {name} is named twice"));
+            }
+            if step.spec().is_some_and(|spec| spec.stack() != Some(stack)) {
+                return refuse(format!("service {name} needs the label {}={stack}", model::STACK_LABEL));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Control {
+    /// Returns a release of this client. It gets its position when it is stored.
+    pub(super) fn new_release(&self, view: &View, request: &ReleaseRequest) -> Release {
+        let mut steps = request.steps.clone();
+        for step in &mut steps {
+            step.awaits_migrations = step.operation == ReleaseOperation::Remove && !request.removes_first;
+            if let ReleaseOperation::Put(spec) = &mut step.operation {
+                // Stored specs, with which it is compared, have ids. The check of the step reports errors.
+                let _ = network_references::resolve(view, spec);
+            }
+        }
+        let default_action =
+            view.cluster().map(|cluster| cluster.spec.labels.extensions().release_failure_action);
+        let now = self.proposer.now();
+        Release {
+            id: request.id,
+            meta: Meta { created_at: now, updated_at: now, ..Meta::default() },
+            stack: request.stack.clone(),
+            sequence: u64::MAX,
+            user: self.proposer.author.user.clone(),
+            principal: self.proposer.principal.clone().map(|it| (it.name, it.certificate_digest)),
+            message: request.message.clone(),
+            commit: request.commit.clone(),
+            kind: ReleaseKind::Deploy,
+            failure_action: request.failure_action.or(default_action).unwrap_or_default(),
+            skips_request_check: request.skips_request_check,
+            accepted_risks: self.accepted_risks.clone(),
+            state: ReleaseState::Queued,
+            failure: None,
+            number: None,
+            rollback: None,
+            steps,
+            services: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The changes of one step.
+
+use std::sync::Arc;
+
+use model::{
+    Mode, Release, ReleaseKind, ReleaseOperation, ReleaseStep, ReleasedAction, ReleasedService, Risk,
+    Service, ServiceId, ServiceSpec,
+};
+use orchestrator::revision;
+use store::{Change, Object, View};
+
+use super::transaction::Transaction;
+use crate::{Control, Error};
+
+/// The refusal of a release.
+pub(super) struct Refusal {
+    /// Empty if it concerns no single step.
+    pub service: String,
+    pub error: Error,
+}
+
+impl From<Error> for Refusal {
+    fn from(error: Error) -> Self {
+        Self { service: String::new(), error }
+    }
+}
+
+impl From<Refusal> for Error {
+    fn from(Refusal { service, error }: Refusal) -> Self {
+        if service.is_empty() { error } else { Self::new(error.kind, format!("service {service}: {error}")) }
+    }
+}
+
+/// Returns the service of a step. A release changes none outside of its stack.
+pub(super) fn current<'a>(view: &'a View, stack: &str, step: &ReleaseStep) -> Option<&'a Arc<Service>> {
+    let service = view.service_by_name(&step.name)?;
+    (service.spec.name == step.name && service.requested_spec().stack() == Some(stack)).then_some(service)
+}
+
+/// Returns `true` if a step creates, changes or removes its service.
+pub(super) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> bool {
+    match (step.spec(), current(view, &release.stack, step)) {
+        (Some(spec), Some(service)) => {
+            release.kind != ReleaseKind::Deploy
+                || with_present_values(step, spec, service) != *service.requested_spec()
+                || revision::needs_retry(view, service)
+        }
+        (spec, service) => spec.is_some() || service.is_some(),
+    }
+}
+
+/// Returns a spec with the values that files do not have, and that may have changed while its release was queued.
+fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, service: &Service) -> ServiceSpec {
+    let (mut spec, present) = (spec.clone(), service.requested_spec());
+    spec.task.force_update = spec.task.force_update.max(present.task.force_update);
+    let bounds = spec.autoscale_bounds();
+    if let Some(replicas) = spec.replicas().and(present.replicas())
+        && (step.keeps_replicas || bounds.is_some())
+    {
+        spec.mode =
+            Mode::Replicated { replicas: bounds.map_or(replicas, |it| replicas.clamp(it.min, it.max)) };
+    }
+    if !spec.labels.contains_key(label::ACCEPT_RISKS.name)
+        && present.labels.contains_key(label::ACCEPT_RISKS.name)
+    {
+        spec.labels.edit(|labels| Risk::copy_acceptances(&present.labels, labels));
+    }
+    // The validation derives these from the labels.
+    spec.endpoint.route_format = present.endpoint.route_format;
+    spec.endpoint.shares_middlewares = present.endpoint.shares_middlewares;
+    spec
+}
+
+impl Transaction {
+    /// Executes the first step of a release. `id` is that of a new service.
+    pub(super) fn execute_step(&mut self, release: &mut Release, id: ServiceId) -> Result<(), Error> {
+        let step = &release.steps[0];
+        let control = self.control_of_step(release, step);
+        let before = current(&self.view, &release.stack, step).map(|it| revision::requested(&self.view, it));
+        let (action, mut changes) = control.release_step_changes(&self.view, release, step, id)?;
+        changes.extend(crate::record_paths(&self.view, &changes));
+        revision::record(&self.view, &control.proposer.author, self.now, &mut changes);
+        self.apply(changes)?;
+        let step = release.steps.remove(0);
+        let after = current(&self.view, &release.stack, &step).map(|it| revision::requested(&self.view, it));
+        if let Some(revision) = after.or(before) {
+            let latest = self.view.latest_revision(revision.service);
+            let own = latest.filter(|it| it.deployment == control.proposer.author.deployment);
+            release.number = release.number.or(own.map(|it| it.stack_number));
+            release.services.push(ReleasedService { name: step.name, action, revision });
+        }
+        Ok(())
+    }
+
+    /// Applies a step to a copy of the state, as if its update had started.
+    pub(super) fn try_step(
+        &self,
+        view: &mut View,
+        release: &Release,
+        step: &ReleaseStep,
+    ) -> Result<(), Error> {
+        let control = self.control_of_step(release, step);
+        let trial = Control { is_dry_run: true, ..control.clone() };
+        let (_, mut changes) =
+            trial.release_step_changes(view, release, step, ServiceId::from_bits(rand::random()))?;
+        // Its revisions are about as large, and the release may take the other half of the entry.
+        self.check_size(&changes, 4)?;
+        for service in written_services(&mut changes) {
+            // A dry run accepts missing certificates.
+            control.check_routes(view, &service.spec, view.service(service.id).map(Arc::as_ref))?;
+            // The leader would release the ports of the former spec.
+            service.endpoint.ports.clear();
+        }
+        Ok(view.apply(view.index() + 1, self.now, changes)?)
+    }
+
+    fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {
+        let facts = self.risk_facts.get(&step.name).cloned().unwrap_or_default();
+        self.control_of(release).with_registry_auth(step.registry_auth.clone()).with_risk_facts(facts)
+    }
+}
+
+impl Control {
+    /// Returns the validated and authorized changes of a step.
+    fn release_step_changes(
+        &self,
+        view: &View,
+        release: &Release,
+        step: &ReleaseStep,
+        id: ServiceId,
+    ) -> Result<(ReleasedAction, Vec<Change>), Error> {
+        let is_rollback = release.kind != ReleaseKind::Deploy;
+        let (action, mut changes) = match (&step.operation, current(view, &release.stack, step)) {
+            (ReleaseOperation::Put(spec), None) => {
+                (ReleasedAction::Create, self.create_changes(view, id, ServiceSpec::clone(spec))?)
+            }
+            (ReleaseOperation::Put(_), Some(service)) if !is_change(view, release, step) => {
+                (ReleasedAction::Keep, self.renewal_changes(view, service))
+            }
+            (ReleaseOperation::Put(spec), Some(service)) => {
+                let spec = with_present_values(step, spec, service);
+                let write = if is_rollback { Self::restore_changes } else { Self::update_changes };
+                (ReleasedAction::Update, write(self, view, service, service.meta.version, spec)?)
+            }
+            (ReleaseOperation::Remove, Some(service)) => {
+                (ReleasedAction::Remove, vec![Change::Delete(service.id.into(), service.meta.version)])
+            }
+            (ReleaseOperation::Cancel, Some(service)) if service.pending.is_some() => {
+                (ReleasedAction::Cancel, self.roll_back_spec(view, service, service.spec.clone(), None))
+            }
+            // The cancellation is recorded in the revision of the job.
+            (ReleaseOperation::Cancel, Some(service)) => {
+                (ReleasedAction::Cancel, vec![Change::Put(Arc::clone(service).into())])
+            }
+            (ReleaseOperation::Remove | ReleaseOperation::Cancel, None) => (ReleasedAction::Keep, Vec::new()),
+        };
+        for service in written_services(&mut changes) {
+            if release.skips_request_check {
+                service.skip_request_check();
+            }
+            // It would wait for a job that the rollback leaves in its failed state.
+            if is_rollback && action == ReleasedAction::Create {
+                service.is_awaiting_dependencies = false;
+            }
+        }
+        self.proposer.authorize_changes(view, &changes)?;
+        Ok((action, changes))
+    }
+}
+
+fn written_services(changes: &mut [Change]) -> impl Iterator<Item = &mut Service> {
+    changes.iter_mut().filter_map(|change| {
+        if let Change::Put(Object::Service(service)) = change { Some(Arc::make_mut(service)) } else { None }
+    })
+}

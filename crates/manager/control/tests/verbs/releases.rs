@@ -1,0 +1,277 @@
+//! Releases of stacks: their steps, queue and outcomes.
+
+use control::{ErrorKind, ReleaseRequest, RollbackTarget};
+use model::ReleaseState::{self, Cancelled, Failed, Queued, Running, Succeeded, Superseded};
+use model::{NetworkSpec, ReleaseFailureAction, ReleaseId, ReleaseStep};
+
+use crate::planned_cluster::PlannedCluster;
+use crate::support::{Cluster, spec};
+use crate::users::deployer;
+
+/// Returns a release of services between `|`. `-NAME` removes one, and `MIGRATED` is a dependency on `migrate`.
+fn request(services: &str) -> ReleaseRequest {
+    let services = services.replace("MIGRATED", "after=migrate:service_completed_successfully");
+    let steps = services.split(" | ").map(|words| match words.strip_prefix('-') {
+        Some(name) => ReleaseStep::remove(name.to_owned()),
+        None => ReleaseStep::put(spec(&format!("{words} stack=shop"))),
+    });
+    ReleaseRequest::new(ReleaseId::from_bits(rand::random()), "shop", steps.collect())
+}
+
+fn shop(migrate: &str, web: &str) -> String {
+    format!("web MIGRATED image={web} | migrate job image={migrate}")
+}
+
+async fn deployed(services: &str) -> PlannedCluster {
+    let mut cluster = PlannedCluster::with(&[]).await;
+    let id = release(&cluster, services).await;
+    cluster.run(20).await;
+    assert_eq!(states(&cluster, [id]), [Succeeded]);
+    cluster
+}
+
+async fn release(cluster: &PlannedCluster, services: &str) -> ReleaseId {
+    cluster.manager.control.create_release(request(services)).await.unwrap().id
+}
+
+fn states<const N: usize>(cluster: &PlannedCluster, ids: [ReleaseId; N]) -> [ReleaseState; N] {
+    ids.map(|id| cluster.manager.view().release(id).unwrap().state)
+}
+
+#[tokio::test]
+async fn release_is_one_entry_and_its_repetition_writes_nothing() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    let (control, second) = (cluster.manager.control.clone(), request(&shop("v2", "v2")));
+    let index = control.view().index();
+
+    let created = control.create_release(second.clone()).await.unwrap();
+    let repeated = control.create_release(second).await.unwrap();
+
+    assert_eq!((control.view().index(), created.number, &repeated), (index + 1, Some(2), &created));
+    assert!(cluster.manager.service("web").pending.is_some());
+    cluster.run(20).await;
+    let index = control.view().index();
+    let unchanged = control.create_release(request(&shop("v2", "v2"))).await.unwrap();
+    assert_eq!((unchanged.state, control.view().index()), (Succeeded, index));
+}
+
+#[tokio::test]
+async fn refused_release_changes_nothing() {
+    let cluster = deployed("db image=v1 | web image=v1").await;
+    cluster.manager.control.create_service(spec("bank stack=bank")).await.unwrap();
+    let index = cluster.manager.view().index();
+    let long_message = ReleaseRequest { message: "x".repeat(4097), ..request("db image=v2") };
+    let other_stack = ReleaseRequest { stack: "bank".into(), ..request("db image=v2") };
+
+    for refused in [
+        request("db image=v2 | web global"),
+        request("-db | bank"),
+        request("db | -db"),
+        long_message,
+        other_stack,
+    ] {
+        cluster.manager.control.create_release(refused).await.unwrap_err();
+    }
+    release(&cluster, "-bank").await;
+
+    assert_eq!(cluster.manager.view().index(), index);
+}
+
+#[tokio::test]
+async fn releases_queue_behind_a_running_migration() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    let second = release(&cluster, &shop("v2", "v2")).await;
+    let third = release(&cluster, &shop("v3", "v3")).await;
+    cluster.run(1).await;
+    let fourth = release(&cluster, &shop("v3", "v4")).await;
+    cluster.run(1).await;
+
+    assert_eq!(states(&cluster, [second, third, fourth]), [Running, Queued, Queued]);
+    assert_eq!(cluster.running("migrate"), "v2");
+    cluster.run(50).await;
+    assert_eq!(states(&cluster, [second, third, fourth]), [Succeeded; 3]);
+    assert_eq!(cluster.running("web"), "v4");
+}
+
+#[tokio::test]
+async fn nothing_of_a_failed_release_starts_later() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    let id = release(&cluster, &shop("bad", "v2")).await;
+    cluster.run(120).await;
+
+    cluster.update("migrate job image=v2").await;
+    cluster.run(20).await;
+
+    let failure = cluster.manager.view().release(id).unwrap().failure.clone().unwrap();
+    assert_eq!((&*failure.service, &*cluster.running("web")), ("migrate", "v1"));
+    let retry = release(&cluster, &shop("v2", "v2")).await;
+    cluster.run(20).await;
+    assert_eq!((states(&cluster, [id, retry]), &*cluster.running("web")), ([Failed, Succeeded], "v2"));
+}
+
+#[tokio::test]
+async fn waiting_update_does_not_start_before_the_controller_has_seen_a_failure() {
+    let mut cluster = deployed("api image=v1 | db image=v1 | web after=db image=v1").await;
+    let id = release(&cluster, "api image=bad | db image=v2 | web after=db image=v2").await;
+
+    cluster.advances_releases = false;
+    cluster.run(20).await;
+    cluster.advances_releases = true;
+    cluster.run(20).await;
+
+    assert_eq!((states(&cluster, [id]), &*cluster.running("web")), ([Failed], "v1"));
+}
+
+#[tokio::test]
+async fn rollback_action_restores_the_whole_stack() {
+    let mut cluster = deployed("db image=v1 | web after=db image=v1 | old image=v1").await;
+    let mut failing = request("db image=v2 | web after=db image=bad | new | -old");
+    failing.failure_action = Some(ReleaseFailureAction::Rollback);
+
+    let id = cluster.manager.control.create_release(failing).await.unwrap().id;
+    cluster.run(60).await;
+
+    let view = cluster.manager.view();
+    assert_eq!(states(&cluster, [id, view.release(id).unwrap().rollback.unwrap()]), [Failed, Succeeded]);
+    assert_eq!(["db", "web", "old"].map(|name| cluster.running(name)), ["v1"; 3]);
+    assert!(view.service_by_name("new").is_none());
+}
+
+#[tokio::test]
+async fn correction_supersedes_a_release_that_does_not_converge() {
+    // The correction arrives during the migration, or after it.
+    for seconds in [1, 10] {
+        let mut cluster = deployed(&shop("v1", "v1")).await;
+        let stuck = release(&cluster, &shop("v2", "unhealthy")).await;
+        cluster.run(seconds).await;
+
+        let correction = release(&cluster, &shop("v2", "v3")).await;
+        cluster.run(90).await;
+
+        assert_eq!(states(&cluster, [stuck, correction]), [Superseded, Succeeded]);
+    }
+}
+
+#[tokio::test]
+async fn releases_of_the_same_specs_or_of_other_services_supersede_nothing() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+
+    let ids = [release(&cluster, "web").await, release(&cluster, "web").await, release(&cluster, "db").await];
+    cluster.run(10).await;
+
+    assert_eq!(states(&cluster, ids), [Succeeded; 3]);
+}
+
+#[tokio::test]
+async fn cancellation_rollback_and_removal_end_running_and_queued_releases() {
+    for (command, outcome) in [("cancel", Cancelled), ("rollback", Superseded), ("rm", Superseded)] {
+        let mut cluster = deployed(&shop("v1", "v1")).await;
+        let ids = [release(&cluster, &shop("v2", "v2")).await, release(&cluster, &shop("v3", "v3")).await];
+        cluster.run(1).await;
+        let control = &cluster.manager.control;
+
+        match command {
+            "cancel" => {
+                for id in ids {
+                    control.cancel_release("shop", id).await.unwrap();
+                }
+            }
+            "rollback" => {
+                control
+                    .roll_back(&RollbackTarget::Stack { name: "shop".into(), number: None }, None)
+                    .await
+                    .unwrap();
+            }
+            _ => control.remove_service("migrate").await.unwrap(),
+        }
+        cluster.run(30).await;
+
+        assert_eq!((states(&cluster, ids), &*cluster.running("web")), ([outcome; 2], "v1"), "{command}");
+    }
+}
+
+#[tokio::test]
+async fn services_are_pruned_only_after_the_migration() {
+    for (image, outcome) in [("v2", Succeeded), ("bad", Failed)] {
+        let mut cluster = deployed(&shop("v1", "v1")).await;
+
+        let id = release(&cluster, &format!("-web | site MIGRATED | migrate job image={image}")).await;
+        cluster.run(120).await;
+
+        assert_eq!(states(&cluster, [id]), [outcome]);
+        assert_eq!(cluster.manager.view().service_by_name("web").is_some(), outcome == Failed);
+    }
+}
+
+#[tokio::test]
+async fn queued_release_keeps_its_network_and_is_authorized_again() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    let (admin, user) = (cluster.manager.control.clone(), deployer(&cluster.manager).await);
+    let labels = [(model::STACK_LABEL.to_owned(), "shop".to_owned())].into();
+    admin
+        .create_network(NetworkSpec { name: "shop_back".into(), labels, ..Default::default() })
+        .await
+        .unwrap();
+    release(&cluster, &shop("v2", "v2")).await;
+    let mut api = spec("shop_api stack=shop");
+    api.task.networks.push(model::NetworkAttachment {
+        target: "shop_back".into(),
+        aliases: Vec::new(),
+        driver_opts: Default::default(),
+    });
+    let id = ReleaseId::from_bits(1);
+    user.create_release(ReleaseRequest::new(id, "shop", vec![ReleaseStep::put(api)])).await.unwrap();
+
+    let foreign = user.create_release(ReleaseRequest::new(ReleaseId::from_bits(2), "bank", Vec::new())).await;
+    let removal = admin.remove_network("shop_back").await;
+    admin.remove_user("ci").await.unwrap();
+    cluster.run(30).await;
+
+    assert_eq!(foreign.unwrap_err().kind, ErrorKind::PermissionDenied);
+    assert_eq!(removal.unwrap_err().kind, ErrorKind::FailedPrecondition);
+    assert_eq!(states(&cluster, [id]), [Failed]);
+    assert!(admin.view().service_by_name("shop_api").is_none());
+}
+
+#[tokio::test]
+async fn queue_and_history_are_bounded() {
+    let mut cluster = deployed("migrate job image=v1").await;
+    let control = cluster.manager.control.clone();
+    for number in 0..50 {
+        release(&cluster, &format!("idle x0 image=v{number}")).await;
+    }
+    for number in 2..19 {
+        release(&cluster, &format!("migrate job image=v{number}")).await;
+    }
+
+    let refusal = control.create_release(request("migrate job image=last")).await.unwrap_err();
+    cluster.run(70).await;
+
+    assert_eq!((refusal.kind, control.view().releases().count()), (ErrorKind::FailedPrecondition, 64));
+    control.remove_service("migrate").await.unwrap();
+    control.remove_service("idle").await.unwrap();
+    cluster.run(70).await;
+    assert_eq!(control.view().releases().count(), 0);
+}
+
+#[tokio::test]
+async fn large_release_takes_several_entries_up_to_its_limit() {
+    let cluster = Cluster::new().await;
+    let large = |count: u128| {
+        let steps = (0..count).map(|number| {
+            let mut spec = spec(&format!("s{number} stack=shop"));
+            spec.task.container.env.push(format!("A={}", "x".repeat(50_000)));
+            ReleaseStep::put(spec)
+        });
+        ReleaseRequest::new(ReleaseId::from_bits(count), "shop", steps.collect())
+    };
+
+    let refusal = cluster.control.create_release(large(11)).await.unwrap_err();
+    let accepted = cluster.control.create_release(large(10)).await.unwrap();
+    for _ in &accepted.steps {
+        cluster.control.advance_releases().await.unwrap();
+    }
+
+    assert_eq!((refusal.kind, accepted.steps.is_empty()), (ErrorKind::Unimplemented, false));
+    assert_eq!(cluster.view().revisions_of_stack("shop", 1..=1).count(), 10);
+}
