@@ -75,6 +75,8 @@ const IMAGES: [(&str, &str); 4] = [
     ("image-not-awaited", "an update stops a task before any node has the new image"),
 ];
 
+const RELEASES: [(&str, &str); 1] = [("release-without-queue", "a release stops a running migration")];
+
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +103,7 @@ pub fn all() -> Vec<Mutant> {
         name,
         description,
         model: Model::Cluster,
-        workload: Workload::Controllers,
+        workload: if name == "releases" { Workload::Releases } else { Workload::Controllers },
     });
     storage
         .chain(services)
@@ -111,6 +113,7 @@ pub fn all() -> Vec<Mutant> {
         .chain(ENDPOINTS.iter().map(of(Model::Cluster, Workload::Endpoints)))
         .chain(CAPACITY.iter().map(of(Model::Cluster, Workload::Capacity)))
         .chain(IMAGES.iter().map(of(Model::Cluster, Workload::Images)))
+        .chain(RELEASES.iter().map(of(Model::Cluster, Workload::Releases)))
         .chain(wan)
         .chain(controllers)
         .collect()
