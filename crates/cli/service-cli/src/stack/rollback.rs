@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::format4;
+use super::{format4, wait};
 use crate::revision::Subject;
 use crate::rollback::{Rollback, RollbackOptions};
 use crate::service::converge::until_interrupted;
