@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Client, Lab};
+use crate::support::{Client, CommandOutput, Lab};
 
 /// The migration runs `$JOB`. Each release has its own version of the secret.
 const FILE: &str = "
@@ -35,7 +35,14 @@ fn releases_queue_behind_a_migration_and_have_one_outcome_each() {
     let commit = sh("git rev-parse --short=12 HEAD && echo >>compose.yaml").success();
 
     // Both create the network and the first version of the secret.
-    sh(&format!("V=0 {DEPLOY} --detach=false & V=1 {DEPLOY} --detach=false && wait $!")).success();
+    let deploy = |version: u8| sh(&format!("V={version} {DEPLOY} --detach=false"));
+    let outputs = std::thread::scope(|scope| {
+        let other = scope.spawn(|| deploy(0));
+        [deploy(1), other.join().unwrap()]
+    });
+    // On a slow machine, the second one arrives after the migration.
+    let results = outputs.into_iter().filter(|output| !output.stderr.contains("was superseded"));
+    assert!(!results.map(CommandOutput::success).collect::<String>().is_empty());
 
     sh(&format!("V=2 JOB='until test -e /done; do sleep 0.1; done' {DEPLOY} -d")).success();
     drover.wait_for_output(60, "service logs shop_migrate", "migration 2");

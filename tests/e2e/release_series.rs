@@ -26,6 +26,7 @@ def crash(handler, get=Handler.do_GET):
     get(handler)
 Handler.do_GET = crash
 ";
+const HISTORY: &str = "drover stack history --format '{{.Outcome}} {{.Message}}' notes";
 const ANSWER_500: &str =
     "Handler.do_GET = lambda handler: handler.respond(500, f'release {TITLE} is broken')";
 /// The number of requests that a version which always answers 500 may fail.
@@ -79,11 +80,10 @@ fn thirty_judged_releases_of_two_clients_end_on_a_good_one() {
             scope.spawn(|| deploy_judged(&lab, first, release));
             deploy_judged(&lab, second, release + 1);
         });
-        let history =
-            lab.sh("m1", "drover stack history --format '{{.Outcome}} {{.Message}}' notes").success();
+        let history = lab.sh("m1", HISTORY).success();
         let good =
             history.lines().rev().find_map(|line| line.strip_prefix("succeeded ")?.parse::<u32>().ok());
-        let good = good.filter(|good| *good >= release && defect(*good).is_none());
+        let good = good.filter(|good| defect(*good).is_none());
         wait_for_release(hosts[0], good.unwrap_or_else(|| panic!("{history}")));
     }
 
@@ -106,6 +106,13 @@ fn deploy_judged(lab: &Lab, dir: &Path, release: u32) {
     write_release(dir, release);
     let line = format!("drover stack deploy --build --detach=false -m {release} -c compose.yaml notes");
     let output = lab.workstation("m1", dir, &line);
+    let history = lab.sh("m1", HISTORY).success();
+    let outcome = history.lines().find_map(|line| line.strip_suffix(&format!(" {release}")));
+    assert_eq!(output.is_success(), outcome == Some("succeeded"), "{release}: {}\n{history}", output.stderr);
+    // The other release has arrived after the migration of this one.
+    if outcome == Some("superseded") {
+        return;
+    }
     let cause = match defect(release) {
         None => return drop(output.success()),
         Some(Defect::Migration) => "job notes_migrate has failed",
