@@ -79,7 +79,7 @@ pub(crate) fn succeeds_at(view: &View, service: &Service, now: Timestamp) -> Opt
 fn recovers_at(view: &View, service: &Service, earliest: Timestamp) -> Option<Timestamp> {
     tasks(view, service)
         .filter(|task| task.is_live() && task.restarts.consecutive > 0)
-        .filter(|task| view.tasks_in_slot_of(task).any(|ended| ended.has_failed()))
+        .filter(|task| view.tasks_of_slot(service.id, task.slot).any(|ended| ended.has_failed()))
         .try_fold(earliest, |latest, task| Some(latest.max(monitor_end(service, task)?)))
 }
 
