@@ -26,3 +26,12 @@ async fn writers_are_compared_by_their_new_specs() {
         assert_eq!(response["Risks"].as_array().unwrap().len(), count, "{response}");
     }
 }
+
+#[tokio::test]
+async fn too_many_project_mounts_are_refused() {
+    let request = json!({"Deployment": {"Mounts": vec![json!({}); 2001]}});
+
+    let response = Host::manager().await.post("/drover/risks", &request).await.json();
+
+    assert!(response["message"].as_str().unwrap().contains("at most 2000"), "{response}");
+}
