@@ -10,6 +10,7 @@ mod queue;
 mod request;
 mod step;
 mod transaction;
+mod tuning;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(crate) use outcome::end_for_removal;
 pub use queue::release_wait_reason;
 pub use request::ReleaseRequest;
 use transaction::Transaction;
+pub(crate) use tuning::tune_remaining_steps;
 
 /// The longest time between two rounds, which limits the delay of timeouts and of a new leader.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);

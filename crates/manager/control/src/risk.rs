@@ -29,6 +29,8 @@ pub struct RiskFacts {
     pub unpushed_builds: Vec<UnpushedBuild>,
     /// Set if the spec is an earlier one of the service.
     pub is_rollback: bool,
+    /// Set if no user could accept a risk, which is therefore recorded and never refused.
+    pub is_automatic: bool,
     /// Set if the change is part of the deployment of a whole stack.
     pub deployment: Option<Arc<DeploymentFacts>>,
     /// The locations that were reported with earlier services of that deployment.
@@ -99,6 +101,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
         added_by_image: _,
         unpushed_builds,
         is_rollback,
+        is_automatic: _,
         deployment: _,
         abandoned: _,
     } = facts;

@@ -51,8 +51,9 @@ impl Control {
         let _routes = self.lock_routes(&spec, current.as_ref().map(|service| &service.spec)).await;
         let updated = self.proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
-            let changes = self.update_changes(view, service, version, spec.clone());
-            changes.map(|changes| self.mark_skipped_checks(view, changes))
+            let mut changes = self.update_changes(view, service, version, spec.clone())?;
+            changes.extend(crate::release::tune_remaining_steps(view, service, &changes));
+            Ok::<_, Error>(self.mark_skipped_checks(view, changes))
         });
         updated.await.map(|_| ())
     }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::{format4, wait};
+use super::{format4, progress, wait};
 use crate::revision::Subject;
 use crate::rollback::{Rollback, RollbackOptions};
 use crate::service::converge::until_interrupted;
@@ -37,13 +37,18 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let Arguments { stack, to, images_only, dry_run, detach, quiet, options } = arguments;
     let rollback =
         Rollback { subject: Subject::Stack(&stack), to, is_images_only: images_only, options: &options };
-    let plan = rollback.plan(context).await?;
+    let mut plan = rollback.plan(context).await?;
     if dry_run {
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
     let started = rollback.start(context, &plan).await?;
     if let Some(id) = started.release_id.filter(|_| detach != Some(true)) {
-        return wait::until_ended(context, &stack, &id, quiet).await;
+        wait::until_ended(context, &stack, &id, quiet).await?;
+        let kept = |name: &str| plan.steps.iter().any(|step| step.name == name && step.action == "keep");
+        let services = progress::services(context, &stack).await?;
+        let kept = services.iter().filter(|it| it.job_status.is_none() && kept(&it.spec.name)).collect();
+        let unfinished = progress::unfinished(context, &stack, kept).await?;
+        plan.steps.retain(|step| unfinished.contains(&step.name));
     }
     // Unchanged services count too, so that the repetition of a rollback waits as the first one did.
     let awaited = plan.steps.into_iter().filter(|step| !step.runs_once && step.action != "remove");

@@ -33,6 +33,7 @@ pub(super) async fn facts(
             .unwrap_or_default(),
         anonymous_data,
         is_rollback: false,
+        is_automatic: false,
         ..RiskFacts::default()
     }
 }

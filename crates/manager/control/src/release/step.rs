@@ -115,7 +115,8 @@ impl Transaction {
     }
 
     fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {
-        let facts = self.risk_facts.get(&step.name).cloned().unwrap_or_default();
+        let mut facts = self.risk_facts.get(&step.name).cloned().unwrap_or_default();
+        facts.is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
         self.control_of(release).with_registry_auth(step.registry_auth.clone()).with_risk_facts(facts)
     }
 }

@@ -51,7 +51,7 @@ impl Control {
                 recorded.retain(|it| it.finding != finding);
             } else if is_accepted {
                 spec.labels.edit(|labels| finding.risk.accept_in(labels));
-            } else if is_new && refuses {
+            } else if is_new && refuses && !self.risk_facts.is_automatic {
                 refused.push(finding.warning(&spec.name));
             } else if let Some(settings) = settings(finding.risk, spec) {
                 let record = RecordedRisk { finding, settings };

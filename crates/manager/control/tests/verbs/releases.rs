@@ -275,3 +275,35 @@ async fn large_release_takes_several_entries_up_to_its_limit() {
     assert_eq!((refusal.kind, accepted.steps.is_empty()), (ErrorKind::Unimplemented, false));
     assert_eq!(cluster.view().revisions_of_stack("shop", 1..=1).count(), 10);
 }
+
+#[tokio::test]
+async fn queued_release_keeps_the_tuning_that_follows_it() {
+    let web = |image: &str| format!("{image} drover.route=http://a.test");
+    let mut cluster = deployed(&shop("v1", &web("v1"))).await;
+    release(&cluster, &shop("v2", &web("v2"))).await;
+    release(&cluster, &shop("v3", &web("v3"))).await;
+
+    let tuning = "x2 drover.route.allow=::1";
+    cluster
+        .update(&format!("web after=migrate:service_completed_successfully image={} {tuning}", web("v2")))
+        .await;
+    cluster.run(60).await;
+
+    assert_eq!(cluster.running("web"), "v3 v3");
+    assert!(cluster.manager.service("web").spec.labels.contains_key(label::ROUTE_ALLOW.name));
+}
+
+#[tokio::test]
+async fn rollback_of_only_a_migration_abandons_it() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    release(&cluster, &shop("bad restart=none", "v1")).await;
+    cluster.run(20).await;
+    let is_abandoned =
+        || orchestrator::revision::is_abandoned(&cluster.manager.view(), &cluster.manager.service("migrate"));
+    assert!(!is_abandoned());
+
+    let target = RollbackTarget::Stack { name: "shop".into(), number: None };
+    cluster.manager.control.roll_back(&target, None).await.unwrap();
+
+    assert!(is_abandoned());
+}

@@ -403,9 +403,12 @@ impl<'a> Stack<'a> {
 
     fn may_still_run(&self, service: &Service) -> bool {
         let latest = self.revisions.iter().rfind(|revision| revision.id.service == service.id);
+        // A rollback without any other step is stored only for this one, and ends the problem of the job.
+        let is_settled = history::is_cancelled(self.view, service)
+            && (self.view.format() < FormatVersion::V5 || is_abandoned(self.view, service));
         service.pending.is_some()
             || history::is_unscheduled_job(&service.spec)
-                && !history::is_cancelled(self.view, service)
+                && !is_settled
                 && latest.is_some_and(|revision| revision.outcome() != RevisionOutcome::Succeeded)
     }
 
