@@ -86,7 +86,8 @@ pub(super) async fn assess(
     let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
     for (step, facts) in steps.iter().zip(found) {
         let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
-        let facts = RiskFacts { deployment: deployment.clone(), abandoned, ..facts };
+        let facts =
+            RiskFacts { deployment: deployment.clone(), abandoned, is_rollback: step.is_rollback, ..facts };
         let mut open = control::risks(&step.before, &step.spec, &facts);
         reports.insert(step.spec.name.clone(), control::deployment_report(&step.before, &step.spec, &facts));
         if let Some(mut writers) = step.two_writers(&view) {
@@ -115,7 +116,7 @@ struct Step {
 
 impl Step {
     async fn facts(&self, app: &App) -> RiskFacts {
-        let Self { before, spec, is_allowed } = self;
+        let Self { before, spec, is_allowed, is_rollback: _ } = self;
         if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() }
     }
 
