@@ -75,7 +75,10 @@ const IMAGES: [(&str, &str); 4] = [
     ("image-not-awaited", "an update stops a task before any node has the new image"),
 ];
 
-const RELEASES: [(&str, &str); 1] = [("release-without-queue", "a release stops a running migration")];
+const RELEASES: [(&str, &str); 2] = [
+    ("failed-job-retried", "a migration is retried after its release has ended"),
+    ("release-without-queue", "a release stops a running migration"),
+];
 
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
