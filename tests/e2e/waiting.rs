@@ -138,7 +138,7 @@ fn commands_fail_with_the_output_of_the_job_that_an_update_waits_for() {
         )
     };
     let (once, forever) = ("condition: none", "condition: on-failure, delay: 100ms");
-    let report = ["    no\\u001b[2Jtable\n", "s_web keeps its previous version until s_migrate succeeds"];
+    let report = ["    no\\u001b[2Jtable\n", "s_web keeps its previous version", "s_migrate"];
     stack.deploy(&services(0, once), WAIT).success();
     stack.run("service run s_nightly").fails_with(&["failed"]);
 

@@ -191,6 +191,15 @@ impl<'a> StackProgress<'a> {
         Ok(Convergence::Incomplete)
     }
 
+    /// Returns `true` if all replicas run, and none has just been restarted.
+    pub(super) fn is_settled(&self, now: Time) -> bool {
+        self.services.iter().all(|service| {
+            let own: Vec<Task> =
+                self.tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
+            is_settled(service, &own, &self.active_nodes, now)
+        })
+    }
+
     /// Leaves out global services for which no node is eligible, since they get no task to wait for. For a job, that is
     /// a failure.
     async fn remove_idle(&mut self, context: &Context) -> Option<String> {

@@ -212,7 +212,11 @@ impl<'a> ReleaseWait<'a> {
             }
             match self.progress.draw(context, &self.awaited).await? {
                 Convergence::Stable => break,
-                Convergence::Monitored if self.plan.is_none() => break,
+                Convergence::Monitored
+                    if self.plan.is_none() && self.progress.is_settled(context.console.now()) =>
+                {
+                    break;
+                }
                 Convergence::Incomplete | Convergence::Monitored => tokio::time::sleep(POLL).await,
                 Convergence::Impossible(failure) => bail!("the release is deployed, but {failure}"),
             }

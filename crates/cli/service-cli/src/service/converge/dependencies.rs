@@ -46,10 +46,6 @@ pub(crate) async fn check(
 
 /// Returns further lines for an error message: one for each service whose update has not started.
 pub(crate) fn consequences(services: &[Service]) -> String {
-    let line = |service: &Service| {
-        let pending = service.pending_update.as_ref()?;
-        let dependency = pending.failed.first().or(pending.waits_for.last())?;
-        Some(format!("\n{} keeps its previous version until {dependency} succeeds", service.spec.name))
-    };
-    services.iter().filter_map(line).collect()
+    let pending = services.iter().filter(|service| service.pending_update.is_some());
+    pending.flat_map(|service| ["\n", service.spec.name.as_str(), " keeps its previous version"]).collect()
 }

@@ -5,7 +5,7 @@ use engine_json::{Release, Service};
 use format::escape;
 
 use crate::service::converge::failure::{has_failed, is_restarted_by_default};
-use crate::service::converge::{last_output, poll};
+use crate::service::converge::{dependencies, last_output, poll};
 
 /// Prints the last log lines of the task that has failed a release. A later release may have replaced its version.
 pub(super) async fn print_output(context: &mut Context, release: &Release) {
@@ -45,9 +45,8 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
     if is_rolled_back {
         return format!("{subject}: {reason}; see `drover service logs {name}`");
     }
-    let mut lines = vec![format!("{subject}: {reason}; see `drover service why {name}`")];
-    let pending = services.iter().filter(|service| service.pending_update.is_some());
-    lines.extend(pending.map(|service| format!("{} keeps its previous version", service.spec.name)));
+    let consequences = dependencies::consequences(services);
+    let mut lines = vec![format!("{subject}: {reason}; see `drover service why {name}`{consequences}")];
     if release.failure_action == "rollback" {
         lines.push(format!(
             "stack {0} was not rolled back; see `drover stack rollback --dry-run {0}`",
