@@ -146,7 +146,7 @@ impl<'a> MountChange<'a> {
             let is_removed = !facts.services.contains(&path.service);
             let is_cause = |mount: &PathMount<'_>| match mount.location {
                 Some(_) => is_removed,
-                None => mount.source.is_some_and(overlaps),
+                None => mount.source.is_some_and(|source| is_removed || overlaps(source)),
             };
             self.added.iter().any(is_cause) && !self.unmounts(path) && has_data(self.view, path)
         };

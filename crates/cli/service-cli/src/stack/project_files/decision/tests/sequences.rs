@@ -235,3 +235,10 @@ fn abandoned_data_is_reported_once() {
         assert_eq!(model.run("rm, deploy"), [], "{steps}");
     }
 }
+
+#[test]
+fn data_of_a_pruned_service_is_reported_with_the_other_abandoned_data() {
+    let mut model = Model::new();
+
+    assert_eq!(model.run("a d, b x, deploy, a d ro, drop b, deploy --prune").len(), 2);
+}
