@@ -32,7 +32,7 @@ fn of_host_path(facts: &Facts, source: &Source, path: &Path) -> Option<String> {
     let shown = path.display();
     if path != source.mount.source {
         return Some(format!(
-            "stays the host path {shown}, which the stack mounts already, so edits here do not arrive: write an \
+            "stays the host path {shown}, which the stack has used so far, so edits here do not arrive: write an \
              absolute path or, {SHIP_REMEDY}"
         ));
     }

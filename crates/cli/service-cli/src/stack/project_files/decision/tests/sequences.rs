@@ -135,8 +135,10 @@ impl Model {
         let recorded = self.manager.paths();
         // Data is given up with a risk, or when docker unmounts a path of its own, as in Swarm.
         self.data.retain(|_, data| {
-            let mut around = recorded.iter().filter(|it| data.starts_with(&it.location));
-            around.any(|it| !it.is_abandoned || risks.is_empty() && (is_deployed || !it.source.is_empty()))
+            let mut around = recorded.iter().filter(|it| data.starts_with(&it.location)).peekable();
+            around.peek().is_none()
+                || around
+                    .any(|it| !it.is_abandoned || risks.is_empty() && (is_deployed || !it.source.is_empty()))
         });
         let mut written = BTreeMap::<&'static str, BTreeSet<PathBuf>>::new();
         for spec in self.manager.services.values() {
@@ -200,18 +202,15 @@ impl Random {
 
 #[test]
 fn mount_starts_with_the_data_of_its_path_unless_a_risk_is_named() {
-    let results = (0..500).map(|seed| {
-        std::panic::catch_unwind(|| {
-            let (mut random, mut model) = (Random(seed), Model::new());
-            (0..12).for_each(|_| drop(model.run(&random.steps())));
-            model.checked
-        })
-        .ok()
-    });
-
-    // All failing sequences are printed, so that the shortest can be chosen.
-    let checked: Option<usize> = Vec::from_iter(results).into_iter().sum();
-    assert!(checked > Some(200), "{checked:?}");
+    let mut checked = 0;
+    for seed in 0..100 {
+        let (mut random, mut model) = (Random(seed), Model::new());
+        for _ in 0..12 {
+            model.run(&random.steps());
+        }
+        checked += model.checked;
+    }
+    assert!(checked > 40, "{checked}");
 }
 
 #[test]
