@@ -221,7 +221,9 @@ async fn rollback_of_images_has_none_of_the_risks_of_a_whole_one() {
         let steps = cluster.manager.control.plan_rollback(&view, &target).unwrap().steps;
         let spec = &steps[0].action.target().unwrap().spec;
         let risks = control::risks(&view, spec, &facts);
-        let names = Risk::join(risks.iter().map(|it| &it.finding.risk));
+        // The node of this cluster reports no volumes.
+        let names =
+            Risk::join(risks.iter().map(|it| &it.finding.risk).filter(|it| **it != Risk::MissingVolume));
         format!("{} {} [{names}]", steps.len(), spec.task.container.image)
     };
 
