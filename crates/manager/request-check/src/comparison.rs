@@ -21,6 +21,9 @@ const TOLERATED_RATE_MIN: f64 = 0.01;
 /// The numbers of responses of the old version, before and after a trial, that may show an outage.
 const NEIGHBOUR_COUNTS: [usize; 2] = [1, 8];
 const ERRORS_MIN: usize = 5;
+/// The same if the versions have never served at the same time. An outage may have begun between their responses, which is
+/// the more likely the fewer requests there are.
+const SEQUENTIAL_ERRORS_MIN: usize = 8;
 const BASELINE_MIN: usize = 5;
 const SUCCESSES_MIN: usize = 10;
 /// The number and the age of the responses that show whether requests fail at present.
@@ -100,7 +103,9 @@ impl Samples {
 }
 
 fn is_worse(old: &[Sample], new: &[Sample], complete_since: Timestamp) -> bool {
-    if old.len() < BASELINE_MIN || error_count(new) < ERRORS_MIN {
+    let has_overlap = old.last().zip(new.first()).is_some_and(|(old, new)| new.at < old.at);
+    let errors_min = if has_overlap { ERRORS_MIN } else { SEQUENTIAL_ERRORS_MIN };
+    if old.len() < BASELINE_MIN || error_count(new) < errors_min {
         return false;
     }
     let usual_rate = estimated_rate(old);

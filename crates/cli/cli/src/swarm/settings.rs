@@ -156,9 +156,8 @@ impl Settings {
         ] {
             spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
         }
-        if let Some(autolock) = autolock {
-            spec.encryption_config.auto_lock_managers = *autolock;
-        }
+        let is_locked = &mut spec.encryption_config.auto_lock_managers;
+        *is_locked = autolock.unwrap_or(*is_locked);
         spec.ca_config.node_cert_expiry = cert_expiry.unwrap_or(spec.ca_config.node_cert_expiry);
         spec.dispatcher.heartbeat_period = dispatcher_heartbeat.unwrap_or(spec.dispatcher.heartbeat_period);
         spec.raft.snapshot_interval = snapshot_interval.unwrap_or(spec.raft.snapshot_interval);

@@ -31,9 +31,11 @@ fn responses_decide_the_result_and_whether_requests_fail() {
         ("o*50 n*10", Passed, Some(false)),
         ("n*10", Passed, Some(false)),
         ("o*50 N*4", TooLittleEvidence, None),
-        ("o*50 N*5", Worse, Some(true)),
+        ("o*50 N*7", TooLittleEvidence, Some(true)),
+        ("o*50 N*8", Worse, Some(true)),
+        ("o*50 N*5 o*1", Worse, Some(true)),
         ("o*50 nN*20", Worse, Some(true)),
-        ("o*50 N*5 n*64", Worse, Some(false)),
+        ("o*50 N*8 n*64", Worse, Some(false)),
         ("on*50 oN*9", Worse, Some(true)),
         ("oO*50 nN*50", Passed, None),
         // Outages before, during and after the replacement.
