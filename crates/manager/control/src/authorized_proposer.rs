@@ -28,7 +28,9 @@ impl AuthorizedProposer {
             let mut changes = decide(view)?;
             self.authorize_changes(view, &changes)?;
             changes.extend(crate::record_paths(view, &changes));
-            Ok(self.with_revisions(view, changes))
+            let mut changes = self.with_revisions(view, changes);
+            changes.extend(crate::release::end_for_removal(view, &changes, self.inner.now()));
+            Ok(changes)
         };
         self.inner.update(decide).await
     }

@@ -101,8 +101,7 @@ impl Control {
         self.proposer
             .update(|view| {
                 let service = find::service(view, name)?;
-                let removal = vec![Change::Delete(Key::Service(service.id), service.meta.version)];
-                Ok::<_, Error>([removal, crate::release::end_for_removal(view, service)].concat())
+                Ok::<_, Error>(vec![Change::Delete(Key::Service(service.id), service.meta.version)])
             })
             .await
             .map(|_| ())

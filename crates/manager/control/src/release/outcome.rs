@@ -1,11 +1,13 @@
 //! The outcome of a release, which follows from the states of its revisions.
 
+use std::collections::BTreeSet;
+
 use model::{
     FailureCause, Release, ReleaseFailure, ReleaseState, ReleasedAction, ReleasedService, RevisionState,
-    Service, Timestamp,
+    Timestamp,
 };
 use orchestrator::revision;
-use store::{Change, View};
+use store::{Change, Key, View};
 
 use super::queue;
 
@@ -76,8 +78,12 @@ pub(super) fn end(release: &mut Release, state: ReleaseState, failure: Option<Re
 }
 
 /// Returns the changes that end the releases which could create a removed service again, by a step or by a rollback.
-/// `stack rm` is a series of such removals.
-pub(crate) fn end_for_removal(view: &View, service: &Service) -> Vec<Change> {
+/// `stack rm` is a series of such removals. As with any superseded release, their pending updates never start.
+pub(crate) fn end_for_removal(view: &View, changes: &[Change], now: Timestamp) -> Vec<Change> {
+    let removed = changes.iter().find_map(|change| {
+        if let Change::Delete(Key::Service(id), _) = change { view.service(*id) } else { None }
+    });
+    let Some(service) = removed else { return Vec::new() };
     let releases =
         service.requested_spec().stack().into_iter().flat_map(|stack| view.releases_of_stack(stack));
     let affected = releases.filter(|release| {
@@ -85,11 +91,16 @@ pub(crate) fn end_for_removal(view: &View, service: &Service) -> Vec<Change> {
             && (!release.steps.is_empty()
                 || release.services.iter().any(|it| it.revision.service == service.id))
     });
-    let changes = affected.map(|release| {
+    let (mut ended, mut revisions) = (Vec::new(), BTreeSet::new());
+    for release in affected {
+        revisions.extend(super::progress::own_revisions(view, release));
         let mut release = Release::clone(release);
         let failure = because(&service.spec.name, "the service was removed");
         end(&mut release, ReleaseState::Superseded, Some(failure));
-        Change::Put(release.into())
+        ended.push(Change::Put(release.into()));
+    }
+    revisions.retain(|id| {
+        id.service != service.id && view.service(id.service).is_some_and(|it| it.pending.is_some())
     });
-    changes.collect()
+    revisions.into_iter().flat_map(|id| revision::cancel(view, id, now)).chain(ended).collect()
 }

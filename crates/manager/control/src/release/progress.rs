@@ -257,7 +257,7 @@ fn is_observer_replaced(view: &View, observer: &Release) -> bool {
 }
 
 /// Returns the revisions that a release has written, or has taken over from a superseded one.
-fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
+pub(super) fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
     let is_taken_over = |service: &ReleasedService| {
         let origin = view.revision(service.revision).and_then(|revision| view.release_of(revision));
         service.action == ReleasedAction::Keep

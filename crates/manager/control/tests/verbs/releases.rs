@@ -191,6 +191,17 @@ async fn cancellation_rollback_and_removal_end_running_and_queued_releases() {
 }
 
 #[tokio::test]
+async fn removal_of_another_service_of_a_release_cancels_its_pending_updates() {
+    let mut cluster = deployed(&format!("worker | {}", shop("v1", "v1"))).await;
+    let id = release(&cluster, &format!("worker | {}", shop("v2", "v2"))).await;
+
+    deployer(&cluster.manager).await.remove_service("worker").await.unwrap();
+    cluster.run(20).await;
+
+    assert_eq!((states(&cluster, [id]), &*cluster.running("web")), ([Superseded], "v1"));
+}
+
+#[tokio::test]
 async fn services_are_pruned_only_after_the_migration() {
     for (image, outcome) in [("v2", Succeeded), ("bad", Failed)] {
         let mut cluster = deployed(&shop("v1", "v1")).await;
