@@ -129,8 +129,7 @@ async fn cancelled_revisions_continue_only_when_they_are_deployed_again() {
 #[tokio::test]
 async fn tuning_applies_to_the_running_and_the_pending_spec_and_is_no_attempt() {
     let route = "drover.route=shop.example.com drover.route.port=80";
-    let mut cluster =
-        PlannedCluster::with(&["migrate job image=v1", &web(&format!("image=v1 {route}"))]).await;
+    let cluster = PlannedCluster::with(&["migrate job image=v1", &web(&format!("image=v1 {route}"))]).await;
     cluster.deploy(&["migrate job image=unhealthy", &web(&format!("image=v2 {route}"))]).await;
 
     cluster.update(&web(&format!("image=v2 {route} x3 drover.route.allow=10.0.0.0/8"))).await;

@@ -1,7 +1,7 @@
 use control::{Control, Error, RollbackTarget};
 use model::{RegistryAuth, Timestamp};
 use orchestrator::revision::Author;
-use store::{Change, Draft, Env, Touched};
+use store::{Draft, Env, Touched};
 
 use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec};
