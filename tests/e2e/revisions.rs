@@ -67,7 +67,6 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     project.sh("drover stack rollback --to 2 s").fails_with(&["cannot be restored", "s_site2"]);
     project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "cancel service s_migrate"]);
     assert_eq!(project.sh(HISTORY).success().lines().count(), history.lines().count());
-    project.sh("drover service update -d --env-add FIX=1 s_web 2>&1").prints(&["does not get this change"]);
     project.sh("drover stack rollback s").success();
     assert!(!project.sh("drover service why s_migrate 2>&1 || true").success().contains("--force"));
     project.sh("drover stack rollback --refuse-risks --to 1 s").fails_with(&["risk replaced-secret"]);
@@ -81,7 +80,7 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
 
     project.sh("drover service ls").prints(&["s_only1", "2/2"]);
     assert_eq!((key().as_str(), project.sh(RUNS).success()), ("key1", runs));
-    project.sh(HISTORY).prints(&["root rollback to 1 succeeded"]);
+    project.sh(HISTORY).prints(&["6 root rollback to 1 succeeded"]);
     project.sh("drover service rollback --to 1 s_migrate").prints(&["it runs again"]);
 }
 
@@ -235,6 +234,7 @@ fn pruning_does_not_start_the_pending_update_of_a_failed_release() {
     let project = Project::start("revisions-pending");
     project.release(1, "true", "").success();
     project.release(2, "false", "").fails_with(&["s_migrate"]);
+    project.sh("drover service update -d --env-add FIX=1 s_web 2>&1").prints(&["does not get this change"]);
 
     project.release(3, "true", "--prune").success();
 

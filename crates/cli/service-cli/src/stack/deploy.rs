@@ -111,6 +111,10 @@ async fn submit(
     let ids = objects::write(context, &plan, known).await?;
     if has_releases {
         let request = complete_request(request.clone(), arguments, &plan, &ids);
+        if !request.remove_first {
+            // The managers find the same order, but do not warn if pruning cannot wait.
+            format4::migrations::before_pruning(context, &plan).await?;
+        }
         if let Some(release) = release::create(context, stack, &request).await? {
             return Ok((plan, Execution::Managers(Box::new(release))));
         }

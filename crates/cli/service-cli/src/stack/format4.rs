@@ -1,7 +1,7 @@
 //! A deployment as separate writes, whose order and outcome the client determines. It serves earlier daemons, the
 //! active format 4, and stacks that are too large for a release.
 
-mod migrations;
+pub(super) mod migrations;
 mod ports;
 mod wait;
 

@@ -11,7 +11,7 @@ use crate::stack::shared_volumes::volume_names;
 use crate::stack::{dry_run, write_order};
 
 /// Returns the migrations and their changed dependencies; none if they cannot run beside the services to be removed.
-pub(super) async fn before_pruning<'a>(
+pub(in crate::stack) async fn before_pruning<'a>(
     context: &mut Context,
     plan: &'a DeploymentPlan,
 ) -> Result<Vec<&'a ServiceChange>> {
