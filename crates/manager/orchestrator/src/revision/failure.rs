@@ -74,7 +74,11 @@ pub(super) fn of_tasks(
 fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<String> {
     let task = slot.newest().filter(|_| dependencies::is_given_up(view, service, slot))?;
     if task.has_failed() {
-        return Some(format!("its task failed and is not retried ({})", task.status.err));
+        let error = &task.status.err;
+        return Some(match task.restarts.consecutive.saturating_add(1) {
+            1 => format!("its task failed and is not retried ({error})"),
+            count => format!("its tasks failed {count} times in a row ({error})"),
+        });
     }
     let mode = &service.spec.mode;
     (mode.is_job() || mode.has_slots() && task.status.state.is_unrequested_end())
