@@ -6,8 +6,7 @@ use route::{Middleware, Route};
 
 use crate::volume_name::short_list;
 
-const REMEDY: &str =
-    "restore only the images, with `stack rollback --images-only` or `service update --image`";
+const REMEDY: &str = "keep the newer settings with `stack rollback --images-only`, or deploy them again";
 
 /// Adds the risks of a rollback to those that an update to the same spec has.
 pub(super) fn add(present: &ServiceSpec, restored: &ServiceSpec, found: &mut Vec<RiskFinding>) {
