@@ -86,6 +86,16 @@ async fn five_failures_fail_a_revision_and_only_a_cancelled_job_stops_restarting
 }
 
 #[tokio::test]
+async fn job_gets_all_attempts_of_its_restart_policy() {
+    let mut cluster =
+        PlannedCluster::with(&["migrate job image=bad restart=failure attempts=100", &web("")]).await;
+
+    cluster.run(60).await;
+
+    assert!(runs_within_a_minute(&mut cluster, "migrate").await);
+}
+
+#[tokio::test]
 async fn version_that_has_recovered_succeeds_as_a_new_attempt() {
     let mut cluster = PlannedCluster::with(&[]).await;
     cluster.deploy(&["app image=v1"]).await;

@@ -89,6 +89,11 @@ fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<String
     let mut tasks = slot.newest_of(service.spec_version);
     let (retry, ended) = (tasks.next()?, tasks.next()?);
     let is_job = service.spec.mode.is_job();
+    let has_own_limit =
+        |policy: &model::RestartPolicy| policy.max_attempts > 0 && policy.finite_window().is_none();
+    if is_job && service.spec.task.restart.as_ref().is_some_and(has_own_limit) {
+        return None;
+    }
     let count = if is_job { retry.restarts.total } else { retry.restarts.consecutive };
     if count < FAILURES_MAX || retry.status.state >= TaskState::Running || ended.meta.updated_at <= since {
         return None;
