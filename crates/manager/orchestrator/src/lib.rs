@@ -54,7 +54,7 @@ pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
-    needs_verdict, start_version,
+    needs_verdict, running_since, start_version,
 };
 use crate::scope::Scope;
 

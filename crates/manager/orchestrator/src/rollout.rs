@@ -29,7 +29,8 @@ pub(crate) use image::{lacks_image_for, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
-pub(crate) use progress::{monitor, monitor_end, running_since};
+pub use progress::running_since;
+pub(crate) use progress::{monitor, monitor_end};
 pub use verdict::{enforces_verdict, needs_verdict};
 pub use version::{has_unfinished_update, start_version};
 
@@ -44,6 +45,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if overload::blocks_update(service_plan, &config) {
         return;
     }
+    verdict::request_before_last_stop(service_plan, &config);
     finish(service_plan, &config);
     restore_old_version(service_plan);
     if !is_in_progress(service_plan) {

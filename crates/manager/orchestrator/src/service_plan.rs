@@ -218,7 +218,8 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
     fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
         let Service { id, spec_version, previous, fallback, .. } = &*self.service;
         let ready = self.view().tasks_of_service(*id).filter(|task| task.is_live() && task.is_ready());
-        let oldest = ready.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);
+        let accepted = ready.filter(|task| !self.service.is_version_rejected(task.spec_version));
+        let oldest = accepted.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);
         if state == UpdateState::RollbackPaused {
             return oldest;
         }

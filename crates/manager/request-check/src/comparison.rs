@@ -82,8 +82,12 @@ impl Samples {
         let tolerated_rate = tolerated(if old.is_empty() { 0.0 } else { estimated_rate(&old) });
         let trials: Vec<_> =
             latest.iter().map(|it| Trial { is_error: it.is_error, tolerated_rate, position: 0 }).collect();
+        let has_never_worked = last_errors >= ERRORS_MIN && last_errors == self.new.len();
         // This test is repeated much more often than that of an update.
-        if last_errors == CONSECUTIVE_ERRORS || proof_length(&trials, 2.0 * THRESHOLD).is_some() {
+        if has_never_worked
+            || last_errors == CONSECUTIVE_ERRORS
+            || proof_length(&trials, 2.0 * THRESHOLD).is_some()
+        {
             return Some(true);
         }
         (last_errors < CONSECUTIVE_ERRORS / 2 && error_rate(latest) <= tolerated_rate).then_some(false)

@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
-use model::{Service, Timestamp, Verdict, VerdictState};
+use model::{Service, TaskState, Timestamp, Verdict, VerdictState};
 use store::View;
 
 use crate::evidence::{Evidence, Reports};
 
 /// The time after an update in which errors are reported with its revision.
 const OBSERVATION_TIME: Duration = Duration::from_secs(30 * 60);
-/// The probes of each path that the old version gets before an update replaces tasks, and the longest wait for them.
-const BASELINE_PROBES: usize = 10;
+/// The probes of each path that the old version gets before an update replaces tasks, and the new one before its result.
+const PROBES_MIN: usize = 10;
+/// The longest wait for those of the new version, from the start of its first task.
+const PROBES_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest wait for those of the old version.
 const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the verdict that needs evidence: a stored one, or a new one for an update that has started.
@@ -48,7 +51,7 @@ pub(crate) fn decide(
 ) -> Option<Verdict> {
     let evidence = Evidence::merge(reports, service.id, &verdict);
     if !service.request_check.verdicts.contains(&verdict) {
-        let needed = BASELINE_PROBES * service.spec.labels.extensions().update_probes.len();
+        let needed = PROBES_MIN * service.spec.labels.extensions().update_probes.len();
         let answered = evidence.probes.old.iter().filter(|probe| probe.at >= verdict.started_at).count();
         let is_ready = answered >= needed || now >= verdict.started_at.plus(BASELINE_TIMEOUT);
         return is_ready.then_some(verdict);
@@ -60,8 +63,9 @@ pub(crate) fn decide(
         is_failing: failing.contains(&Some(true)) || (verdict.is_failing && !has_recovered),
         ..verdict
     };
-    let is_monitored =
-        verdict.state == VerdictState::Collecting && orchestrator::needs_verdict(view, service);
+    let is_monitored = orchestrator::needs_verdict(view, service)
+        && (verdict.state == VerdictState::Collecting
+            || awaits_probes(view, service, &verdict, &evidence, now));
     if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
         if results.contains(&VerdictState::Worse) {
             next.state = VerdictState::Worse;
@@ -79,6 +83,23 @@ pub(crate) fn decide(
     } else {
         next
     })
+}
+
+/// Returns `true` while the new version has answered too few probes, and more can be expected.
+fn awaits_probes(
+    view: &View,
+    service: &Service,
+    verdict: &Verdict,
+    evidence: &Evidence,
+    now: Timestamp,
+) -> bool {
+    let needed = PROBES_MIN * service.spec.labels.extensions().update_probes.len();
+    let tasks = view.tasks_of_service(service.id).filter(|task| task.spec_version == verdict.version);
+    let starts = tasks
+        .filter(|task| task.status.state >= TaskState::Running)
+        .map(|task| orchestrator::running_since(task));
+    evidence.probes.new.len() < needed
+        && starts.min().is_some_and(|start| now < start.max(verdict.started_at).plus(PROBES_TIMEOUT))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use model::{Task, TaskState, Timestamp, UpdateConfig, UpdateOrder};
 use store::{Env, View};
 
-use super::progress;
+use super::{progress, verdict};
 use crate::graceful_drain;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
@@ -80,12 +80,18 @@ pub(super) fn remaining(
         }
         return if deadline > now { Overlap::Until(deadline) } else { Overlap::Open };
     }
-    let mut trusted_at = progress::running_since(new).plus(progress::monitor(config));
-    if service_plan.env.is_stale(new, trusted_at) {
-        trusted_at = now.plus(Env::SILENCE_POLL);
-    }
     let is_standby = old.status.state == TaskState::Running
         && old.spec_version != new.spec_version
         && !service_plan.evictions.contains_key(&old.id);
-    if is_standby && trusted_at > now { Overlap::Until(trusted_at) } else { Overlap::Over }
+    if !is_standby {
+        return Overlap::Over;
+    }
+    let Some(since) = verdict::monitored_since(service_plan.view(), &service_plan.service) else {
+        return Overlap::Open;
+    };
+    let mut trusted_at = progress::running_since(new).max(since).plus(progress::monitor(config));
+    if service_plan.env.is_stale(new, trusted_at) {
+        trusted_at = now.plus(Env::SILENCE_POLL);
+    }
+    if trusted_at > now { Overlap::Until(trusted_at) } else { Overlap::Over }
 }

@@ -23,6 +23,8 @@ pub(crate) struct UpdateProgress {
     /// The number of updated slots whose new task has not reached `Running` or ended, or is still monitored while the
     /// old one keeps running.
     pub(crate) replacing: usize,
+    /// The number of those in which both tasks run.
+    pub(crate) overlapping: usize,
     /// The number of updated slots whose delay after the replacement has not elapsed.
     pub(crate) delayed: usize,
     /// The earliest end of these delays.
@@ -86,6 +88,7 @@ impl UpdateProgress {
         };
         self.last_outcome = self.last_outcome.max(Some(outcome));
         if has_overlap {
+            self.overlapping += 1;
             self.replacing += 1;
             return;
         }
@@ -99,7 +102,7 @@ impl UpdateProgress {
 
 /// Returns the time at which a task started to run, or at which it ended without having run. The time comes from the node,
 /// whose clock may be wrong, and is limited to the period between the creation and the last write of the task.
-pub(crate) fn running_since(task: &Task) -> Timestamp {
+pub fn running_since(task: &Task) -> Timestamp {
     let reported = task.running_since.unwrap_or(task.status.at);
     reported.min(task.meta.updated_at).max(task.meta.created_at)
 }
@@ -124,7 +127,7 @@ pub(super) fn listen_deadline(slot: &Slot, task: &Task, now: Timestamp) -> Optio
 }
 
 /// Returns `true` if a task of another version keeps running beside a running one of the current version.
-fn has_overlap(slot: &Slot, service: &Service) -> bool {
+pub(super) fn has_overlap(slot: &Slot, service: &Service) -> bool {
     let is_current = |task: &Arc<Task>| task.spec_version == service.spec_version;
     let runs = |task: &&Arc<Task>| task.status.state == TaskState::Running;
     slot.desired_tasks().filter(runs).any(is_current) && !slot.desired_tasks().all(is_current)

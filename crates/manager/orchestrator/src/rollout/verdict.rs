@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use model::{FailureAction, FormatVersion, Service, Timestamp, UpdateConfig, Verdict, VerdictState};
+use model::{
+    FailureAction, FormatVersion, Service, Timestamp, UpdateConfig, UpdateState, Verdict, VerdictState,
+};
 use store::View;
 
+use super::progress::{UpdateProgress, has_overlap};
 use super::{config_of, monitor};
 use crate::service_plan::ServicePlan;
 
@@ -31,6 +34,34 @@ pub(super) fn awaits_baseline(view: &View, service: &Service) -> bool {
     !service.spec.labels.extensions().update_probes.is_empty()
         && needs_verdict(view, service)
         && service.current_verdict().is_none()
+}
+
+/// Returns the earliest start of the monitoring period after which an old task stops beside its replacement. `None` while
+/// it has to stay: the new version is rejected, or may be in a moment.
+pub(super) fn monitored_since(view: &View, service: &Service) -> Option<Timestamp> {
+    if enforces_verdict(view, service) {
+        let verdict =
+            service.current_verdict().filter(|it| it.state != VerdictState::Due && !it.fails_update);
+        return verdict.map(|it| it.started_at);
+    }
+    // A resumed update has no status at first.
+    let is_stopped = service.update_status.as_ref().is_none_or(|status| status.state == UpdateState::Paused);
+    let latest = service.request_check.of_version(service.spec_version);
+    let is_rejected = is_stopped && latest.is_some_and(|verdict| verdict.fails_update);
+    (!is_rejected).then_some(Timestamp(0))
+}
+
+/// Makes the verdict of a start-first update due when its last old task would stop.
+pub(super) fn request_before_last_stop(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
+    let ServicePlan { service, slots, .. } = &*service_plan;
+    if enforces_verdict(service_plan.view(), service)
+        && slots.iter().any(|(_, slot)| has_overlap(slot, service))
+    {
+        let progress = UpdateProgress::of(service_plan, config.delay);
+        if progress.dirty.is_empty() && progress.replacing == progress.overlapping {
+            await_result(service_plan, config, progress.last_outcome);
+        }
+    }
 }
 
 /// Returns `true` while an update that has replaced all tasks lacks its verdict, and makes that due after the

@@ -45,6 +45,7 @@ fn responses_decide_the_result_and_whether_requests_fail() {
         ("on*50 N*9 on*64", TooLittleEvidence, Some(false)),
         // Requests that have never worked.
         ("o*50 Xnn*50", Passed, Some(false)),
+        ("O*50 N*5", TooLittleEvidence, Some(true)),
         ("N*50", TooLittleEvidence, Some(true)),
     ] {
         let samples = parse(text);

@@ -132,3 +132,58 @@ fn errors_after_the_update_are_reported_until_they_end() {
         assert!(!web(cluster).is_version_rejected(SpecVersion(2)));
     }
 }
+
+const OVERLAPPING: &str =
+    "order=start-first status=updating/20s : 1→a running 99s made=100s v1, 1→a running 9s made=10s";
+
+fn has_old_task(cluster: &TestCluster) -> bool {
+    cluster.view.tasks().any(|task| task.spec_version == SpecVersion(1) && task.is_live())
+}
+
+#[test]
+fn last_old_task_stays_until_the_verdict_and_after_a_rejection() {
+    for (errors, states) in [(0, (Some(Passed), Completed)), (30, (Some(Worse), Paused))] {
+        let cluster = &mut cluster(CHECKED, OVERLAPPING);
+        let silence = Reports { is_incomplete: true, ..Reports::default() };
+        assert_eq!(settle(cluster, &silence), (Some(Due), Updating));
+        assert!(has_old_task(cluster));
+        let reports = reports(cluster, 30, errors);
+
+        assert_eq!(settle(cluster, &reports), states);
+        assert_eq!(has_old_task(cluster), errors > 0);
+    }
+}
+
+#[test]
+fn resumed_update_monitors_a_rejected_task_again() {
+    let cluster = &mut cluster(CHECKED, OVERLAPPING);
+    let reports = reports(cluster, 9, 9);
+    assert_eq!(settle(cluster, &reports), (Some(Worse), Paused));
+    let mut service = Service { update_status: None, ..web(cluster) };
+    service.keep_fallback();
+
+    cluster.edit(|draft| draft.put(service));
+
+    assert_eq!(settle(cluster, &reports), (Some(Collecting), Updating));
+    assert!(has_old_task(cluster));
+}
+
+#[test]
+fn result_waits_for_enough_probes_for_a_limited_time() {
+    let late = "status=updating/50s : 1→a shutdown to-shutdown v1, 1→a running 40s made=41s";
+    for (tasks, probes, errors, verdict) in [
+        (REPLACED, 4, 4, Due),
+        (REPLACED, 9, 0, Due),
+        (REPLACED, 10, 0, Passed),
+        (REPLACED, 8, 8, Worse),
+        (late, 4, 0, TooLittleEvidence),
+    ] {
+        let cluster = &mut cluster(&format!("{CHECKED} drover.update.probes=/"), tasks);
+        let mut reports = reports(cluster, probes, errors);
+        for version in reports.received[0].1.services.values_mut().flatten() {
+            version.probes = std::mem::take(&mut version.samples);
+        }
+
+        assert_eq!(settle(cluster, &reports).0, Some(verdict), "{probes} {errors}");
+    }
+}
