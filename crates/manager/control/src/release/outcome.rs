@@ -33,7 +33,14 @@ pub(super) fn decide(
             )
         });
         if let Some((service, state)) = cause {
-            return Some((ReleaseState::Failed, Some(failure(&service.name, state))));
+            let (name, mut failure) = (&service.name, failure(&service.name, state));
+            if service.action == ReleasedAction::Keep && state.cause() == Some(FailureCause::Paused) {
+                failure.reason = format!(
+                    "{}; the service is unchanged since then, and `drover service update --force {name}` tries it again",
+                    failure.reason
+                );
+            }
+            return Some((ReleaseState::Failed, Some(failure)));
         }
     }
     if let Some(job) = queue::awaited_migration(view, release, now) {

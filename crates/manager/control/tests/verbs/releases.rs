@@ -56,6 +56,18 @@ async fn release_is_one_entry_and_its_repetition_writes_nothing() {
 }
 
 #[tokio::test]
+async fn release_of_an_unchanged_paused_service_names_the_command_that_retries() {
+    let mut cluster = deployed("web image=v1").await;
+    for is_repeated in [false, true] {
+        let id = release(&cluster, "web image=bad").await;
+        cluster.run(20).await;
+
+        let reason = cluster.manager.view().release(id).unwrap().failure.clone().unwrap().reason;
+        assert_eq!(reason.contains("service update --force web"), is_repeated, "{reason}");
+    }
+}
+
+#[tokio::test]
 async fn refused_release_changes_nothing() {
     let cluster = deployed("db image=v1 | web image=v1").await;
     cluster.manager.control.create_service(spec("bank stack=bank")).await.unwrap();
