@@ -1,6 +1,6 @@
 //! Revisions of services, and rollbacks to them.
 
-use model::{RevisionAction, RevisionOutcome};
+use model::{RevisionAction, RevisionOutcome, RevisionState};
 use serde::{Deserialize, Serialize};
 
 use crate::{ServiceSpec, Time};
@@ -24,6 +24,9 @@ pub struct Revision {
     pub user: String,
     pub action: String,
     pub outcome: String,
+    /// Why it has failed.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
     pub spec: ServiceSpec,
     /// Set in the revision to which a service returns because its previous spec differs only in scaling.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -58,6 +61,11 @@ impl Revision {
             user: revision.user.clone(),
             action: action.to_owned(),
             outcome: outcome.to_owned(),
+            reason: if let RevisionState::Failed(failure) = &revision.state {
+                failure.message.clone()
+            } else {
+                String::new()
+            },
             spec: (&revision.spec).into(),
             is_rollback_target: false,
             verdict: None,

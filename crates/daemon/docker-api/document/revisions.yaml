@@ -91,6 +91,7 @@ components:
         Action: {type: string, enum: [create, update, rollback, automatic rollback, remove]}
         IsRollbackTarget: {type: boolean, description: Set in the revision to which a service returns because its previous spec differs only in scaling.}
         Outcome: {type: string, enum: [pending, succeeded, failed, superseded]}
+        Reason: {type: string, description: Why it has failed.}
         Spec: {$ref: '#/components/schemas/ServiceSpec'}
 
     RollbackPlan:

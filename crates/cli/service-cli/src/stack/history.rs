@@ -63,7 +63,7 @@ fn rows(
         let Some(row) = row(context, arguments, changes) else { continue };
         let release = releases.iter().find(|release| release.revision == changes[0].stack_revision);
         let time = release.map_or(changes[0].created_at, |release| release.created_at);
-        rows.push((time, with_release(row, release, options)));
+        rows.push((time, with_release(row, release, changes, options)));
     }
     for release in releases.iter().filter(|it| it.revision.is_none() && it.state != ReleaseState::Succeeded) {
         let created_at = release.created_at;
@@ -74,14 +74,19 @@ fn rows(
             let age = format::duration::human(context.console.now().since(created_at));
             let row = json!({"Revision": "-", "CreatedAt": created_at, "CreatedSince": format!("{age} ago"),
                 "User": release.user, "Action": action, "Changes": "", "Requests": ""});
-            rows.insert(position, (created_at, with_release(row, Some(release), options)));
+            rows.insert(position, (created_at, with_release(row, Some(release), &[], options)));
         }
     }
     rows.into_iter().map(|(_, row)| row).collect()
 }
 
-/// Adds the fields of a release, which are empty for the changes of other commands.
-fn with_release(mut row: Value, release: Option<&Release>, options: &HistoryOptions) -> Value {
+/// Adds the fields of a release, of which the changes of other commands have only the reason.
+fn with_release(
+    mut row: Value,
+    release: Option<&Release>,
+    changes: &[Revision],
+    options: &HistoryOptions,
+) -> Value {
     if let Some(Release { state, .. }) = release {
         row["Outcome"] =
             Value::from(if *state == ReleaseState::Running { "pending" } else { state.as_str() });
@@ -89,6 +94,10 @@ fn with_release(mut row: Value, release: Option<&Release>, options: &HistoryOpti
     let Release { id, commit, message, failed_service, reason, waits_for, .. } =
         release.cloned().unwrap_or_default();
     let reason = match (failed_service.as_str(), waits_for.as_str()) {
+        ("", "") if release.is_none() => {
+            let failed = changes.iter().find(|change| !change.reason.is_empty());
+            failed.map(|change| format!("{}: {}", change.spec.name, change.reason)).unwrap_or_default()
+        }
         ("", "") => reason,
         ("", awaited) => format!("waits for {awaited}"),
         (service, _) => format!("{service}: {reason}"),

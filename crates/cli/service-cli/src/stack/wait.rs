@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::Context;
-use engine_json::{Release, ReleaseAction, ReleaseService, ReleaseState, Service};
+use engine_json::{Release, ReleaseAction, ReleaseService, ReleaseState, Revision, Service};
 
 use super::prepare::DeploymentPlan;
 use super::progress::{self, Awaited, Convergence, Expectation, POLL, StackProgress};
@@ -31,10 +31,31 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let Arguments { stack, release: name, quiet } = arguments;
-    let releases = release::select(context, &stack, name.as_deref()).await?;
+    let releases = release::select(context, &stack, name.as_deref()).await;
+    if name.is_none() {
+        let revisions = revision::recorded(context, &stack).await.unwrap_or_default();
+        for line in later_revision_warnings(&revisions, releases.as_deref().unwrap_or_default()) {
+            context.console.write_error_line(&line);
+        }
+    }
+    let releases = releases?;
     // The success of an automatic rollback must not hide the failure that has caused it.
     let latest = releases.iter().rfind(|it| releases.iter().all(|failed| failed.rollback_id != it.id));
     until_ended(context, &stack, &latest.context("the stack has no release")?.id, quiet).await
+}
+
+/// Names the latest revision of each service that another command has changed after the last release.
+fn later_revision_warnings(revisions: &[Revision], releases: &[Release]) -> Vec<String> {
+    let released = releases.iter().filter_map(|release| release.revision).max();
+    let later =
+        revisions.iter().filter(|it| it.stack_revision > released && it.action != "automatic rollback");
+    let mut lines = BTreeMap::new();
+    for Revision { stack_revision, spec, outcome, .. } in later {
+        let (number, name) = (stack_revision.unwrap_or_default(), &spec.name);
+        let change = format!("revision {number} has changed {name} outside of a release");
+        lines.insert(name, format!("WARNING: {change}, so this command ignores its outcome: {outcome}"));
+    }
+    lines.into_values().collect()
 }
 
 /// Waits for a release, and fails unless it succeeds.

@@ -46,7 +46,14 @@ pub(super) fn all_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
 /// Returns the warnings and risks of a return to an earlier spec.
 pub(super) fn rollback_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
-    [control::spec_warnings(view, spec), control::risk_warnings(view, spec, &facts)].concat()
+    let worse = orchestrator::revision::worse_verdict(view, spec).map(|verdict| {
+        let (name, counts) = (&spec.name, verdict.new.compared_with(verdict.old));
+        format!(
+            "the restored version of {name} has the verdict worse ({counts}): `drover service history {name}` lists others"
+        )
+    });
+    [control::spec_warnings(view, spec), Vec::from_iter(worse), control::risk_warnings(view, spec, &facts)]
+        .concat()
 }
 
 /// Returns the risks of each service after the changes before it. Refusals are left to the forecast and the writes.

@@ -264,3 +264,22 @@ async fn rollback_neither_stops_an_added_job_nor_repeats_a_finished_service() {
     assert_eq!(cluster.running("migrate"), "v2");
     assert_eq!(cluster.manager.service("seed").spec.task.container.image, "once2");
 }
+
+#[tokio::test]
+async fn version_with_a_worse_verdict_is_passed_over() {
+    for (state, expected) in [(model::VerdictState::Worse, "v1"), (model::VerdictState::Passed, "v2")] {
+        let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+        for words in ["web image=v2", "web image=v2 drover.drain.timeout=1s", "web image=v3"] {
+            cluster.deploy(&[words]).await;
+            cluster.run(20).await;
+        }
+        let mut service = model::Service::clone(&cluster.manager.service("web"));
+        service.request_check.record(model::Verdict { revision: 2, state, ..Default::default() });
+        cluster.manager.put(vec![store::Change::Put(service.into())]).await;
+
+        roll_back(&cluster).await;
+        cluster.run(20).await;
+
+        assert_eq!(cluster.running("web"), expected);
+    }
+}

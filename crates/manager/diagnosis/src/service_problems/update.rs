@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{BlockReason, Blocker, RevisionOutcome, Service, Task, Timestamp, UpdateState};
+use model::{BlockReason, Blocker, RevisionOutcome, RevisionState, Service, Task, Timestamp, UpdateState};
 use orchestrator::{AwaitedImage, Copies};
 use problem::node_report::Reports;
 use problem::{Detected, Remedy, Severity};
@@ -23,8 +23,11 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
     let last = updated().filter(|task| task.has_ended_unexpectedly()).max_by_key(|task| task.status.at);
     let failure = last.map(|task| Failure::new(replicas, task));
     let awaited = updated().find(|task| task.is_live() && task.is_awaiting_ports()).map(Task::awaited_ports);
+    let is_cancelled =
+        replicas.view.latest_revision(service.id).is_some_and(|it| it.state == RevisionState::Cancelled);
     let (reason, advice) = match (&failure, awaited) {
         (Some(failure), _) => (failure.describe(), failure.remedy(reports).text),
+        (None, _) if is_cancelled => (status.message.clone(), "deploy again".to_owned()),
         (None, Some(ports)) => {
             (format!("a new task does not listen on {ports}"), format!("make the program listen on {ports}"))
         }

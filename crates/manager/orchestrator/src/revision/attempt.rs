@@ -63,7 +63,7 @@ fn pause(view: &View, service: &mut Service, now: Timestamp) {
             state: UpdateState::Paused,
             started_at: status.and_then(|status| status.started_at).or(Some(now)),
             completed_at: None,
-            message: "update paused because its release has ended".into(),
+            message: "it was cancelled when its release ended".into(),
             image_error: status.and_then(|status| status.image_error.clone()),
         });
     }

@@ -74,7 +74,7 @@ pub(super) fn of_tasks(
 fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<String> {
     let task = slot.newest().filter(|_| dependencies::is_given_up(view, service, slot))?;
     if task.has_failed() {
-        let error = &task.status.err;
+        let error = describe_error(task);
         return Some(match task.restarts.consecutive.saturating_add(1) {
             1 => format!("its task failed and is not retried ({error})"),
             count => format!("its tasks failed {count} times in a row ({error})"),
@@ -83,6 +83,11 @@ fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<String> {
     let mode = &service.spec.mode;
     (mode.is_job() || mode.has_slots() && task.status.state.is_unrequested_end())
         .then(|| "its task was stopped or lost with its node, and is not retried".to_owned())
+}
+
+/// Names the task too, since only its id leads to its log after the next run of a job.
+fn describe_error(task: &Task) -> String {
+    format!("{}, in task {}", task.status.err, task.id)
 }
 
 fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<String> {
@@ -99,7 +104,7 @@ fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<String
         return None;
     }
     if ended.has_failed() {
-        return Some(format!("its tasks failed {count} times in a row ({})", ended.status.err));
+        return Some(format!("its tasks failed {count} times in a row ({})", describe_error(ended)));
     }
     let is_restarted_by_default =
         !is_job && service.spec.task.restart.is_none() && ended.status.state == TaskState::Complete;
@@ -112,7 +117,10 @@ pub(super) fn of_any_task(view: &View, service: &Service) -> Option<Failure> {
     let has_failed =
         |task: &&Arc<Task>| task.spec_version == service.requested_version() && task.has_failed();
     let task = view.tasks_of_service(service.id).find(has_failed)?;
-    Some(Failure { cause: FailureCause::Tasks, message: format!("its task failed ({})", task.status.err) })
+    Some(Failure {
+        cause: FailureCause::Tasks,
+        message: format!("its task failed ({})", describe_error(task)),
+    })
 }
 
 /// Returns `true` for a global job that has no task, and no node for one.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     Condition, FormatVersion, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction,
-    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, Tuning,
+    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, Tuning, Verdict, VerdictState,
 };
 use store::View;
 
@@ -158,10 +158,28 @@ pub fn target_after_scaling(view: &View, service: &Service) -> Option<u32> {
         view.revisions_of_service(service.id).rev().skip_while(|it| restored_spec::is_tuning(view, it));
     // The revision before a rollback is the one that was rejected.
     let release = revisions.next().filter(|it| is_scaled && it.action == RevisionAction::Update)?;
-    let target = revisions.find(|it| {
-        it.outcome() == RevisionOutcome::Succeeded && !restored_spec::is_same_release(&it.spec, &release.spec)
-    });
+    let target = revisions
+        .find(|it| is_good_target(view, it) && !restored_spec::is_same_release(&it.spec, &release.spec));
     target.map(|it| it.id.number)
+}
+
+/// Returns the verdict of the version to which a spec would return its service, if its last clear result is `worse`.
+pub fn worse_verdict<'a>(view: &'a View, spec: &ServiceSpec) -> Option<&'a Verdict> {
+    // Tuning and rollbacks make revisions of the same version, which have no verdict.
+    let is_same_version = |other: &ServiceSpec| {
+        other.task.container == spec.task.container && other.task.resources == spec.task.resources
+    };
+    let service = view.service_by_name(&spec.name).filter(|it| !is_same_version(&it.spec))?;
+    let last = service.request_check.verdicts.iter().find(|verdict| {
+        let revision = view.revision(model::RevisionId { service: service.id, number: verdict.revision });
+        matches!(verdict.state, VerdictState::Passed | VerdictState::Worse)
+            && revision.is_some_and(|it| is_same_version(&it.spec))
+    });
+    last.filter(|verdict| verdict.state == VerdictState::Worse)
+}
+
+fn is_good_target(view: &View, revision: &Revision) -> bool {
+    revision.outcome() == RevisionOutcome::Succeeded && worse_verdict(view, &revision.spec).is_none()
 }
 
 /// Returns `true` for an unfinished job whose stack was rolled back to an earlier release.
@@ -269,10 +287,7 @@ impl<'a> Stack<'a> {
             return false;
         }
         let steps = self.steps(number);
-        steps
-            .iter()
-            .filter_map(|step| step.action.target())
-            .all(|it| it.outcome() == RevisionOutcome::Succeeded)
+        steps.iter().filter_map(|step| step.action.target()).all(|it| is_good_target(self.view, it))
     }
 
     /// Returns the services that existed in a revision, by name.

@@ -16,6 +16,9 @@ const LINE_CHARACTERS_MAX: usize = 500;
 const READ_BYTES_MAX: usize = 1 << 20;
 /// The node of the task may be unreachable.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// A node archives a log shortly after the deletion of its task.
+const ARCHIVE_ATTEMPTS: usize = 5;
+const ARCHIVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Prints the last log lines of a task to standard error, as far as they can be read.
 pub(crate) async fn print(context: &mut Context, service_name: &str, task: &Task) {
@@ -23,6 +26,23 @@ pub(crate) async fn print(context: &mut Context, service_name: &str, task: &Task
     if task.status.container_status.as_ref().is_none_or(|status| status.container_id.is_empty()) {
         return;
     }
+    print_log(context, service_name, task).await;
+}
+
+/// Like [`print()`], for a task that managers have deleted.
+pub(crate) async fn print_archived(context: &mut Context, service_name: &str, id: &str) {
+    for _ in 0..ARCHIVE_ATTEMPTS {
+        let route = Route::new(format!("/tasks/{id}")).with("archived", "1");
+        let found = tokio::time::timeout(READ_TIMEOUT, context.engine.get::<Task>(route)).await;
+        match found {
+            Ok(Ok(task)) => return print_log(context, service_name, &task).await,
+            Ok(Err(error)) if error.is_not_found() => tokio::time::sleep(ARCHIVE_INTERVAL).await,
+            Ok(Err(_)) | Err(_) => return,
+        }
+    }
+}
+
+async fn print_log(context: &mut Context, service_name: &str, task: &Task) {
     let mut output = Vec::new();
     let _incomplete = tokio::time::timeout(READ_TIMEOUT, read(context, task, &mut output)).await;
     if !output.is_empty() {

@@ -66,3 +66,36 @@ async fn separate_writes_are_refused_if_a_rollback_is_asked_for() {
         }
     }
 }
+
+#[tokio::test]
+async fn revision_of_another_command_is_named_with_its_reason() {
+    let mut succeeded = release("succeeded");
+    succeeded["Revision"] = json!(1);
+    let mut all = manager_with(&succeeded);
+    let revision = json!({"ServiceID": "s", "Number": 2, "StackRevision": 2, "CreatedAt": "2020-01-01T00:00:00Z",
+        "User": "", "Action": "update", "Outcome": "failed", "Reason": "crash", "Spec": {"Name": "shop_web"}});
+    all.extend(responses([("GET /drover/stacks/shop/revisions", json!([revision]))]));
+
+    let wait = run("stack wait shop", SHOP, all.clone()).await;
+    let history = run("stack history shop", SHOP, all).await;
+
+    assert!(wait.err.contains("revision 2 has changed shop_web"), "{}", wait.err);
+    assert!(history.out.contains("shop_web: crash"), "{}", history.out);
+}
+
+#[tokio::test]
+async fn log_of_a_deleted_task_is_read_from_the_archive() {
+    let (id, mut failed) = (model::TaskId::from_bits(7).to_string(), release("failed"));
+    failed["FailedService"] = json!("shop_migrate");
+    failed["Reason"] = json!(format!("its task failed (exit 1, in task {id})"));
+    let mut all = manager_with(&failed);
+    all.insert(
+        format!("GET /tasks/{id}"),
+        (200, json!({"ID": id, "Spec": {"ContainerSpec": {"TTY": true}}})),
+    );
+    all.insert(format!("GET /tasks/{id}/logs"), (200, json!("no such table")));
+
+    let outcome = run("stack wait shop", SHOP, all).await;
+
+    assert!(outcome.err.contains("    no such table"), "{}", outcome.err);
+}

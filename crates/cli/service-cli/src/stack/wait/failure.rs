@@ -9,15 +9,30 @@ use crate::service::converge::{dependencies, last_output, poll};
 
 /// Prints the last log lines of the task that has failed a release. A later release may have replaced its version.
 pub(super) async fn print_output(context: &mut Context, release: &Release) {
-    let Ok(service) = poll::service(context, &release.failed_service).await else { return };
-    let tasks = poll::tasks(context, poll::service_filter(&service)).await.unwrap_or_default();
+    let service = poll::service(context, &release.failed_service).await.ok();
+    let tasks = match &service {
+        Some(service) => poll::tasks(context, poll::service_filter(service)).await.unwrap_or_default(),
+        None => Vec::new(),
+    };
+    let id = named_task(release);
+    let named = tasks.iter().find(|task| Some(task.id.as_str()) == id);
+    // The history of a replica has later tasks with the same failure.
+    let has_history = service.as_ref().is_some_and(|it| it.job_status.is_none());
     let failed = tasks.iter().filter(|task| {
         task.status.timestamp >= release.created_at && (has_failed(task) || is_restarted_by_default(task))
     });
-    let named = tasks.iter().find(|task| release.reason.contains(&task.id));
-    if let Some(task) = named.or_else(|| failed.max_by_key(|task| task.created_at)) {
-        last_output::print_with_error(context, &service, task).await;
+    let last = failed.max_by_key(|task| task.created_at).filter(|_| has_history || id.is_none());
+    if let Some((service, task)) = service.as_ref().zip(named.or(last)) {
+        last_output::print_with_error(context, service, task).await;
+    } else if let Some(id) = id {
+        last_output::print_archived(context, &release.failed_service, id).await;
     }
+}
+
+/// Returns the id of the task that the reason names last.
+fn named_task(release: &Release) -> Option<&str> {
+    let mut words = release.reason.rsplit("task ").filter_map(|rest| rest.split([' ', ')', ':', ',']).next());
+    words.find(|word| word.parse::<model::TaskId>().is_ok())
 }
 
 /// Returns the stored service and reason, each after a colon.
@@ -42,11 +57,19 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
         Some(_) => format!("service {name} has failed"),
         None => format!("service {name} does not stay up"),
     };
+    let summary = match subject.strip_prefix("service ").and_then(|state| reason.strip_prefix(state)) {
+        Some(rest) => format!("{subject}{rest}"),
+        None => format!("{subject}: {reason}"),
+    };
+    // The log of a job has only its latest run.
+    let task = named_task(release).filter(|_| service.job_status.is_some());
+    let logs = format!("`drover service logs {}`", task.unwrap_or(name));
     if is_rolled_back {
-        return format!("{subject}: {reason}; see `drover service logs {name}`");
+        return format!("{summary}; see {logs}");
     }
     let consequences = dependencies::consequences(services);
-    let mut lines = vec![format!("{subject}: {reason}; see `drover service why {name}`{consequences}")];
+    let further = if task.is_some() { format!(" and {logs}") } else { String::new() };
+    let mut lines = vec![format!("{summary}; see `drover service why {name}`{further}{consequences}")];
     if release.failure_action == "rollback" {
         lines.push(format!(
             "stack {0} was not rolled back; see `drover stack rollback --dry-run {0}`",
