@@ -2,7 +2,7 @@
 
 use tempfile::TempDir;
 
-use crate::support::{Client, CommandOutput, Lab};
+use crate::support::{Client, CommandOutput, Lab, eventually};
 
 const SLEEPER: &str = "image: busybox, stop_signal: SIGKILL, deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}";
 const HISTORY: &str =
@@ -68,7 +68,10 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "cancel service s_migrate"]);
     assert_eq!(project.sh(HISTORY).success().lines().count(), history.lines().count());
     project.sh("drover stack rollback s").success();
-    assert!(!project.sh("drover service why s_migrate 2>&1 || true").success().contains("--force"));
+    eventually(30, "the abandoned migration is no problem", || {
+        let advice = project.sh("drover service why s_migrate").stdout;
+        if advice.contains("rolled back") && !advice.contains("--force") { Ok(()) } else { Err(advice) }
+    });
     project.sh("drover stack rollback --refuse-risks --to 1 s").fails_with(&["risk replaced-secret"]);
     project.sh("drover stack rollback --refuse-risks --images-only --dry-run --to 1 s").success();
     project.sh("drover stack rollback s").prints(&["skip   service s_migrate", "Nothing to restore"]);
@@ -80,7 +83,7 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
 
     project.sh("drover service ls").prints(&["s_only1", "2/2"]);
     assert_eq!((key().as_str(), project.sh(RUNS).success()), ("key1", runs));
-    project.sh(HISTORY).prints(&["6 root rollback to 1 succeeded"]);
+    project.sh(HISTORY).prints(&["6 root update failed", "7 root rollback to 1 succeeded"]);
     project.sh("drover service rollback --to 1 s_migrate").prints(&["it runs again"]);
 }
 
