@@ -39,6 +39,9 @@ impl Transaction {
             self.advance(&release.stack)?;
         }
         self.risk_facts = Arc::new(facts.clone());
+        if queue::start_blocker(&self.view, &release, self.now).is_some() {
+            self.tune_at_once(&release)?;
+        }
         if queue::start_blocker(&self.view, &release, self.now).is_none() {
             self.start(&mut release)?;
             self.conclude(&mut release)?;

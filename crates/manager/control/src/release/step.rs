@@ -51,7 +51,7 @@ pub(super) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> b
 }
 
 /// Returns a spec with the values that files do not have, and that may have changed while its release was queued.
-fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, service: &Service) -> ServiceSpec {
+pub(super) fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, service: &Service) -> ServiceSpec {
     let (mut spec, present) = (spec.clone(), service.requested_spec());
     spec.task.force_update = spec.task.force_update.max(present.task.force_update);
     let bounds = spec.autoscale_bounds();

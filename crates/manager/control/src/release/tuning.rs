@@ -1,9 +1,54 @@
-//! The tuning of a service for which a release has a remaining step.
+//! Tuning while releases wait: it applies at once, and their remaining steps keep it.
 
-use model::{Release, ReleaseOperation, Service, ServiceSpec, Tuning};
+use model::{Release, ReleaseOperation, ReleaseStep, Service, ServiceId, ServiceSpec, Tuning};
+use orchestrator::revision::{self, Author};
 use store::{Change, Object, View};
 
-use crate::{routes, scaling};
+use super::transaction::Transaction;
+use super::{queue, step};
+use crate::{Error, routes, scaling};
+
+impl Transaction {
+    /// Applies a release that only tunes the one before it, as `service update` would. Its steps then keep the services.
+    pub(super) fn tune_at_once(&mut self, release: &Release) -> Result<(), Error> {
+        let tunings: Option<Vec<_>> =
+            release.steps.iter().map(|it| tuning_of(&self.view, &release.stack, it)).collect();
+        let deployment = format!("tuning of {}", release.id);
+        let author = Author { user: release.user.clone(), deployment, ..Author::default() };
+        let control = self.control_of(release).with_author(author.clone());
+        for (id, tuning) in tunings.into_iter().flatten() {
+            let view = &self.view;
+            let Some(service) = view.service(id) else { continue };
+            let spec = tuning.apply(service.requested_spec());
+            // Each write of a job would run it again.
+            if spec == *service.requested_spec() || queue::is_unscheduled_job(&spec) {
+                continue;
+            }
+            // What the present version does not allow is left to the step.
+            let Ok(mut changes) = control.update_changes(view, service, service.meta.version, spec) else {
+                continue;
+            };
+            changes.extend(tune_remaining_steps(view, service, &changes));
+            control.proposer.authorize_changes(view, &changes)?;
+            revision::record(view, &author, self.now, &mut changes);
+            self.apply(changes)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the difference between a step and the last spec that was submitted for its service, if all of it is tuning.
+fn tuning_of(view: &View, stack: &str, step: &ReleaseStep) -> Option<(ServiceId, Tuning)> {
+    let service = step::current(view, stack, step)?;
+    let spec_of = |it: &ReleaseStep| it.spec().map(|spec| step::with_present_values(it, spec, service));
+    let before = match view.releases_of_stack(stack).flat_map(|it| &it.steps).rfind(|it| it.name == step.name)
+    {
+        Some(earlier) => spec_of(earlier)?,
+        None => service.requested_spec().clone(),
+    };
+    let after = spec_of(step)?;
+    Tuning::is_whole_change(&before, &after).then(|| (service.id, Tuning::between(&before, &after)))
+}
 
 /// Returns the writes of the releases that would otherwise undo the tuning in the changes of a service.
 pub(crate) fn tune_remaining_steps(view: &View, service: &Service, changes: &[Change]) -> Vec<Change> {

@@ -330,3 +330,23 @@ async fn rollback_of_only_a_migration_abandons_it() {
 
     assert!(is_abandoned());
 }
+
+#[tokio::test]
+async fn release_that_only_scales_does_not_wait_for_a_migration() {
+    for (last, state) in [("v2", Running), ("v3", Queued)] {
+        let mut cluster = deployed(&shop("v1", "v1")).await;
+        let ids = [
+            release(&cluster, &shop("v2", "v2")).await,
+            release(&cluster, &shop(last, last)).await,
+            release(&cluster, &shop(last, &format!("{last} x2"))).await,
+        ];
+        cluster.run(1).await;
+
+        assert_eq!((states(&cluster, ids), &*cluster.running("web")), ([Running, state, state], "v1 v1"));
+        cluster.run(60).await;
+        assert_eq!(
+            (states(&cluster, ids), cluster.running("web")),
+            ([Succeeded; 3], format!("{last} {last}"))
+        );
+    }
+}
