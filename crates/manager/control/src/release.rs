@@ -8,6 +8,7 @@ mod outcome;
 mod progress;
 mod queue;
 mod request;
+mod restriction;
 mod step;
 mod transaction;
 mod tuning;

@@ -228,7 +228,7 @@ fn keep_version(view: &View, service: &mut Service, spec: ServiceSpec, kind: Wri
 }
 
 /// Replaces the spec in effect. The targets of rollbacks stay, and get its tuning.
-fn set_running(service: &mut Service, spec: ServiceSpec) {
+pub(crate) fn set_running(service: &mut Service, spec: ServiceSpec) {
     let tuning = Tuning::between(&service.spec, &spec);
     for target in service.previous.iter_mut().chain(&mut service.fallback) {
         let tuned = tuning.apply(&target.0);

@@ -54,6 +54,9 @@ impl Transaction {
             );
             return Err(Error::new(ErrorKind::FailedPrecondition, text));
         }
+        if release.kind == ReleaseKind::Deploy {
+            self.restrict_earlier_specs(&release)?;
+        }
         if release.state != ReleaseState::Succeeded || !is_observer(&release) {
             self.put(release.clone())?;
         }

@@ -49,7 +49,7 @@ fn opened_routes(present: &ServiceSpec, restored: &ServiceSpec) -> Vec<String> {
         .collect()
 }
 
-fn is_restriction(middleware: &Middleware) -> bool {
+pub(crate) fn is_restriction(middleware: &Middleware) -> bool {
     use Middleware::{Allow, BasicAuth, BodyLimit, Deny, ForwardAuth, RateLimit, Reference};
     matches!(
         middleware,

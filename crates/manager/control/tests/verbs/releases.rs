@@ -300,6 +300,39 @@ async fn large_release_takes_several_entries_up_to_its_limit() {
 }
 
 #[tokio::test]
+async fn added_restriction_does_not_wait_for_its_version() {
+    let web = |words: &str| format!("{words} drover.route=http://a.test");
+    for earlier_count in 0..3 {
+        let mut cluster = deployed(&shop("v1", &web("v1"))).await;
+        for image in ["v2", "v3"].into_iter().take(earlier_count) {
+            release(&cluster, &shop(image, &web(image))).await;
+        }
+
+        let restricted = web("v4 x2 drover.route.allow=::1 drover.route.forward_auth=http://login:80/");
+        release(&cluster, &shop("bad restart=none", &restricted)).await;
+
+        for _ in 0..60 {
+            let running = cluster.manager.service("web").spec.clone();
+            assert!(running.labels.contains_key(label::ROUTE_ALLOW.name), "{earlier_count}");
+            assert!(!running.labels.contains_key(label::ROUTE_FORWARD_AUTH.name));
+            assert_eq!(running.replicas(), Some(1));
+            cluster.run(1).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn changed_restriction_waits_for_its_version() {
+    let web = |image, range| format!("{image} drover.route=http://a.test drover.route.allow={range}");
+    let cluster = deployed(&shop("v1", &web("v1", "::1"))).await;
+    let before = cluster.manager.service("web").spec.clone();
+
+    release(&cluster, &shop("v2", &web("v2", "10.0.0.0/8"))).await;
+
+    assert_eq!(cluster.manager.service("web").spec, before);
+}
+
+#[tokio::test]
 async fn queued_release_keeps_the_tuning_that_follows_it() {
     let web = |image: &str| format!("{image} drover.route=http://a.test");
     let mut cluster = deployed(&shop("v1", &web("v1"))).await;

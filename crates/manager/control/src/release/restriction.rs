@@ -1,0 +1,144 @@
+//! The restrictions that a release adds to routes. They do not wait for its new versions.
+
+use std::collections::BTreeSet;
+
+use model::{Release, ReleaseOperation, Service, ServiceSpec, Tuning};
+use route::{AuthServer, Route};
+use store::{Change, View};
+
+use super::step;
+use super::transaction::Transaction;
+use crate::risk::is_restriction;
+use crate::{Error, route_auth, route_references, routes, spec_change};
+
+impl Transaction {
+    /// Adds the restrictions in the specs of a submitted release to all specs that are in effect before them.
+    pub(super) fn restrict_earlier_specs(&mut self, release: &Release) -> Result<(), Error> {
+        let view = self.view.clone();
+        let written = release.services.iter().filter(|it| it.action.writes_spec()).filter_map(|it| {
+            let service = view.service(it.revision.service)?;
+            Some((service, &service.pending.as_ref()?.spec))
+        });
+        let remaining =
+            release.steps.iter().filter_map(|it| step::current(&view, &release.stack, it).zip(it.spec()));
+        for (service, wanted) in written.chain(remaining).filter(|(it, _)| !it.spec.mode.is_job()) {
+            let addition = Addition { view: &self.view, release, service, wanted };
+            let mut changes = Vec::from_iter(addition.service_change());
+            if self.control_of(release).proposer.authorize_changes(&self.view, &changes).is_ok() {
+                changes.extend(addition.step_changes());
+                self.apply(changes)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The restrictions of one service.
+struct Addition<'a> {
+    view: &'a View,
+    release: &'a Release,
+    service: &'a Service,
+    wanted: &'a ServiceSpec,
+}
+
+impl Addition<'_> {
+    /// Returns a write that makes no revision: the restrictions belong to that of the release.
+    fn service_change(&self) -> Option<Change> {
+        let mut next = self.service.clone();
+        if let Some(running) = self.restricted(&next.spec) {
+            spec_change::set_running(&mut next, running);
+        }
+        if let Some(pending) = &mut next.pending
+            && let Some(spec) = self.restricted(&pending.spec)
+        {
+            pending.spec = spec;
+        }
+        if next == *self.service {
+            return None;
+        }
+        next.spec_based_on = self.service.meta.version;
+        route_resolution::bind(self.view, &mut next);
+        Some(Change::Put(next.into()))
+    }
+
+    /// Returns the writes of the earlier releases that would open the routes again.
+    fn step_changes(&self) -> Vec<Change> {
+        let earlier = self.view.releases_of_stack(&self.release.stack).filter(|it| it.id != self.release.id);
+        let changes = earlier.filter_map(|release| {
+            let at = release.steps.iter().position(|step| step.name == self.wanted.name)?;
+            let mut spec = release.steps[at].spec()?.clone();
+            spec.endpoint.route_format = routes::label_format(self.view, &spec, Some(self.service));
+            let operation = ReleaseOperation::Put(Box::new(self.restricted(&spec)?));
+            let mut release = Release::clone(release);
+            release.steps[at].operation = operation;
+            Some(Change::Put(release.into()))
+        });
+        changes.collect()
+    }
+
+    /// Returns an earlier spec with the restrictions that work there, if there are any.
+    fn restricted(&self, earlier: &ServiceSpec) -> Option<ServiceSpec> {
+        let changed =
+            self.wanted.labels.keys().filter(|it| earlier.labels.get(*it) != self.wanted.labels.get(*it));
+        let groups: BTreeSet<&str> = changed.map(|label| group_of(label)).collect();
+        let mut spec = earlier.clone();
+        for group in groups {
+            let mut tuning = Tuning::between(earlier, self.wanted);
+            tuning.retain_labels(|label| group_of(label) == group);
+            if !tuning.restricts_routes() {
+                continue;
+            }
+            let mut next = ServiceSpec { mode: spec.mode.clone(), ..tuning.apply(&spec) };
+            if next.middlewares() != spec.middlewares() {
+                next.endpoint.shares_middlewares =
+                    route_references::shares_middlewares(self.view, &next, None);
+            }
+            if next.validate().is_ok() && self.only_restricts(&spec, &next) {
+                spec = next;
+            }
+        }
+        (spec != *earlier).then_some(spec)
+    }
+
+    /// Returns `false` also for a changed restriction, which may admit more than before.
+    fn only_restricts(&self, before: &ServiceSpec, after: &ServiceSpec) -> bool {
+        let keeps_definitions =
+            before.middlewares().iter().all(|(name, it)| after.middlewares().get(name) == Some(it))
+                && (before.middlewares().is_empty()
+                    || before.endpoint.shares_middlewares == after.endpoint.shares_middlewares);
+        let [before, after] = [before, after].map(|spec| route_resolution::routes(self.view, spec));
+        keeps_definitions
+            && before.len() == after.len()
+            && before.iter().zip(after.iter()).all(|(old, new)| self.only_restricts_route(old, new))
+    }
+
+    fn only_restricts_route(&self, old: &Route, new: &Route) -> bool {
+        let mut added = route::Policy::clone(&new.policy);
+        added.middlewares.retain(|it| !old.policy.middlewares.contains(it));
+        // Tuning only extends the list of denied addresses.
+        let mut kept = old.policy.middlewares.iter().filter(|it| !matches!(it, route::Middleware::Deny(_)));
+        let awaits_server = added.auth_servers().any(|server| self.is_changing(server));
+        kept.all(|it| new.policy.middlewares.contains(it))
+            && added.middlewares.iter().all(is_restriction)
+            && !added.is_closed()
+            && !awaits_server
+            && route_auth::problem(self.view, &added).is_none()
+    }
+
+    /// Returns `true` if only a version of the server that does not run yet may be able to authenticate.
+    fn is_changing(&self, server: &AuthServer) -> bool {
+        let AuthServer::Service { name, .. } = server else { return false };
+        let Self { view, release, .. } = *self;
+        release.services.iter().any(|it| it.name == *name && it.action.writes_spec())
+            || release.steps.iter().any(|it| it.name == *name && step::is_change(view, release, it))
+            || view.service_by_name(name).is_some_and(|it| it.pending.is_some() || it.is_rolling_out())
+    }
+}
+
+/// Returns the same text for labels that apply only together.
+fn group_of(label: &str) -> &str {
+    if label.starts_with("traefik.") {
+        return "traefik";
+    }
+    label.trim_end_matches("_headers").trim_end_matches("_cookies")
+}
