@@ -155,7 +155,15 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
 
     service("rollback --dry-run --to 1 web").fails_with(&["risk missing-image", "localhost:5000/lost"]);
     service("rollback --dry-run --to 1 --accept-risk missing-image web").success();
-    service("rollback -d --refuse-risks web").prints(&["to revision 2", "BAD=<present>"]);
+    service("scale -d web=3").success();
+    service("rollback -d web 2>&1").prints(&["undoes only the scaling", "--to 2 web"]);
+    service("inspect -f '{{.Spec.Mode.Replicated.Replicas}} {{.Spec.TaskTemplate.ContainerSpec.Env}}' web")
+        .prints(&["2 [BAD=1]"]);
+    service("scale -d web=1").success();
+    service("scale -d web=2").success();
+    project
+        .sh("script -qec 'drover service rollback -d --refuse-risks web' /dev/null")
+        .prints(&["to revision 2", "BAD=<present>"]);
 
     let fields = "{{.Spec.Mode.Replicated.Replicas}} {{json .Spec.TaskTemplate.ContainerSpec.Env}}";
     assert_eq!(service(&format!("inspect -f '{fields}' web")).success(), "2 null");

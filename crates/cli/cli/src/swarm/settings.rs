@@ -91,6 +91,15 @@ pub struct Settings {
     release_failure_action: Option<String>,
 }
 
+/// Applies the value of a flag; an empty one removes its label.
+fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
+    match value {
+        Some("") => drop(spec.labels.remove(name)),
+        Some(value) => drop(spec.labels.insert(name.to_owned(), value.to_owned())),
+        None => {}
+    }
+}
+
 impl Settings {
     /// Applies the given flags to a spec.
     pub(super) fn apply(&self, spec: &mut SwarmSpec) {
@@ -139,11 +148,7 @@ impl Settings {
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
             (label::WEBHOOK_URL.name, webhook_url),
         ] {
-            match value.as_deref() {
-                Some("") => drop(spec.labels.remove(name)),
-                Some(value) => drop(spec.labels.insert(name.to_owned(), value.to_owned())),
-                None => {}
-            }
+            set_label(spec, name, value.as_deref());
         }
         for (label, value) in [
             (label::TRAEFIK_LABELS.name, traefik_labels),

@@ -30,7 +30,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let Arguments { service, to, dry_run, options, waiting } = arguments;
     let subject = Subject::Service(&service);
-    if to.is_none() && !has_target_after_scaling(context, subject).await? {
+    if to.is_none() && !passes_over_scaling(context, &service).await? {
         return roll_back(context, &service, &options.risks, &waiting).await;
     }
     let rollback = Rollback { subject, to, is_images_only: false, options: &options };
@@ -45,13 +45,25 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     converge::wait_for_rollback(context, &service, &waiting).await
 }
 
-async fn has_target_after_scaling(context: &Context, service: Subject<'_>) -> Result<bool> {
-    match service.revisions(context).await {
-        Ok(revisions) => Ok(revisions.iter().any(|revision| revision.is_rollback_target)),
+/// Returns `true` if the last change has only scaled the service, and a person asks. Scripts undo a scaling in this way.
+async fn passes_over_scaling(context: &mut Context, service: &str) -> Result<bool> {
+    let revisions = match Subject::Service(service).revisions(context).await {
+        Ok(revisions) => revisions,
         // Other daemons do not have the route.
-        Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => Ok(false),
-        Err(error) => Err(error.into()),
+        Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => return Ok(false),
+        Err(error) => return Err(error.into()),
+    };
+    let Some(target) = revisions.iter().find(|revision| revision.is_rollback_target) else {
+        return Ok(false);
+    };
+    let is_terminal = context.console.is_terminal();
+    if !is_terminal {
+        context.console.write_error_line(&format!(
+            "WARNING: this undoes only the scaling; `drover service rollback --to {} {service}` restores the previous version",
+            target.number
+        ));
     }
+    Ok(is_terminal)
 }
 
 /// Reverts the last update of a service.

@@ -7,9 +7,9 @@ use engine_json::{Revision, Service};
 pub(crate) fn line(service: &Service) -> Option<String> {
     let verdict = service.verdict.as_ref().filter(|verdict| !verdict.is_pending())?;
     let name = &service.spec.name;
-    let probes = service.spec.labels.get(label::UPDATE_PROBES.name).filter(|_| verdict.previous_errors > 0);
-    let hint =
-        probes.map(|paths| format!("; the probes ({paths}) need a status below 400")).unwrap_or_default();
+    let may_have_wrong_probes =
+        service.spec.labels.contains_key(label::UPDATE_PROBES.name) && verdict.previous_errors > 0;
+    let hint = if may_have_wrong_probes { "; the probes need a status below 400" } else { "" };
     Some(match verdict.failing {
         true => format!("WARNING: request check of {name}: {verdict}{hint}; see `drover service why {name}`"),
         false => format!("request check of {name}: {verdict}"),

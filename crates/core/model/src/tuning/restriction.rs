@@ -20,12 +20,12 @@ const TRAEFIK_TYPES: [&str; 5] = ["basicauth", "forwardauth", "ipallowlist", "ip
 /// An added or changed restriction.
 pub(super) struct Restriction {
     pub label: String,
-    place: Place,
+    location: Location,
     before: String,
     after: String,
 }
 
-enum Place {
+enum Location {
     /// An option of the routes in the label `group`. `urls` are those that no other label has.
     Route { group: String, option: String, urls: Vec<String> },
     /// The list of middlewares of the router whose labels have this prefix.
@@ -41,7 +41,7 @@ impl Restriction {
         let restrictions = changed.filter_map(|(label, text)| {
             Some(Self {
                 label: label.clone(),
-                place: Place::of(label, before, after)?,
+                location: Location::of(label, before, after)?,
                 before: before.get(label).cloned().unwrap_or_default(),
                 after: text.clone(),
             })
@@ -50,10 +50,10 @@ impl Restriction {
     }
 
     pub fn apply(&self, labels: &mut Labels) {
-        let is_list = match &self.place {
-            Place::Route { option, .. } => matches!(option.as_str(), "deny" | "use"),
-            Place::TraefikRouter { .. } => true,
-            Place::TraefikMiddleware { .. } => false,
+        let is_list = match &self.location {
+            Location::Route { option, .. } => matches!(option.as_str(), "deny" | "use"),
+            Location::TraefikRouter { .. } => true,
+            Location::TraefikMiddleware { .. } => false,
         };
         for name in self.counterparts(labels) {
             let own = labels.get(&name).map_or("", String::as_str);
@@ -66,8 +66,8 @@ impl Restriction {
 
     /// Returns the names that this label has among other labels.
     fn counterparts(&self, labels: &Labels) -> Vec<String> {
-        let fits = match &self.place {
-            Place::Route { group, option, urls } => {
+        let fits = match &self.location {
+            Location::Route { group, option, urls } => {
                 let same = route_groups(labels).filter(|(name, text)| {
                     *name == group || items(text).any(|url| urls.iter().any(|it| it == url))
                 });
@@ -78,8 +78,8 @@ impl Restriction {
                 let names = same.map(|(name, _)| name).filter(has_effect);
                 return names.map(|name| format!("{name}.{option}")).collect();
             }
-            Place::TraefikRouter { prefix } => labels.keys().any(|name| name.starts_with(prefix.as_str())),
-            Place::TraefikMiddleware { name, is_new } => *is_new || traefik_type(labels, name).is_some(),
+            Location::TraefikRouter { prefix } => labels.keys().any(|name| name.starts_with(prefix.as_str())),
+            Location::TraefikMiddleware { name, is_new } => *is_new || traefik_type(labels, name).is_some(),
         };
         Vec::from_iter(fits.then(|| self.label.clone()))
     }
@@ -94,7 +94,7 @@ impl Restriction {
     }
 }
 
-impl Place {
+impl Location {
     /// Returns `None` for a label that restricts nothing.
     fn of(label: &str, before: &Labels, after: &Labels) -> Option<Self> {
         if let Some((group, option)) = label::split_route(label) {

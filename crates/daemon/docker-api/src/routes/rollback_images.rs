@@ -11,8 +11,8 @@ use store::View;
 use tokio::time::{Instant, timeout_at};
 
 use super::registry_login::distribution;
-use crate::ApiError;
 use crate::request::App;
+use crate::{ApiError, Status};
 
 /// The time for all images. A rollback is urgent, and continues without the answers.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -74,17 +74,24 @@ fn needed<'a>(view: &View, rollback: &'a Rollback) -> BTreeMap<&'a str, &'a Revi
 }
 
 async fn find(app: &App, view: &View, image: &str, target: &Revision) -> Presence {
+    // The routes for images hide archives.
+    if let Some(archive) = ProjectArchive::parse(image) {
+        return match app.backend.fetch_project_archive(&archive).await {
+            Ok(()) => Presence::Present,
+            Err(error) if error.status == Status::NotFound => {
+                Presence::Missing("files of the project".to_owned())
+            }
+            Err(_) => Presence::Unknown,
+        };
+    }
     let (keepers, others) = ready_nodes(view, image);
     let on_keepers = is_on_any(app, &keepers, image).await;
     if on_keepers == Some(true) || app.backend.image(image).await.is_ok() {
         return Presence::Present;
     }
-    let answer = match ProjectArchive::parse(image) {
-        Some(_) => "files of the project".to_owned(),
-        None => match distribution(app, image, &credentials(view, image, target)).await {
-            Ok(_) => return Presence::Present,
-            Err(error) => error.message,
-        },
+    let answer = match distribution(app, image, &credentials(view, image, target)).await {
+        Ok(_) => return Presence::Present,
+        Err(error) => error.message,
     };
     match is_on_any(app, &others, image).await {
         Some(true) => Presence::Present,
