@@ -139,7 +139,7 @@ const RELEASE_KEYS: &[Key] = &[supported(
     "failure_action",
     ValueSyntax::Scalar,
     "rollback",
-    "`pause`, or `rollback` of the whole stack",
+    "`pause`, or `rollback` of the whole release",
 )];
 
 const fn supported(

@@ -29,7 +29,7 @@ impl AuthorizedProposer {
             self.authorize_changes(view, &changes)?;
             changes.extend(crate::record_paths(view, &changes));
             let mut changes = self.with_revisions(view, changes);
-            changes.extend(crate::release::end_for_removal(view, &changes, self.inner.now()));
+            crate::release::adjust_releases(view, &mut changes);
             Ok(changes)
         };
         self.inner.update(decide).await

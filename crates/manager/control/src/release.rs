@@ -4,6 +4,7 @@
 //! therefore writes its services in the entry that creates it.
 
 mod order;
+mod other_writes;
 mod outcome;
 mod progress;
 mod queue;
@@ -23,7 +24,7 @@ use orchestrator::revision::Rollback;
 use store::{Change, View};
 
 use crate::{Control, Error, ErrorKind, RiskFacts};
-pub(crate) use outcome::end_for_removal;
+pub(crate) use other_writes::adjust_releases;
 pub use queue::release_wait_reason;
 pub use request::ReleaseRequest;
 use transaction::Transaction;
@@ -52,7 +53,8 @@ pub fn find_release(view: &View, stack: &str, id: ReleaseId) -> Result<Arc<Relea
 }
 
 impl Control {
-    /// Commits a release, unless its id exists. One that neither changes nor awaits a service is not stored.
+    /// Commits a release, unless its id exists. One that follows a success, and neither changes nor awaits a service, is
+    /// not stored.
     pub async fn create_release(&self, mut request: ReleaseRequest) -> Result<Arc<Release>, Error> {
         request.validate()?;
         let facts = std::mem::take(&mut request.risk_facts);
@@ -141,7 +143,12 @@ impl Control {
         let stacks: Vec<&str> = view.stacks_with_releases().collect();
         let mut result = Ok(());
         for stack in stacks {
-            let mut decide = |transaction: &mut Transaction| transaction.advance(stack);
+            let mut decide = |transaction: &mut Transaction| {
+                if other_writes::is_being_removed(&transaction.view, stack, transaction.now) {
+                    return Ok(());
+                }
+                transaction.advance(stack)
+            };
             // Most rounds change nothing, and need no linearizable read.
             let mut trial = Transaction::new(self, &view, 1);
             if decide(&mut trial).is_ok() && trial.into_changes().is_empty() {

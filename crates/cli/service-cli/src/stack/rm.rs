@@ -8,8 +8,8 @@ use clap::Args;
 use client::{Context, Route, combine_failures};
 use engine_json::{Node, SecretKind, Service, Task};
 
-use super::stack_filter;
 use super::state::StackState;
+use super::{release, stack_filter};
 
 /// The polling interval while tasks stop.
 const POLL: Duration = Duration::from_millis(100);
@@ -32,6 +32,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
+        cancel_releases(context, stack).await;
         let current_state = StackState::fetch(context, stack).await?;
         if current_state.is_empty() {
             context.console.write_error_line(&format!("Nothing found in stack: {stack}"));
@@ -54,6 +55,15 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
     }
     combine_failures(&failures)
+}
+
+/// Cancels the releases that could create services during the removal. If that fails, they end with the last service.
+async fn cancel_releases(context: &Context, stack: &str) {
+    let Ok(Some(releases)) = release::list(context, stack).await else { return };
+    // The end of a release would start the next one.
+    for release in releases.iter().rev().filter(|it| !it.state.has_ended()) {
+        let _ = release::cancel(context, release).await;
+    }
 }
 
 /// Removes services in reverse dependency order, each after the services that depend on it have stopped.

@@ -1,15 +1,15 @@
 //! The outcome of a release, which follows from the states of its revisions.
 
-use std::collections::BTreeSet;
-
 use model::{
     FailureCause, Release, ReleaseFailure, ReleaseState, ReleasedAction, ReleasedService, RevisionState,
     Timestamp,
 };
 use orchestrator::revision;
-use store::{Change, Key, View};
+use store::View;
 
 use super::queue;
+
+pub(super) const REMOVED: &str = "the service was removed";
 
 /// Returns the outcome of a running release with its reason, once it has one.
 pub(super) fn decide(
@@ -43,6 +43,9 @@ pub(super) fn decide(
             return Some((ReleaseState::Failed, Some(failure)));
         }
     }
+    if let Some(job) = removed_migration(view, release) {
+        return Some((ReleaseState::Failed, Some(because(&job.name, REMOVED))));
+    }
     if let Some(job) = queue::awaited_migration(view, release, now) {
         let state = queue::state_of(view, job, now).filter(RevisionState::is_failure)?;
         return Some((ReleaseState::Failed, Some(failure(&job.spec.name, &state))));
@@ -53,9 +56,23 @@ pub(super) fn decide(
     Some(match states.iter().find(|(_, state)| *state == RevisionState::Superseded) {
         Some((service, _)) => (
             ReleaseState::Superseded,
-            Some(because(&service.name, "another command has changed the service")),
+            Some(because(
+                &service.name,
+                view.service(service.revision.service)
+                    .map_or(REMOVED, |_| "another command has changed the service"),
+            )),
         ),
         None => (ReleaseState::Succeeded, None),
+    })
+}
+
+/// Returns a job that the release needs, and that another command has removed before its success.
+fn removed_migration<'a>(view: &View, release: &'a Release) -> Option<&'a ReleasedService> {
+    release.services.iter().find(|job| {
+        job.action != ReleasedAction::Remove
+            && view.service(job.revision.service).is_none()
+            && view.revision(job.revision).is_some_and(|it| it.state != RevisionState::Succeeded)
+            && queue::needs_completion(view, release, &job.name)
     })
 }
 
@@ -82,32 +99,4 @@ pub(super) fn because(service: &str, reason: &str) -> ReleaseFailure {
 pub(super) fn end(release: &mut Release, state: ReleaseState, failure: Option<ReleaseFailure>) {
     (release.state, release.failure) = (state, failure);
     release.steps.clear();
-}
-
-/// Returns the changes that end the releases which could create a removed service again, by a step or by a rollback.
-/// `stack rm` is a series of such removals. As with any superseded release, their pending updates never start.
-pub(crate) fn end_for_removal(view: &View, changes: &[Change], now: Timestamp) -> Vec<Change> {
-    let removed = changes.iter().find_map(|change| {
-        if let Change::Delete(Key::Service(id), _) = change { view.service(*id) } else { None }
-    });
-    let Some(service) = removed else { return Vec::new() };
-    let releases =
-        service.requested_spec().stack().into_iter().flat_map(|stack| view.releases_of_stack(stack));
-    let affected = releases.filter(|release| {
-        !release.state.has_ended()
-            && (!release.steps.is_empty()
-                || release.services.iter().any(|it| it.revision.service == service.id))
-    });
-    let (mut ended, mut revisions) = (Vec::new(), BTreeSet::new());
-    for release in affected {
-        revisions.extend(super::progress::own_revisions(view, release));
-        let mut release = Release::clone(release);
-        let failure = because(&service.spec.name, "the service was removed");
-        end(&mut release, ReleaseState::Superseded, Some(failure));
-        ended.push(Change::Put(release.into()));
-    }
-    revisions.retain(|id| {
-        id.service != service.id && view.service(id.service).is_some_and(|it| it.pending.is_some())
-    });
-    revisions.into_iter().flat_map(|id| revision::cancel(view, id, now)).chain(ended).collect()
 }

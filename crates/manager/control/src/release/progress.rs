@@ -13,7 +13,7 @@ use store::{Change, View};
 
 use super::step::{self, Refusal};
 use super::transaction::Transaction;
-use super::{ReleaseRequest, outcome, queue};
+use super::{ReleaseRequest, other_writes, outcome, queue};
 use crate::{Error, ErrorKind, RiskFacts};
 
 const QUEUED_MAX: usize = 16;
@@ -57,7 +57,10 @@ impl Transaction {
         if release.kind == ReleaseKind::Deploy {
             self.restrict_earlier_specs(&release)?;
         }
-        if release.state != ReleaseState::Succeeded || !is_observer(&release) {
+        if release.state != ReleaseState::Succeeded
+            || !is_observer(&release)
+            || !is_last_outcome_success(&self.view, &release.stack)
+        {
             self.put(release.clone())?;
         }
         Ok(release)
@@ -193,7 +196,12 @@ impl Transaction {
     }
 
     fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Error> {
-        self.cancel_revisions(release)?;
+        let pauses = release.failure_action == ReleaseFailureAction::Pause;
+        for id in own_revisions(&self.view, release) {
+            if !pauses || !is_independent_job(&self.view, release, id.service) {
+                self.cancel(id)?;
+            }
+        }
         outcome::end(release, ReleaseState::Failed, Some(failure));
         self.put(release.clone())?;
         let Some(rollback) = self.plan_rollback(release) else { return Ok(()) };
@@ -208,18 +216,19 @@ impl Transaction {
         })
     }
 
-    /// Returns the rollback after a failure, unless it would undo a later release.
+    /// Returns the rollback after a failure. It undoes nothing that others have deployed.
     fn plan_rollback(&self, release: &Release) -> Option<Rollback> {
         let revisions =
             own_revisions(&self.view, release).into_iter().filter_map(|id| self.view.revision(id));
         let unsuccessful = revisions.filter(|it| it.state != RevisionState::Succeeded);
         let failed = release.number.or(unsuccessful.map(|it| it.stack_number).max())?;
-        let has_successor =
-            self.view.releases_of_stack(&release.stack).any(|other| other.number > Some(failed));
-        if has_successor || release.failure_action == ReleaseFailureAction::Pause {
+        if release.failure_action == ReleaseFailureAction::Pause {
             return None;
         }
-        Rollback::automatic(&self.view, &release.stack, failed, self.now)
+        let mut rollback = Rollback::automatic(&self.view, &release.stack, failed, self.now)?;
+        let names = other_writes::services_to_restore(&self.view, release, rollback.to);
+        rollback.steps.retain(|step| names.contains(&step.name.as_str()));
+        (!rollback.steps.is_empty()).then_some(rollback)
     }
 
     /// Ensures that nothing further of a release starts.
@@ -252,6 +261,20 @@ impl Transaction {
     }
 }
 
+/// Returns `false` if the latest release of a user, which `stack wait` reports, has not succeeded.
+fn is_last_outcome_success(view: &View, stack: &str) -> bool {
+    let latest =
+        view.releases_of_stack(stack).rfind(|it| !matches!(it.kind, ReleaseKind::AutomaticRollback { .. }));
+    latest.is_none_or(|it| it.state == ReleaseState::Succeeded)
+}
+
+/// Returns `true` for a started job that nothing awaits. Like a replica, it keeps its restart policy after a failure.
+fn is_independent_job(view: &View, release: &Release, id: ServiceId) -> bool {
+    view.service(id).is_some_and(|job| {
+        job.spec.mode.is_job() && !job.is_blocked() && !queue::needs_completion(view, release, &job.spec.name)
+    })
+}
+
 /// Returns `true` for a started release that keeps all its services, and only waits for their outcomes.
 fn is_observer(release: &Release) -> bool {
     release.steps.is_empty() && release.services.iter().all(|service| service.action == ReleasedAction::Keep)
@@ -263,12 +286,12 @@ fn is_observer_replaced(view: &View, observer: &Release) -> bool {
 }
 
 /// Returns the revisions that a release has written, or has taken over from a superseded one.
-pub(super) fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
-    let is_taken_over = |service: &ReleasedService| {
-        let origin = view.revision(service.revision).and_then(|revision| view.release_of(revision));
-        service.action == ReleasedAction::Keep
-            && origin.is_some_and(|it| it.state == ReleaseState::Superseded)
-    };
+fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
+    let superseded = view.releases_of_stack(&release.stack).filter(|it| it.state == ReleaseState::Superseded);
+    let written = superseded.flat_map(|it| &it.services).filter(|it| it.action.writes_spec());
+    let written: BTreeSet<RevisionId> = written.map(|it| it.revision).collect();
+    let is_taken_over =
+        |it: &ReleasedService| it.action == ReleasedAction::Keep && written.contains(&it.revision);
     release
         .services
         .iter()

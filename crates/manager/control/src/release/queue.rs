@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Release, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, RevisionState, Service, ServiceSpec,
-    TaskState, Timestamp,
+    Condition, Release, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, RevisionState, Service,
+    ServiceSpec, TaskState, Timestamp,
 };
 use orchestrator::revision;
 use store::View;
@@ -120,6 +120,16 @@ pub(super) fn awaited_migration<'a>(
     services_of(view, release).find(|job| {
         is_unscheduled_job(job.requested_spec()) && state_of(view, job, now) != Some(RevisionState::Succeeded)
     })
+}
+
+/// Returns `true` if a service or a remaining step depends on the completion of a job.
+pub(super) fn needs_completion(view: &View, release: &Release, job: &str) -> bool {
+    let specs = view
+        .services()
+        .map(|it| it.requested_spec())
+        .chain(release.steps.iter().filter_map(ReleaseStep::spec));
+    let mut all = specs.flat_map(|spec| &spec.labels.extensions().dependencies);
+    all.any(|it| it.condition == Condition::Completed && it.service.eq_ignore_ascii_case(job))
 }
 
 /// Returns the job that a step removes, while a task of it runs.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use control::{ErrorKind, ImageRegistry, NewManifest, ReferenceName};
 use image_reference::{Digest, RepositoryName};
 
+use crate::releases::{deployed, release};
 use crate::support::Cluster;
 
 async fn cluster_with_registry() -> (Cluster, ImageRegistry) {
@@ -93,4 +94,20 @@ async fn either_the_push_of_an_index_or_the_collection_of_its_manifest_fails() {
 
     assert!(registry.delete_unused(&shop, &children, version()).await.unwrap());
     assert_eq!(registry.put_manifest(&index("second")).await.unwrap_err().kind, ErrorKind::NotFound);
+}
+
+#[tokio::test]
+async fn image_of_a_queued_release_is_not_collected() {
+    let cluster = deployed("migrate job image=v1").await;
+    let control = &cluster.manager.control;
+    let registry = ImageRegistry::new(control.proposer().clone());
+    let (shop, image) = (repository("shop"), manifest("shop", "next", None));
+    let (digests, version) = (BTreeSet::from([image.digest]), || model::Version(control.view().index()));
+    registry.put_manifest(&image).await.unwrap();
+    release(&cluster, "migrate job image=v2").await;
+    let queued = release(&cluster, &format!("migrate job image=localhost:5000/shop@{}", image.digest)).await;
+
+    assert!(!registry.delete_unused(&shop, &digests, version()).await.unwrap());
+    control.cancel_release("shop", queued).await.unwrap();
+    assert!(registry.delete_unused(&shop, &digests, version()).await.unwrap());
 }

@@ -16,6 +16,7 @@ mod manual_runs;
 mod networks;
 mod nodes;
 mod planned_cluster;
+mod release_interactions;
 mod releases;
 mod revision_states;
 mod revisions;

@@ -9,7 +9,7 @@ use crate::support::{Cluster, spec};
 use crate::users::deployer;
 
 /// Returns a release of services between `|`. `-NAME` removes one, and `MIGRATED` is a dependency on `migrate`.
-fn request(services: &str) -> ReleaseRequest {
+pub fn request(services: &str) -> ReleaseRequest {
     let services = services.replace("MIGRATED", "after=migrate:service_completed_successfully");
     let steps = services.split(" | ").map(|words| match words.strip_prefix('-') {
         Some(name) => ReleaseStep::remove(name.to_owned()),
@@ -18,11 +18,11 @@ fn request(services: &str) -> ReleaseRequest {
     ReleaseRequest::new(ReleaseId::from_bits(rand::random()), "shop", steps.collect())
 }
 
-fn shop(migrate: &str, web: &str) -> String {
+pub fn shop(migrate: &str, web: &str) -> String {
     format!("web MIGRATED image={web} | migrate job image={migrate}")
 }
 
-async fn deployed(services: &str) -> PlannedCluster {
+pub async fn deployed(services: &str) -> PlannedCluster {
     let mut cluster = PlannedCluster::with(&[]).await;
     let id = release(&cluster, services).await;
     cluster.run(20).await;
@@ -30,11 +30,11 @@ async fn deployed(services: &str) -> PlannedCluster {
     cluster
 }
 
-async fn release(cluster: &PlannedCluster, services: &str) -> ReleaseId {
+pub async fn release(cluster: &PlannedCluster, services: &str) -> ReleaseId {
     cluster.manager.control.create_release(request(services)).await.unwrap().id
 }
 
-fn states<const N: usize>(cluster: &PlannedCluster, ids: [ReleaseId; N]) -> [ReleaseState; N] {
+pub fn states<const N: usize>(cluster: &PlannedCluster, ids: [ReleaseId; N]) -> [ReleaseState; N] {
     ids.map(|id| cluster.manager.view().release(id).unwrap().state)
 }
 
@@ -175,8 +175,8 @@ async fn releases_of_the_same_specs_or_of_other_services_supersede_nothing() {
 }
 
 #[tokio::test]
-async fn cancellation_rollback_and_removal_end_running_and_queued_releases() {
-    for (command, outcome) in [("cancel", Cancelled), ("rollback", Superseded), ("rm", Superseded)] {
+async fn cancellation_and_rollback_end_running_and_queued_releases() {
+    for (command, outcome) in [("cancel", Cancelled), ("rollback", Superseded)] {
         let mut cluster = deployed(&shop("v1", "v1")).await;
         let ids = [release(&cluster, &shop("v2", "v2")).await, release(&cluster, &shop("v3", "v3")).await];
         cluster.run(1).await;
@@ -188,29 +188,17 @@ async fn cancellation_rollback_and_removal_end_running_and_queued_releases() {
                     control.cancel_release("shop", id).await.unwrap();
                 }
             }
-            "rollback" => {
+            _ => {
                 control
                     .roll_back(&RollbackTarget::Stack { name: "shop".into(), number: None }, None)
                     .await
                     .unwrap();
             }
-            _ => control.remove_service("migrate").await.unwrap(),
         }
         cluster.run(30).await;
 
         assert_eq!((states(&cluster, ids), &*cluster.running("web")), ([outcome; 2], "v1"), "{command}");
     }
-}
-
-#[tokio::test]
-async fn removal_of_another_service_of_a_release_cancels_its_pending_updates() {
-    let mut cluster = deployed(&format!("worker | {}", shop("v1", "v1"))).await;
-    let id = release(&cluster, &format!("worker | {}", shop("v2", "v2"))).await;
-
-    deployer(&cluster.manager).await.remove_service("worker").await.unwrap();
-    cluster.run(20).await;
-
-    assert_eq!((states(&cluster, [id]), &*cluster.running("web")), ([Superseded], "v1"));
 }
 
 #[tokio::test]

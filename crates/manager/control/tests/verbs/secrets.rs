@@ -1,6 +1,7 @@
 use control::{Error, ErrorKind};
 use model::{SecretData, SecretId, SecretKind, SecretMount, SecretSpec, ServiceSpec, Version};
 
+use crate::releases::{deployed, release, request};
 use crate::support::{Cluster, spec};
 
 const SECRET: SecretKind = SecretKind::Secret;
@@ -108,4 +109,21 @@ async fn invalid_placeholders_are_refused_before_reaching_a_node() {
 
     assert_eq!(kind, ErrorKind::Invalid);
     assert!(text.starts_with("expanding env failed: ") && text.contains("field Sloth"), "{text}");
+}
+
+#[tokio::test]
+async fn secret_of_a_queued_release_cannot_be_removed() {
+    let cluster = deployed("migrate job image=v1").await;
+    let control = &cluster.manager.control;
+    let id = control.create_secret(SECRET, named("key")).await.unwrap();
+    release(&cluster, "migrate job image=v2").await;
+    let mut queued = request("migrate job image=v3");
+    queued.steps.push(model::ReleaseStep::put(with(spec("web stack=shop"), SECRET, id, "key")));
+    let queued = control.create_release(queued).await.unwrap();
+
+    let text = error_of(control.remove_secret(SECRET, "key").await).1;
+
+    assert_eq!(text, "secret 'key' is in use by the following service: web");
+    control.cancel_release("shop", queued.id).await.unwrap();
+    control.remove_secret(SECRET, "key").await.unwrap();
 }

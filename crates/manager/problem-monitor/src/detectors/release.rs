@@ -48,3 +48,83 @@ fn incomplete(view: &View, release: &Release) -> Option<Detected> {
         Detected::new("release-incomplete", Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.since(release.meta.updated_at).evidence(evidence))
 }
+
+#[cfg(test)]
+mod tests {
+    use model::{Meta, ReleaseFailureAction, ReleaseId, ReleaseKind, Revision, RevisionId};
+    use store::Change;
+    use testkit::notation;
+
+    use super::*;
+
+    fn add_update(view: &mut View, name: &str, state: RevisionState) -> ReleasedService {
+        let service = notation::service(&format!("{name} stack=shop"));
+        let id = RevisionId { service: service.id, number: 2 };
+        let revision = Revision {
+            id,
+            meta: Meta::default(),
+            stack_number: 2,
+            at: notation::NOW,
+            user: String::new(),
+            deployment: String::new(),
+            action: RevisionAction::Update,
+            restored_stack_number: None,
+            state,
+            spec: service.spec.clone(),
+            registry_auth: None,
+        };
+        view.apply_unchecked(&Change::Put(revision.into()));
+        view.apply_unchecked(&Change::Put(service.into()));
+        ReleasedService { name: name.into(), action: ReleasedAction::Update, revision: id }
+    }
+
+    fn add_release(view: &mut View, number: u32, state: ReleaseState, services: Vec<ReleasedService>) {
+        let release = Release {
+            id: ReleaseId::from_bits(number.into()),
+            meta: Meta::default(),
+            stack: "shop".into(),
+            sequence: number.into(),
+            user: String::new(),
+            principal: None,
+            message: String::new(),
+            commit: String::new(),
+            kind: ReleaseKind::Deploy,
+            failure_action: ReleaseFailureAction::Pause,
+            skips_request_check: false,
+            accepted_risks: Default::default(),
+            state,
+            failure: None,
+            number: Some(number),
+            rollback: None,
+            steps: Vec::new(),
+            services,
+        };
+        view.apply_unchecked(&Change::Put(release.into()));
+    }
+
+    #[test]
+    fn stack_with_two_versions_is_a_problem_until_the_next_release() {
+        let problem = ("release-incomplete", "revision 2 of stack shop is deployed to db, but not to web");
+        for (state, db, expected) in [
+            (ReleaseState::Failed, RevisionState::Succeeded, Some(problem)),
+            (ReleaseState::Cancelled, RevisionState::Succeeded, Some(problem)),
+            (ReleaseState::Running, RevisionState::Succeeded, None),
+            (ReleaseState::Failed, RevisionState::Cancelled, None),
+        ] {
+            let mut view = View::default();
+            let services =
+                vec![add_update(&mut view, "db", db), add_update(&mut view, "web", RevisionState::Cancelled)];
+            add_release(&mut view, 2, state, services);
+
+            let found = problems(&view, &Reports::new(), notation::NOW);
+
+            assert_eq!(
+                found.first().map(|it| (&*it.problem.kind, &*it.problem.cause)),
+                expected,
+                "{state:?}"
+            );
+            add_release(&mut view, 3, ReleaseState::Succeeded, Vec::new());
+            assert!(problems(&view, &Reports::new(), notation::NOW).is_empty());
+        }
+    }
+}

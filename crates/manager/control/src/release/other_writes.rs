@@ -1,0 +1,114 @@
+//! The effects of other commands on releases. Each concerns only the service that it writes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{
+    Release, ReleaseState, ReleaseStep, ReleasedAction, ReleasedService, Revision, RevisionAction, Service,
+    ServiceSpec, Timestamp,
+};
+use store::{Change, Key, Object, View};
+
+use super::{outcome, queue};
+use crate::service::has_same_tasks;
+
+/// The longest expected pause between two removals of `docker stack rm`.
+const REMOVAL_PAUSE_MAX: Duration = Duration::from_secs(3);
+
+/// Adds the writes of releases that follow from the changes of another command.
+pub(crate) fn adjust_releases(view: &View, changes: &mut Vec<Change>) {
+    let (mut successors, mut removed) = (Vec::new(), Vec::new());
+    for change in &*changes {
+        if let Change::Put(Object::Revision(revision)) = change {
+            successors.extend(continued_by(view, revision).map(|before| (before, revision.id)));
+        } else if let Change::Delete(Key::Service(id), _) = change {
+            removed.extend(view.service(*id));
+        }
+    }
+    for (before, successor) in successors {
+        edit_releases(view, &before.spec, changes, |release| {
+            for service in release.services.iter_mut().filter(|it| it.revision == before.id) {
+                service.revision = successor;
+            }
+        });
+    }
+    for service in removed {
+        edit_releases(view, service.requested_spec(), changes, |release| leave_out(view, release, service));
+    }
+}
+
+/// Edits the releases of the stack of a service, which may be among the changes already.
+fn edit_releases(view: &View, spec: &ServiceSpec, changes: &mut Vec<Change>, edit: impl Fn(&mut Release)) {
+    for stored in spec.stack().into_iter().flat_map(|stack| view.releases_of_stack(stack)) {
+        let written = changes.iter_mut().find(|change| change.key() == Key::Release(stored.id));
+        if let Some(Change::Put(Object::Release(release))) = written {
+            edit(Arc::make_mut(release));
+            continue;
+        }
+        let mut release = Release::clone(stored);
+        edit(&mut release);
+        if release != **stored {
+            changes.push(Change::Put(release.into()));
+        }
+    }
+}
+
+/// Returns the unfinished revision whose tasks a new one keeps, so that its outcome stands for both.
+fn continued_by<'a>(view: &'a View, next: &Revision) -> Option<&'a Arc<Revision>> {
+    view.latest_revision(next.id.service).filter(|before| {
+        before.id.number < next.id.number && !before.state.is_final() && keeps_tasks(before, next)
+    })
+}
+
+fn keeps_tasks(before: &Revision, next: &Revision) -> bool {
+    // A forced update makes no revision, but shows in the next one.
+    let mut spec = next.spec.clone();
+    spec.task.force_update = before.spec.task.force_update;
+    next.action == RevisionAction::Update && has_same_tasks(&before.spec, &spec)
+}
+
+/// Ends a release with the last service of its stack, or else discards the step that would undo a removal. A job is
+/// removed to stop its run, so its next version stays, as does a service that other steps need.
+fn leave_out(view: &View, release: &mut Release, removed: &Service) {
+    let name = removed.spec.name.as_str();
+    if !release.state.has_ended() && view.services_of_stack(&release.stack).all(|it| it.id == removed.id) {
+        outcome::end(release, ReleaseState::Superseded, Some(outcome::because(name, outcome::REMOVED)));
+    } else if !release
+        .steps
+        .iter()
+        .filter_map(ReleaseStep::spec)
+        .flat_map(queue::dependencies)
+        .any(|it| it == name)
+    {
+        release.steps.retain(|step| step.name != name || step.spec().is_none_or(queue::is_unscheduled_job));
+    }
+}
+
+/// Returns `true` while a removal may be one of a series, during which no step or rollback may create a service.
+pub(super) fn is_being_removed(view: &View, stack: &str, now: Timestamp) -> bool {
+    view.removals_of_stack(stack)
+        .any(|it| it.action == RevisionAction::Remove && now < it.at.plus(REMOVAL_PAUSE_MAX))
+}
+
+/// Returns the services that a failed release, or a superseded one after revision `to` of the stack, has changed, and
+/// that nobody has replaced since.
+pub(super) fn services_to_restore<'a>(view: &'a View, failed: &'a Release, to: u32) -> Vec<&'a str> {
+    let superseded = view.releases_of_stack(&failed.stack).filter(|it| {
+        it.state == ReleaseState::Superseded && it.sequence < failed.sequence && it.number > Some(to)
+    });
+    let all = superseded.flat_map(|it| &it.services).chain(&failed.services);
+    let mut last_changes = BTreeMap::new();
+    last_changes.extend(all.filter(|it| it.action != ReleasedAction::Keep).map(|it| (it.name.as_str(), it)));
+    last_changes.into_iter().filter(|(_, change)| is_in_effect(view, change)).map(|(name, _)| name).collect()
+}
+
+fn is_in_effect(view: &View, change: &ReleasedService) -> bool {
+    if change.action == ReleasedAction::Remove {
+        return view.service_by_name(&change.name).is_none();
+    }
+    view.revision(change.revision).is_some_and(|own| {
+        let mut later = view.revisions_of_service(own.id.service).filter(|it| it.id.number > own.id.number);
+        later.all(|it| it.action == RevisionAction::AutomaticRollback || keeps_tasks(own, it))
+    })
+}
