@@ -24,7 +24,7 @@ use orchestrator::revision::Rollback;
 use store::{Change, View};
 
 use crate::{Control, Error, ErrorKind, RiskFacts};
-pub(crate) use other_writes::adjust_releases;
+pub(crate) use other_writes::{adjust_releases, supersede_steps};
 pub use queue::release_wait_reason;
 pub use request::ReleaseRequest;
 use transaction::Transaction;

@@ -2,9 +2,15 @@
 
 use model::{Blocker, Service, Tuning};
 
-/// Returns a warning if a write has changed more than the tuning of an update that keeps waiting.
-pub fn waiting_edit_warning(before: &Service, after: &Service) -> Option<String> {
-    let (old, new) = before.pending.as_ref().zip(after.pending.as_ref())?;
+use crate::Control;
+
+/// Returns a warning if a write outside of a deployment has changed more than the tuning of an update that keeps waiting.
+pub fn waiting_edit_warning(control: &Control, before: &Service, after: &Service) -> Option<String> {
+    let (old, new) = before
+        .pending
+        .as_ref()
+        .zip(after.pending.as_ref())
+        .filter(|_| !control.proposer.author.is_deployment)?;
     let misses_route = Tuning::between(&old.spec, &new.spec).restricts_routes()
         && !Tuning::between(&before.spec, &after.spec).restricts_routes();
     (misses_route || !Tuning::is_whole_change(&old.spec, &new.spec)).then(|| {

@@ -192,8 +192,12 @@ async fn update(
             warnings.extend(control::risk_warnings(&view, &spec, &facts));
             let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
             control.update_service(id, based_on, spec).await?;
-            warnings
-                .extend(control.view().service(id).and_then(|it| control::waiting_edit_warning(service, it)));
+            warnings.extend(
+                control
+                    .view()
+                    .service(id)
+                    .and_then(|it| control::waiting_edit_warning(&control, service, it)),
+            );
             warnings
         }
         "previous" => {

@@ -1,13 +1,14 @@
-//! The effects of other commands on releases. Each concerns only the service that it writes.
+//! The effects of other commands on releases. No remaining step undoes a later write.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Release, ReleaseState, ReleaseStep, ReleasedAction, ReleasedService, Revision, RevisionAction, Service,
-    ServiceSpec, Timestamp,
+    Release, ReleaseState, ReleasedAction, ReleasedService, Revision, RevisionAction, Service, ServiceSpec,
+    Timestamp, Tuning,
 };
+use orchestrator::revision::Author;
 use store::{Change, Key, Object, View};
 
 use super::{outcome, queue};
@@ -17,11 +18,16 @@ use crate::service::has_same_tasks;
 const REMOVAL_PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// Adds the writes of releases that follow from the changes of another command.
-pub(crate) fn adjust_releases(view: &View, changes: &mut Vec<Change>) {
-    let (mut successors, mut removed) = (Vec::new(), Vec::new());
+pub(crate) fn adjust_releases(view: &View, author: &Author, changes: &mut Vec<Change>) {
+    let (mut successors, mut written, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     for change in &*changes {
         if let Change::Put(Object::Revision(revision)) = change {
             successors.extend(continued_by(view, revision).map(|before| (before, revision.id)));
+        } else if let Change::Put(Object::Service(service)) = change {
+            let before = view.service(service.id);
+            if author.is_rollback || before.is_none_or(|before| !is_kept_by_steps(before, service)) {
+                written.push(Arc::clone(before.unwrap_or(service)));
+            }
         } else if let Change::Delete(Key::Service(id), _) = change {
             removed.extend(view.service(*id));
         }
@@ -33,8 +39,35 @@ pub(crate) fn adjust_releases(view: &View, changes: &mut Vec<Change>) {
             }
         });
     }
+    for service in written {
+        supersede_steps(view, service.requested_spec(), changes);
+    }
     for service in removed {
         edit_releases(view, service.requested_spec(), changes, |release| leave_out(view, release, service));
+    }
+}
+
+/// Returns `true` for tuning and forced updates.
+fn is_kept_by_steps(before: &Service, after: &Service) -> bool {
+    let (before, mut after) = (before.requested_spec(), after.requested_spec().clone());
+    after.task.force_update = before.task.force_update;
+    *before == after || Tuning::is_whole_change(before, &after)
+}
+
+/// Supersedes the releases that have yet to write a service.
+pub(crate) fn supersede_steps(view: &View, spec: &ServiceSpec, changes: &mut Vec<Change>) {
+    edit_releases(view, spec, changes, |release| supersede_step(release, &spec.name, outcome::CHANGED));
+}
+
+/// Ends a queued release that has a step for a service. A running one first finishes its other services.
+fn supersede_step(release: &mut Release, name: &str, reason: &str) {
+    let Some(at) = release.steps.iter().position(|step| step.name == name) else { return };
+    let failure = Some(outcome::because(name, reason));
+    if release.state == ReleaseState::Queued {
+        outcome::end(release, ReleaseState::Superseded, failure);
+    } else {
+        release.steps.remove(at);
+        release.failure = failure;
     }
 }
 
@@ -68,20 +101,18 @@ fn keeps_tasks(before: &Revision, next: &Revision) -> bool {
     next.action == RevisionAction::Update && has_same_tasks(&before.spec, &spec)
 }
 
-/// Ends a release with the last service of its stack, or else discards the step that would undo a removal. A job is
-/// removed to stop its run, so its next version stays, as does a service that other steps need.
+/// Ends a release with the last service of its stack, or else supersedes the step that would undo a removal. A job is
+/// removed to stop its run, so its next version stays.
 fn leave_out(view: &View, release: &mut Release, removed: &Service) {
     let name = removed.spec.name.as_str();
     if !release.state.has_ended() && view.services_of_stack(&release.stack).all(|it| it.id == removed.id) {
         outcome::end(release, ReleaseState::Superseded, Some(outcome::because(name, outcome::REMOVED)));
-    } else if !release
+    } else if release
         .steps
         .iter()
-        .filter_map(ReleaseStep::spec)
-        .flat_map(queue::dependencies)
-        .any(|it| it == name)
+        .any(|step| step.name == name && !step.spec().is_none_or(queue::is_unscheduled_job))
     {
-        release.steps.retain(|step| step.name != name || step.spec().is_none_or(queue::is_unscheduled_job));
+        supersede_step(release, name, outcome::REMOVED);
     }
 }
 

@@ -1,18 +1,40 @@
 //! The outcome of a release, which follows from the states of its revisions.
 
+use authorization::Principal;
 use model::{
-    FailureCause, Release, ReleaseFailure, ReleaseState, ReleasedAction, ReleasedService, RevisionState,
-    Timestamp,
+    FailureCause, Release, ReleaseFailure, ReleaseKind, ReleaseState, ReleasedAction, ReleasedService,
+    RevisionState, Timestamp,
 };
 use orchestrator::revision;
 use store::View;
 
 use super::queue;
 
+pub(super) const CHANGED: &str = "another command has changed the service";
 pub(super) const REMOVED: &str = "the service was removed";
 
 /// Returns the outcome of a running release with its reason, once it has one.
 pub(super) fn decide(
+    view: &View,
+    release: &Release,
+    now: Timestamp,
+) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
+    of_revisions(view, release, now).or_else(|| {
+        let is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
+        (!is_automatic && is_user_removed(view, release))
+            .then(|| (ReleaseState::Failed, Some(because("", "its user was removed"))))
+    })
+}
+
+pub(super) fn principal(release: &Release) -> Option<Principal> {
+    release.principal.clone().map(|(name, certificate_digest)| Principal { name, certificate_digest })
+}
+
+pub(super) fn is_user_removed(view: &View, release: &Release) -> bool {
+    principal(release).is_some_and(|it| it.find(view).is_err())
+}
+
+fn of_revisions(
     view: &View,
     release: &Release,
     now: Timestamp,
@@ -56,12 +78,10 @@ pub(super) fn decide(
     Some(match states.iter().find(|(_, state)| *state == RevisionState::Superseded) {
         Some((service, _)) => (
             ReleaseState::Superseded,
-            Some(because(
-                &service.name,
-                view.service(service.revision.service)
-                    .map_or(REMOVED, |_| "another command has changed the service"),
-            )),
+            Some(because(&service.name, view.service(service.revision.service).map_or(REMOVED, |_| CHANGED))),
         ),
+        // Another command has superseded one of its steps.
+        None if release.failure.is_some() => (ReleaseState::Superseded, release.failure.clone()),
         None => (ReleaseState::Succeeded, None),
     })
 }

@@ -196,9 +196,10 @@ impl Transaction {
     }
 
     fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Error> {
-        let pauses = release.failure_action == ReleaseFailureAction::Pause;
+        let keeps_jobs = release.failure_action == ReleaseFailureAction::Pause
+            && !outcome::is_user_removed(&self.view, release);
         for id in own_revisions(&self.view, release) {
-            if !pauses || !is_independent_job(&self.view, release, id.service) {
+            if !keeps_jobs || !is_independent_job(&self.view, release, id.service) {
                 self.cancel(id)?;
             }
         }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use authorization::Principal;
-use model::{Release, Timestamp};
+use model::{Release, ReleaseKind, Timestamp};
 use orchestrator::revision::Author;
 use store::{Change, Draft, View};
 
+use super::outcome;
 use crate::{Control, Error, ErrorKind, RiskFacts};
 
 /// Changes that see the effects of each other, and are committed in one entry.
@@ -75,10 +75,10 @@ impl Transaction {
             restored_stack_number: release.kind.restored_number(),
             stack_number: release.number,
         };
-        let principal = release
-            .principal
-            .clone()
-            .map(|(name, certificate_digest)| Principal { name, certificate_digest });
+        // It restores only stored specs, and the removal of a user must not leave a stack half deployed.
+        let outlasts_user = matches!(release.kind, ReleaseKind::AutomaticRollback { .. })
+            && outcome::is_user_removed(&self.view, release);
+        let principal = outcome::principal(release).filter(|_| !outlasts_user);
         self.control
             .clone()
             .with_author(author)

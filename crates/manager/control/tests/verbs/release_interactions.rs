@@ -1,12 +1,13 @@
 //! Releases together with other commands, and the extent of their failures.
 
-use control::{ReleaseRequest, Rotation};
+use control::{ReleaseRequest, Rotation, StackWrites};
 use model::ReleaseFailureAction::{Pause, Rollback};
 use model::ReleaseState::{Failed, Succeeded, Superseded};
 use model::{ReleaseId, TaskState};
 
-use crate::planned_cluster::PlannedCluster;
+use crate::planned_cluster::{PlannedCluster, write};
 use crate::releases::{deployed, release, request, shop, states};
+use crate::support::spec;
 use crate::users::deployer;
 
 async fn release_with_rollback(cluster: &PlannedCluster, services: &str) -> ReleaseId {
@@ -109,9 +110,9 @@ async fn unchanged_release_is_stored_once_after_a_failure() {
 }
 
 #[tokio::test]
-async fn removal_ends_queued_releases_only_with_the_last_service() {
+async fn removal_supersedes_queued_releases_unless_it_stops_a_job() {
     for (removed, outcomes, count) in [
-        ("worker", [Succeeded, Succeeded], 2),
+        ("worker", [Succeeded, Superseded], 2),
         ("migrate", [Failed, Succeeded], 3),
         ("migrate web worker", [Superseded, Superseded], 0),
     ] {
@@ -145,5 +146,62 @@ async fn nothing_is_updated_or_pruned_after_the_removal_of_its_migration() {
         cluster.run(90).await;
 
         assert_eq!((states(&cluster, [id]), &*cluster.running("web")), ([Failed], "v1"), "{services}");
+    }
+}
+
+#[tokio::test]
+async fn queued_release_does_not_overwrite_a_later_write() {
+    for (command, words, outcome, running) in [
+        ("update", "api image=v4", Superseded, "v4"),
+        ("docker", "api image=v4", Superseded, "v4"),
+        ("docker", "api image=v1", Superseded, "v1"),
+        ("update", "api image=v1 x2", Succeeded, "v3 v3"),
+        ("update", "other image=v4", Succeeded, "v3"),
+    ] {
+        let mut cluster = deployed("api image=v1 | migrate job image=v1").await;
+        release(&cluster, "migrate job image=v2").await;
+        let queued = release(&cluster, "api image=v3 | migrate job image=v3").await;
+        let mut control = cluster.manager.control.clone();
+        if command == "docker" {
+            control = StackWrites::new("shop".into()).add(&control, &spec("api stack=shop")).unwrap();
+        }
+
+        write(&control, words).await;
+        cluster.run(50).await;
+
+        assert_eq!(
+            (states(&cluster, [queued]), &*cluster.running("api")),
+            ([outcome], running),
+            "{command} {words}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn running_release_continues_without_a_step_that_would_undo_a_later_write() {
+    let mut cluster = deployed(&format!("api image=v1 | {}", shop("v1", "v1"))).await;
+    let id = release(&cluster, &format!("-api | {}", shop("v2", "v2"))).await;
+
+    cluster.update("api image=v3").await;
+    cluster.run(30).await;
+
+    assert_eq!(states(&cluster, [id]), [Superseded]);
+    assert_eq!(["api", "web"].map(|name| cluster.running(name)), ["v3", "v2"]);
+}
+
+#[tokio::test]
+async fn release_of_a_removed_user_starts_nothing_further_and_is_rolled_back() {
+    for (action, api) in [(Pause, "v2"), (Rollback, "v1")] {
+        let file = |image: &str| format!("api image={image} | {}", shop(image, image));
+        let mut cluster = deployed(&file("v1")).await;
+        let request = ReleaseRequest { failure_action: Some(action), ..request(&file("v2")) };
+        let id = deployer(&cluster.manager).await.create_release(request).await.unwrap().id;
+        cluster.run(1).await;
+
+        cluster.manager.control.remove_user("ci").await.unwrap();
+        cluster.run(60).await;
+
+        assert_eq!(states(&cluster, [id]), [Failed]);
+        assert_eq!(["api", "web"].map(|name| cluster.running(name)), [api, "v1"]);
     }
 }

@@ -46,7 +46,7 @@ async fn failed_migration_is_not_retried_and_its_dependent_never_starts_by_itsel
     for format in [FormatVersion::V4, FormatVersion::V5] {
         let mut cluster = PlannedCluster::with_format(format, &[]).await;
         for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
-            cluster.deploy(&[&format!("migrate job image={migration}"), &web(image)]).await;
+            cluster.deploy(&[&format!("migrate job restart=none image={migration}"), &web(image)]).await;
             cluster.run(60).await;
         }
         assert!(!runs_within_a_minute(&mut cluster, "migrate").await);
@@ -70,13 +70,15 @@ async fn failed_migration_is_not_retried_and_its_dependent_never_starts_by_itsel
 }
 
 #[tokio::test]
-async fn five_failures_fail_a_revision_and_only_a_cancelled_job_stops_restarting() {
-    for (mode, restarts_after_cancellation) in [("x1", true), ("job", false)] {
+async fn five_failures_fail_a_replica_and_only_a_cancelled_job_stops_restarting() {
+    for (mode, cause, restarts_after_cancellation) in
+        [("x1", Some(FailureCause::Tasks), true), ("job", None, false)]
+    {
         let mut cluster = PlannedCluster::with(&[&format!("app {mode} image=bad")]).await;
         assert_eq!(state(&cluster, "app"), RevisionState::RollingOut);
 
         cluster.run(40).await;
-        assert_eq!(state(&cluster, "app").cause(), Some(FailureCause::Tasks));
+        assert_eq!(state(&cluster, "app").cause(), cause);
         assert!(runs_within_a_minute(&mut cluster, "app").await);
 
         cancel(&cluster, "app").await;
@@ -86,13 +88,29 @@ async fn five_failures_fail_a_revision_and_only_a_cancelled_job_stops_restarting
 }
 
 #[tokio::test]
-async fn job_gets_all_attempts_of_its_restart_policy() {
-    let mut cluster =
-        PlannedCluster::with(&["migrate job image=bad restart=failure attempts=100", &web("")]).await;
+async fn release_stops_a_migration_after_five_failures_unless_it_has_its_own_limit() {
+    for (policy, is_retried) in [("restart=failure attempts=100", true), ("restart=failure", false)] {
+        let mut cluster = PlannedCluster::with(&[]).await;
+        crate::releases::release(&cluster, &format!("migrate job image=bad {policy} | web MIGRATED")).await;
 
-    cluster.run(60).await;
+        cluster.run(90).await;
 
-    assert!(runs_within_a_minute(&mut cluster, "migrate").await);
+        assert_eq!(runs_within_a_minute(&mut cluster, "migrate").await, is_retried);
+    }
+}
+
+#[tokio::test]
+async fn migration_outside_of_a_release_is_retried_while_its_dependent_waits() {
+    for format in [FormatVersion::V4, FormatVersion::V5] {
+        let mut cluster = PlannedCluster::with_format(format, &[]).await;
+        for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
+            cluster.deploy(&[&format!("migrate job image={migration}"), &web(image)]).await;
+            cluster.run(60).await;
+        }
+
+        assert!(runs_within_a_minute(&mut cluster, "migrate").await);
+        assert!(!cluster.manager.service("web").pending.as_ref().unwrap().has_failed());
+    }
 }
 
 #[tokio::test]

@@ -142,6 +142,10 @@ async fn pause_applies_during_a_pending_update_and_other_edits_are_warned_about(
 
         let after = cluster.manager.service("a");
         assert!(after.spec.labels.contains_key(label::SCHEDULE_PAUSED.name));
-        assert_eq!(control::waiting_edit_warning(&before, &after).is_some(), is_warned);
+        assert_eq!(
+            control::waiting_edit_warning(&cluster.manager.control, &before, &after).is_some(),
+            is_warned
+        );
+        assert_eq!(control::waiting_edit_warning(&cluster.deployment(), &before, &after), None);
     }
 }

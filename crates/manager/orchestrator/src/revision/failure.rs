@@ -64,11 +64,28 @@ pub(super) fn of_tasks(
         return Some(Failure { cause: FailureCause::Tasks, message: "no node is eligible".into() });
     }
     let slots = Slots::of(view, service, scope);
-    let message = slots
-        .iter()
-        .find_map(|(_, slot)| given_up(view, service, slot).or_else(|| crash_loop(service, slot, since)))?;
-    let cause = if is_migration(view, service) { FailureCause::JobStopped } else { FailureCause::Tasks };
+    // Only a release needs an outcome before the restart policy of a job gives up.
+    let keeps_policy = service.spec.mode.is_job() && !is_in_release(view, service);
+    let message = slots.iter().find_map(|(_, slot)| {
+        given_up(view, service, slot).or_else(|| crash_loop(service, slot, since).filter(|_| !keeps_policy))
+    })?;
+    // Format 4 stores no cause, so that the failure would stop the other slots.
+    if keeps_policy
+        && !super::references::are_stored(view)
+        && view.tasks_of_service(service.id).any(|task| task.is_live())
+    {
+        return None;
+    }
+    let cause = if !keeps_policy && is_migration(view, service) {
+        FailureCause::JobStopped
+    } else {
+        FailureCause::Tasks
+    };
     Some(Failure { cause, message })
+}
+
+fn is_in_release(view: &View, service: &Service) -> bool {
+    view.unfinished_releases().flat_map(|it| &it.services).any(|it| it.revision.service == service.id)
 }
 
 fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<String> {
