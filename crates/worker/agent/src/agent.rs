@@ -22,7 +22,7 @@ use crate::lease::Leases;
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_state::JOURNAL_INDEX;
-use crate::recovery::{cause_after_reboot, recover_status};
+use crate::recovery::{cause_after_reboot, lose_prepared, recover_status};
 use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
@@ -416,7 +416,9 @@ impl Agent {
         let container = self.existing_containers.remove(&task);
         let recovered_cause = cause_after_reboot(&assignment.task, container.as_ref())
             .filter(|_| self.runtime.has_host_restarted());
-        let is_changed = recover_status(&mut status, container, (self.config.clock)());
+        let (phase, now) = (container.as_ref().map(|it| it.phase), (self.config.clock)());
+        let mut is_changed = recover_status(&mut status, container, now);
+        is_changed |= self.runtime.has_host_restarted() && lose_prepared(&mut status, phase, now);
         let lease = self.leases.add(&assignment);
         // The lease waits for the next write, also if the journal has the task already.
         self.is_dirty |= lease.is_some();

@@ -52,6 +52,15 @@ pub(crate) fn cause_after_reboot(task: &Task, container: Option<&TaskContainer>)
     (is_replica && matches!(container?.phase, ContainerPhase::Exited(_))).then_some(EndCause::HostShutdown)
 }
 
+/// Ends a task whose container was created before a reboot, which has removed its network namespace. Returns `true` if so.
+pub(crate) fn lose_prepared(status: &mut TaskStatus, phase: Option<ContainerPhase>, now: Timestamp) -> bool {
+    let is_lost = phase == Some(ContainerPhase::Created) && !status.state.is_terminal();
+    if is_lost {
+        fail(status, "the container has not started: its host was restarted", now);
+    }
+    is_lost
+}
+
 fn fail(status: &mut TaskStatus, err: &str, now: Timestamp) {
     status.state = TaskState::Failed;
     status.at = now;
@@ -70,6 +79,22 @@ mod tests {
     fn status(state: TaskState, pid: Option<u32>) -> TaskStatus {
         let container = pid.map(|pid| ContainerStatus { pid, exit_code: 0 });
         TaskStatus { container, ..TaskStatus::new(state, Timestamp(1), "") }
+    }
+
+    #[test]
+    fn prepared_task_is_lost_with_its_host() {
+        let created = Some(ContainerPhase::Created);
+        for (state, phase, is_lost) in [
+            (Ready, created, true),
+            (Starting, created, true),
+            (Shutdown, created, false),
+            (Assigned, None, false),
+        ] {
+            let mut status = status(state, None);
+
+            assert_eq!(lose_prepared(&mut status, phase, Timestamp(2)), is_lost, "{state:?}");
+            assert_eq!(status.cause, is_lost.then_some(EndCause::HostShutdown), "{state:?}");
+        }
     }
 
     #[test]
