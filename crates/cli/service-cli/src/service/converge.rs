@@ -315,12 +315,20 @@ async fn explain(context: &Context, service: &Service) -> Vec<Finding> {
     context.engine.get::<Explanation>(route).await.map(|explanation| explanation.findings).unwrap_or_default()
 }
 
+/// Joins the state of a service and its reason, which may begin with the same words.
+pub(crate) fn with_reason(subject: &str, reason: &str) -> String {
+    match subject.strip_prefix("service ").and_then(|state| reason.strip_prefix(state)) {
+        Some(rest) => format!("{subject}{rest}"),
+        None => format!("{subject}: {reason}"),
+    }
+}
+
 fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
     let Some(status) = &service.update_status else { return Ok(UpdateState::InProgress) };
     match status.state.as_str() {
         "completed" => Ok(UpdateState::Completed),
-        "paused" => bail!("service update paused: {}", status.message),
-        "rollback_paused" => bail!("service rollback paused: {}", status.message),
+        "paused" => bail!(with_reason("service update paused", &status.message)),
+        "rollback_paused" => bail!(with_reason("service rollback paused", &status.message)),
         // Managers do not wait for replicas that a rollback only adds.
         "rollback_completed" if target == TargetSpec::Previous => Ok(UpdateState::InProgress),
         "rollback_completed" => bail!("service rolled back: {}", status.message),

@@ -298,3 +298,10 @@ async fn update_that_completes_without_its_image_warns() {
 
     assert_eq!((outcome.code, outcome.err.as_str()), (0, "WARNING: web: no image\n"));
 }
+
+#[test]
+fn state_is_not_repeated_in_its_reason() {
+    let text = super::with_reason("service update paused", "update paused due to a failure");
+
+    assert_eq!(text, "service update paused due to a failure");
+}

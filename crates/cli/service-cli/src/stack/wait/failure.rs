@@ -57,10 +57,7 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
         Some(_) => format!("service {name} has failed"),
         None => format!("service {name} does not stay up"),
     };
-    let summary = match subject.strip_prefix("service ").and_then(|state| reason.strip_prefix(state)) {
-        Some(rest) => format!("{subject}{rest}"),
-        None => format!("{subject}: {reason}"),
-    };
+    let summary = crate::service::converge::with_reason(&subject, &reason);
     // The log of a job has only its latest run.
     let task = named_task(release).filter(|_| service.job_status.is_some());
     let logs = format!("`drover service logs {}`", task.unwrap_or(name));
