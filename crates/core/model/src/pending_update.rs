@@ -178,7 +178,13 @@ impl Service {
     pub fn previous_spec(&self) -> Option<(&ServiceSpec, SpecVersion)> {
         match self.pending {
             Some(_) => Some((&self.spec, self.spec_version)),
-            None => self.previous.as_deref().map(|(spec, version)| (spec, *version)),
+            None => {
+                // A version that a request check has rejected is passed over.
+                let previous = self.previous.as_deref()?;
+                let fallback = self.fallback.as_deref().filter(|_| self.is_version_rejected(previous.1));
+                let (spec, version) = fallback.unwrap_or(previous);
+                Some((spec, *version))
+            }
         }
     }
 

@@ -111,7 +111,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     found.extend(placement::risks(view, spec));
     found.extend(written_path::risks(view, spec));
     if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
-        rollback::add(&service.spec, spec, &mut found);
+        rollback::add(view, facts, &service.spec, spec, &mut found);
     }
     if spec.may_lose_anonymous_data() {
         let targets = spec.anonymous_targets(anonymous_data);

@@ -72,13 +72,18 @@ impl Control {
             RollbackTarget::Stack { name, number } => Rollback::of_stack(view, name, *number, now)?,
             RollbackTarget::StackImages { name, number } => Rollback::of_images(view, name, *number, now)?,
         };
+        let alternative =
+            if matches!(target, RollbackTarget::Stack { .. }) { " or try --images-only" } else { "" };
         rollback.steps =
             self.order_steps(view.clone(), rollback.steps).map_err(|Error { kind, message }| {
                 let kind =
                     if kind == ErrorKind::PermissionDenied { kind } else { ErrorKind::FailedPrecondition };
                 Error::new(
                     kind,
-                    format!("revision {} cannot be restored, choose another one: {message}", rollback.to),
+                    format!(
+                        "revision {} cannot be restored, choose another one{alternative}: {message}",
+                        rollback.to
+                    ),
                 )
             })?;
         Ok(rollback)

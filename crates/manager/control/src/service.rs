@@ -74,6 +74,14 @@ impl Control {
                     format!("service {} does not have a previous spec", service.spec.name),
                 ));
             };
+            if spec_version != service.spec_version && service.is_version_rejected(spec_version) {
+                let text = format!(
+                    "a request check has rejected the previous version of service {0}: choose a revision of \
+                     `drover service history {0}` for `drover service rollback --to`",
+                    service.spec.name
+                );
+                return Err(Error::new(ErrorKind::FailedPrecondition, text));
+            }
             // A service that has become strict stays so, since its former routes had less protection.
             if spec.endpoint.route_format == Some(LabelFormat::Traefik)
                 && service.spec.endpoint.route_format != spec.endpoint.route_format

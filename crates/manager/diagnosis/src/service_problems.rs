@@ -19,7 +19,7 @@ mod requests;
 mod restart;
 mod summary;
 mod symptom;
-mod update;
+pub(crate) mod update;
 mod volume;
 
 use model::Timestamp;

@@ -26,7 +26,7 @@ pub(crate) use recording::record_automatic_rollback;
 pub use recording::{Author, discard, record};
 pub use references::{numbers, refer_to, requested};
 pub use restored_spec::{replaced_mounts, replaced_secrets};
-pub use retention::stack_numbers;
+pub use retention::{KeptNumbers, stack_numbers};
 pub use rollback::{
     Action, Rollback, RollbackError, Step, is_abandoned, target_after_scaling, worse_verdict,
 };

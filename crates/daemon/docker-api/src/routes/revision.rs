@@ -70,8 +70,10 @@ async fn of_stack(app: App, Name(name): Name) -> RouteResult {
 
 fn list(view: &View, revisions: &[Arc<model::Revision>]) -> Vec<json::Revision> {
     let stack = revisions.first().and_then(|revision| revision.spec.stack());
-    let oldest = stack.map_or(1, |stack| *orchestrator::revision::stack_numbers(view, stack).start());
+    let kept = stack.map(|stack| orchestrator::revision::stack_numbers(view, stack));
     let converted = revisions.iter().map(|revision| {
+        let without_it = kept.as_ref().filter(|kept| !kept.contains(revision.stack_number));
+        let oldest = without_it.map_or(1, |kept| *kept.recent.start());
         let service = view.service(revision.id.service);
         let verdict = service.and_then(|it| json::RequestVerdict::of_revision(it, revision.id.number));
         json::Revision { verdict, ..json::Revision::new(revision, oldest) }

@@ -1,22 +1,34 @@
 //! The risks of going back to an earlier spec.
 
-use model::{Risk, RiskFinding, ServiceSpec};
+use model::{RevisionOutcome, Risk, RiskFinding, SecretId, ServiceSpec};
 use orchestrator::revision::{replaced_mounts, replaced_secrets};
 use route::{Middleware, Route};
+use store::View;
 
+use super::RiskFacts;
 use crate::volume_name::short_list;
 
-const REMEDY: &str = "keep the newer settings with `stack rollback --images-only`, or deploy them again";
+/// It is also shown after the rollback.
+const REMEDY: &str =
+    "deploy the newer settings again if they are needed; a rollback of a stack with --images-only keeps them";
 
 /// Adds the risks of a rollback to those that an update to the same spec has.
-pub(super) fn add(present: &ServiceSpec, restored: &ServiceSpec, found: &mut Vec<RiskFinding>) {
+pub(super) fn add(
+    view: &View,
+    facts: &RiskFacts,
+    present: &ServiceSpec,
+    restored: &ServiceSpec,
+    found: &mut Vec<RiskFinding>,
+) {
     let mut mounts = replaced_mounts(present, restored);
     for finding in found.iter_mut().filter(|it| it.risk == Risk::AbandonedData) {
         REMEDY.clone_into(&mut finding.remedy);
         mounts.clear();
     }
     let mounts = mounts.iter().map(|mount| format!("the data of {} is left behind", mount.source));
-    let secrets = replaced_secrets(present, restored).into_iter().map(|(new, old)| {
+    let mut secrets = replaced_secrets(present, restored);
+    secrets.retain(|(new, _)| !facts.is_automatic || has_succeeded_with(view, new.id));
+    let secrets = secrets.into_iter().map(|(new, old)| {
         format!("secret {} is replaced by {}, which may have been revoked", new.name, old.name)
     });
     for (risk, causes) in [
@@ -26,6 +38,12 @@ pub(super) fn add(present: &ServiceSpec, restored: &ServiceSpec, found: &mut Vec
     ] {
         found.extend(short_list(causes).map(|text| RiskFinding::new(risk, text, REMEDY)));
     }
+}
+
+fn has_succeeded_with(view: &View, secret: SecretId) -> bool {
+    let successes =
+        view.revisions().filter(|it| it.outcome() == RevisionOutcome::Succeeded && !it.action.is_removal());
+    successes.flat_map(|it| &it.spec.task.container.secrets).any(|it| it.id == secret)
 }
 
 fn opened_routes(present: &ServiceSpec, restored: &ServiceSpec) -> Vec<String> {

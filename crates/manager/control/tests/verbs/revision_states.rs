@@ -180,7 +180,7 @@ async fn revision_of_the_running_spec_outlasts_the_limit() {
 
     let (view, id) = (cluster.manager.view(), cluster.manager.service("web").id);
     let numbers: Vec<_> = view.revisions_of_service(id).map(|it| it.id.number).collect();
-    assert_eq!((numbers[0], numbers.len()), (1, 51));
+    assert_eq!((numbers[0], numbers.len()), (1, 52));
 }
 
 #[tokio::test]

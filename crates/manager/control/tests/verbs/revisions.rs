@@ -83,7 +83,7 @@ async fn concurrent_writes_of_a_deployment_are_one_revision() {
         deploy(&cluster, &services.join("|")).await;
     }
 
-    assert_eq!(orchestrator::revision::stack_numbers(&cluster.view(), "s"), 1..=2);
+    assert_eq!(orchestrator::revision::stack_numbers(&cluster.view(), "s").recent, 1..=2);
     assert_eq!(cluster.view().revisions_of_stack("s", 2..=2).count(), 200);
 }
 
@@ -156,19 +156,33 @@ async fn service_that_is_too_large_for_revisions_remains_writable() {
 }
 
 #[tokio::test]
-async fn failures_displace_the_last_success_only_after_fifty_revisions() {
+async fn failures_never_displace_the_last_success() {
     let cluster = Cluster::new().await;
     deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
     let target = RollbackTarget::Stack { name: "s".into(), number: None };
 
-    for number in 2..=52 {
+    for number in 2..=60 {
         deploy(&cluster, &format!("web x1 image=v{number} | api x0 image=a{number}")).await;
 
         let plan = cluster.control.plan_rollback(&cluster.view(), &target).ok();
         let restored = plan.iter().flat_map(|plan| &plan.steps).filter_map(|step| step.action.target());
         let images: Vec<_> = restored.map(|revision| revision.spec.task.container.image.as_str()).collect();
-        assert_eq!(images.join(" "), if number <= 50 { "a1 v1" } else { "" }, "{number}");
+        assert_eq!(images.join(" "), "a1 v1", "{number}");
     }
 
-    assert_eq!(cluster.view().revisions().count(), 100);
+    assert_eq!(cluster.view().revisions().count(), 104);
+}
+
+#[tokio::test]
+async fn rest_of_an_expired_failure_is_no_rollback_target() {
+    let cluster = Cluster::new().await;
+    deploy(&cluster, "web x0 image=v1 | api x0 image=a1").await;
+
+    for number in 2..=60 {
+        let api = if number == 5 { "| api x0 image=a5" } else { "" };
+        deploy(&cluster, &format!("web x1 image=v{number} {api}")).await;
+    }
+
+    assert!(roll_back(&cluster, Some(5)).await.unwrap_err().message.contains("has no revision 5"));
+    assert_eq!(roll_back(&cluster, None).await.unwrap(), "a1 v1");
 }

@@ -183,7 +183,7 @@ async fn rollback_passes_over_tuning_and_keeps_it() {
 #[tokio::test]
 async fn tuning_does_not_displace_the_previous_release() {
     let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
-    for length in 1..=15 {
+    for length in [1, 2].repeat(30) {
         cluster.update(&format!("web image=v2 drover.queue.length={length}")).await;
         cluster.run(20).await;
     }
@@ -281,5 +281,31 @@ async fn version_with_a_worse_verdict_is_passed_over() {
         cluster.run(20).await;
 
         assert_eq!(cluster.running("web"), expected);
+    }
+}
+
+#[tokio::test]
+async fn service_rollback_restores_no_rejected_version() {
+    let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+    for words in ["web image=bad", "web image=bad cpu=1"] {
+        cluster.update(words).await;
+        cluster.run(20).await;
+        let mut service = model::Service::clone(&cluster.manager.service("web"));
+        let (version, state) = (service.spec_version, model::VerdictState::Worse);
+        service.request_check.record(model::Verdict {
+            version,
+            state,
+            fails_update: true,
+            ..Default::default()
+        });
+        cluster.manager.put(vec![store::Change::Put(service.into())]).await;
+    }
+
+    for is_accepted in [true, false] {
+        let service = cluster.manager.service("web");
+        let result = cluster.manager.control.rollback_service(service.id, service.meta.version).await;
+
+        assert_eq!(result.is_ok(), is_accepted, "{result:?}");
+        assert_eq!(cluster.manager.service("web").spec.task.container.image, "v1");
     }
 }

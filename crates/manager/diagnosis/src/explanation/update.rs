@@ -4,6 +4,7 @@ use model::{BlockReason, Blocker, PendingUpdate, Service, UpdateState};
 use store::View;
 
 use crate::explanation::{Finding, advice};
+use crate::service_problems::update::may_rollback_help;
 
 /// Returns the finding for an update that is pending, in progress, paused, or completed without its image.
 pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {
@@ -12,13 +13,17 @@ pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {
     }
     let status = service.update_status.as_ref()?;
     let name = &service.spec.name;
+    let rollback = match may_rollback_help(service) {
+        true => format!("`drover service rollback {name}`"),
+        false => format!("`drover service rollback --to` and a revision of `drover service history {name}`"),
+    };
     let (state, help) = match status.state {
         UpdateState::Updating => ("updating", String::new()),
         UpdateState::RollbackStarted => ("rolling back", String::new()),
         UpdateState::Paused => (
             "update paused",
             format!(
-                "deploy a corrected version, continue with `drover service update {name}`, or roll back with `drover service rollback {name}`"
+                "deploy a corrected version, continue with `drover service update {name}`, or roll back with {rollback}"
             ),
         ),
         UpdateState::RollbackPaused => {

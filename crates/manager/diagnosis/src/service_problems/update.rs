@@ -88,12 +88,15 @@ fn has_images(replicas: &Replicas<'_>) -> bool {
 }
 
 /// Returns `true` if a rollback restores a different spec that may have worked.
-fn may_rollback_help(service: &Service) -> bool {
-    let Some((previous, _)) = service.previous.as_deref() else { return false };
+pub(crate) fn may_rollback_help(service: &Service) -> bool {
+    let Some((previous, version)) = service.previous_spec() else { return false };
     let mut forced = previous.clone();
     forced.task.force_update = service.spec.task.force_update;
-    // With a fallback, the previous version has not completed its update either.
-    forced != service.spec && service.fallback.is_none() && service.pending.is_none()
+    // With another fallback, the previous version has not completed its update either.
+    forced != service.spec
+        && service.fallback.as_ref().is_none_or(|fallback| fallback.1 == version)
+        && !service.is_version_rejected(version)
+        && service.pending.is_none()
 }
 
 /// Returns the problem of a service that waits for a dependency which has failed or does not exist.

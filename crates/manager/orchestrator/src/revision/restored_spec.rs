@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    LoadSignal, Mount, MountKind, Revision, RevisionAction, RevisionId, RevisionOutcome, SecretKind,
-    SecretMount, Service, ServiceSpec, Tuning,
+    LoadSignal, Mount, MountKind, Revision, RevisionAction, RevisionOutcome, SecretKind, SecretMount,
+    Service, ServiceSpec, Tuning,
 };
 use store::View;
 
@@ -16,12 +16,14 @@ const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 
 /// Returns `true` if a revision only tunes its predecessor. After a failure, it is a new attempt.
 pub(crate) fn is_tuning(view: &View, revision: &Revision) -> bool {
-    let predecessor = view.revision(RevisionId { number: revision.id.number - 1, ..revision.id });
+    let predecessor =
+        view.revisions_of_service(revision.id.service).rfind(|it| it.id.number < revision.id.number);
     revision.action == RevisionAction::Update
         && predecessor.is_some_and(|it| {
             it.outcome() != RevisionOutcome::Failed
                 && is_same_release(&it.spec, &revision.spec)
-                && !is_same_revision(&it.spec, &revision.spec)
+                // It may undo tuning whose revisions have expired.
+                && (it.id.number + 1 < revision.id.number || !is_same_revision(&it.spec, &revision.spec))
         })
 }
 

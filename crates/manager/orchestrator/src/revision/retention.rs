@@ -1,9 +1,10 @@
-//! Which revisions are kept: the last ten, and all since the last success before the latest release.
+//! Which revisions are kept: the last ten, the latest release, the last success before it, and up to 50 since then.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{Revision, RevisionAction, RevisionId, RevisionOutcome};
+use model::{Revision, RevisionAction, RevisionId, RevisionOutcome, ServiceId};
 use store::View;
 
 use crate::revision::restored_spec::{is_stack_tuning, is_tuning};
@@ -13,23 +14,95 @@ const REVISIONS_MIN: u32 = 10;
 /// services suffice to restore those of the stack.
 const REVISIONS_MAX: u32 = 50;
 
-/// Returns the numbers of the revisions that a stack keeps; none if it does not exist.
-pub fn stack_numbers(view: &View, stack: &str) -> RangeInclusive<u32> {
-    let latest = *recent_stack_numbers(view, stack).end();
-    oldest_of_stack(view, stack, latest)..=latest
+/// The numbers of the revisions that can be restored.
+#[derive(Debug)]
+pub struct KeptNumbers {
+    /// The last success before the latest release, and that release, if they are older than the others.
+    pinned: Vec<u32>,
+    pub recent: RangeInclusive<u32>,
 }
 
-fn oldest_of_stack(view: &View, stack: &str, latest: u32) -> u32 {
+impl KeptNumbers {
+    fn new(latest: u32, release: Option<u32>, success: Option<u32>) -> Self {
+        let oldest =
+            success.unwrap_or(0).clamp(oldest_of(REVISIONS_MAX, latest), oldest_of(REVISIONS_MIN, latest));
+        let pinned = success.into_iter().chain(release).filter(|number| *number < oldest).collect();
+        Self { pinned, recent: oldest..=latest }
+    }
+
+    /// Returns `true` if the revision can be restored.
+    pub fn contains(&self, number: u32) -> bool {
+        self.recent.contains(&number) || self.pinned.contains(&number)
+    }
+
+    pub(crate) fn ascending(self) -> impl Iterator<Item = u32> {
+        self.pinned.into_iter().chain(self.recent)
+    }
+}
+
+fn oldest_of(count: u32, latest: u32) -> u32 {
+    latest.saturating_sub(count) + 1
+}
+
+/// Returns the numbers of the revisions that a stack keeps; none if it does not exist.
+pub fn stack_numbers(view: &View, stack: &str) -> KeptNumbers {
+    kept_of_stack(view, stack, *recent_stack_numbers(view, stack).end())
+}
+
+fn kept_of_stack(view: &View, stack: &str, latest: u32) -> KeptNumbers {
     let has_succeeded = |number: &u32| {
-        let mut changes = view.revisions_of_stack(stack, *number..=*number).peekable();
-        changes.peek().is_some() && changes.all(|revision| is_successful_release(view, revision))
+        view.revisions_of_stack(stack, *number..=*number)
+            .all(|revision| is_successful_release(view, revision))
     };
-    // A revision that is not stored yet may be tuning.
-    let is_release = |number: &u32| {
-        view.revisions_of_stack(stack, *number..=*number).next().is_some()
-            && !is_stack_tuning(view, stack, *number)
+    let is_restorable =
+        |number: &u32| *number >= oldest_of(REVISIONS_MAX, latest) || is_complete(view, stack, *number);
+    let mut numbers = stored_stack_numbers(view, stack, latest);
+    let release = numbers.find(|number| !is_stack_tuning(view, stack, *number));
+    KeptNumbers::new(latest, release.filter(is_restorable), numbers.filter(has_succeeded).find(is_restorable))
+}
+
+/// Returns the numbers up to `last` of which a stack has stored changes, newest first.
+pub(crate) fn stored_stack_numbers(view: &View, stack: &str, last: u32) -> impl Iterator<Item = u32> {
+    let up_to =
+        move |last: u32| view.revisions_of_stack(stack, 0..=last).next_back().map(|it| it.stack_number);
+    std::iter::successors(up_to(last), move |number| up_to(number.checked_sub(1)?))
+}
+
+/// Returns `true` if no part of a revision of a stack was deleted. The rest of a failure could look like a success.
+fn is_complete(view: &View, stack: &str, number: u32) -> bool {
+    let removed = view.removals_of_stack(stack).map(|removal| removal.id.service);
+    view.services_of_stack(stack).map(|service| service.id).chain(removed).all(|service| {
+        let successor = view.revisions_of_service(service).find(|it| it.stack_number > number);
+        successor.is_none_or(|it| it.id.number == number_at(view, service, number) + 1)
+    })
+}
+
+/// Returns the last stored revision of a service up to one of its stack, or else 0.
+fn number_at(view: &View, service: ServiceId, stack_number: u32) -> u32 {
+    view.revisions_of_service(service)
+        .rfind(|it| it.stack_number <= stack_number)
+        .map_or(0, |it| it.id.number)
+}
+
+/// Returns the removed services of a stack whose revisions it no longer needs.
+pub(crate) fn expired_services(view: &View, stack: &str) -> Vec<ServiceId> {
+    let KeptNumbers { pinned, recent } = stack_numbers(view, stack);
+    let unused: BTreeSet<_> = view
+        .removals_of_stack(stack)
+        .take_while(|removal| removal.stack_number < *recent.start())
+        .filter(|it| {
+            pinned.iter().all(|pin| it.stack_number < *pin || number_at(view, it.id.service, *pin) == 0)
+        })
+        .map(|removal| removal.id.service)
+        .collect();
+    // Without it, the changes of the other services could displace the last success.
+    let shows_failure = |revision: &Arc<Revision>| {
+        let number = revision.stack_number;
+        pinned.first().is_some_and(|pin| *pin < number)
+            && !is_successful_release(view, revision)
+            && view.revisions_of_stack(stack, number..=number).any(|it| !unused.contains(&it.id.service))
     };
-    oldest_kept(latest, is_release, has_succeeded)
+    unused.iter().copied().filter(|service| !view.revisions_of_service(*service).any(shows_failure)).collect()
 }
 
 /// Returns the numbers that a stack keeps whatever their outcomes are.
@@ -38,26 +111,30 @@ pub(crate) fn recent_stack_numbers(view: &View, stack: &str) -> RangeInclusive<u
         Some(revision) => revision.stack_number,
         None => view.services_of_stack(stack).next().is_some().into(),
     };
-    latest.saturating_sub(REVISIONS_MIN) + 1..=latest
+    oldest_of(REVISIONS_MIN, latest)..=latest
 }
 
 /// Returns the revisions of a service that are deleted when `next` follows `ended`.
 pub(crate) fn expired<'a>(view: &'a View, ended: &Revision, next: &Revision) -> Vec<&'a Arc<Revision>> {
-    let stored = |number| view.revision(RevisionId { number, ..ended.id });
-    let has_succeeded = |number: &u32| {
-        let revision =
-            if *number == ended.id.number { Some(ended) } else { stored(*number).map(Arc::as_ref) };
-        revision.is_some_and(|revision| revision.outcome() == RevisionOutcome::Succeeded)
-    };
-    let is_release = |number: &u32| !is_tuning(view, stored(*number).map_or(next, Arc::as_ref));
-    let oldest = oldest_kept(next.id.number, is_release, has_succeeded);
-    let is_needed_by_stack = |revision: &Revision| {
-        revision.spec.stack().zip(stored(revision.id.number + 1)).is_some_and(|(stack, successor)| {
-            successor.stack_number > oldest_of_stack(view, stack, next.stack_number)
-        })
-    };
-    let oldest_first = view.revisions_of_service(ended.id.service);
-    oldest_first.take_while(|revision| revision.id.number < oldest && !is_needed_by_stack(revision)).collect()
+    let service = ended.id.service;
+    let earlier = view.revisions_of_service(service).rev().map(Arc::as_ref).filter(|it| it.id != ended.id);
+    let mut newest_first = [next, ended].into_iter().chain(earlier);
+    let release = newest_first.find(|it| !is_tuning(view, it)).map(|it| it.id.number);
+    let success = newest_first.find(|it| it.outcome() == RevisionOutcome::Succeeded).map(|it| it.id.number);
+    let kept = KeptNumbers::new(next.id.number, release, success);
+    let mut expired: Vec<_> =
+        view.revisions_of_service(service).filter(|it| !kept.contains(it.id.number)).collect();
+    if let Some(stack) = expired.last().copied().and_then(|revision| revision.spec.stack()) {
+        let KeptNumbers { pinned, recent } = kept_of_stack(view, stack, next.stack_number);
+        expired.retain(|revision| {
+            let number = revision.id.number;
+            let successor = view.revision(RevisionId { service, number: number + 1 });
+            // The successor of a pinned revision shows for how long that one was in effect.
+            successor.is_none_or(|it| it.stack_number <= *recent.start())
+                && pinned.iter().all(|pin| ![number, number - 1].contains(&number_at(view, service, *pin)))
+        });
+    }
+    expired
 }
 
 /// Returns `true` for a success, except for the rollback of a single service after a failure: the other services of
@@ -76,11 +153,4 @@ pub(crate) fn is_successful_release(view: &View, revision: &Revision) -> bool {
             | RevisionAction::Remove
             | RevisionAction::Prune => true,
         }
-}
-
-fn oldest_kept(latest: u32, is_release: impl Fn(&u32) -> bool, has_succeeded: impl Fn(&u32) -> bool) -> u32 {
-    let oldest_of_last = |count| latest.saturating_sub(count) + 1;
-    let limit = oldest_of_last(REVISIONS_MAX);
-    let release = (limit..=latest).rfind(is_release).unwrap_or(limit);
-    (limit..release).rfind(has_succeeded).unwrap_or(limit).min(oldest_of_last(REVISIONS_MIN))
 }

@@ -231,7 +231,7 @@ impl<'a> Stack<'a> {
     }
 
     fn kept(&self) -> Vec<u32> {
-        let numbers = retention::stack_numbers(self.view, self.name);
+        let numbers = retention::stack_numbers(self.view, self.name).ascending();
         numbers.filter(|number| self.introduced_by(*number).next().is_some()).collect()
     }
 
@@ -243,13 +243,15 @@ impl<'a> Stack<'a> {
             Some(number) => return Err(RollbackError::UnknownRevision { kind: "stack", name, number }),
             None => self.default_target(&kept).ok_or(RollbackError::NoSuccess(name))?,
         };
-        let latest = *retention::stack_numbers(self.view, self.name).end();
+        let latest = *retention::recent_stack_numbers(self.view, self.name).end();
         Ok(Rollback { to, latest, steps: self.steps(to) })
     }
 
     /// Returns the revision that one tunes, or else that one itself.
     fn release_of(&self, number: u32) -> u32 {
-        (1..=number).rfind(|it| !restored_spec::is_stack_tuning(self.view, self.name, *it)).unwrap_or(number)
+        retention::stored_stack_numbers(self.view, self.name, number)
+            .find(|it| !restored_spec::is_stack_tuning(self.view, self.name, *it))
+            .unwrap_or(number)
     }
 
     fn introduced_by(&self, number: u32) -> impl Iterator<Item = &Arc<Revision>> {

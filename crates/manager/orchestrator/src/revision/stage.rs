@@ -79,7 +79,7 @@ fn advance(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
 }
 
 fn expire_removals(draft: &mut Draft, view: &View, stack: &str, now: Timestamp) {
-    let mut oldest_kept = *retention::stack_numbers(view, stack).start();
+    let mut expired = retention::expired_services(view, stack);
     if view.services_of_stack(stack).next().is_none()
         && let Some(last) = view.removals_of_stack(stack).next_back()
     {
@@ -87,11 +87,11 @@ fn expire_removals(draft: &mut Draft, view: &View, stack: &str, now: Timestamp) 
         if last.action == RevisionAction::Prune && now < deadline {
             draft.wake_at(deadline, without_tasks(last.id.service));
         } else {
-            oldest_kept = u32::MAX;
+            expired = view.removals_of_stack(stack).map(|removal| removal.id.service).collect();
         }
     }
-    for removal in view.removals_of_stack(stack).take_while(|removal| removal.stack_number < oldest_kept) {
-        apply(draft, discard(view, removal.id.service));
+    for service in expired {
+        apply(draft, discard(view, service));
     }
 }
 
