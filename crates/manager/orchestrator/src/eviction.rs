@@ -70,10 +70,11 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     }
     shut_down_redundant(service_plan);
     move_new_tasks(service_plan);
+    let protected = service_plan.protected_version();
     let mut left: Vec<(Reason, SlotKey)> = Vec::new();
     for (key, slot) in service_plan.slots.iter() {
         let reasons: Option<Vec<Reason>> =
-            slot.desired_tasks().map(|task| service_plan.evictions.get(&task.id).copied()).collect();
+            slot.primary_tasks(protected).map(|task| service_plan.evictions.get(&task.id).copied()).collect();
         // Slots with another task that can stay are skipped.
         left.extend(reasons.and_then(|reasons| reasons.into_iter().min()).map(|reason| (reason, key)));
     }
@@ -83,7 +84,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     let mut free = budget.free;
     for (reason, key) in left {
         let slot = service_plan.slots.get(key).expect("the slot was taken from these");
-        let Some(task) = rollout::most_advanced(slot.desired_tasks()).cloned() else { continue };
+        let Some(task) = rollout::most_advanced(slot.primary_tasks(protected)).cloned() else { continue };
         let view = service_plan.view();
         let starts_first = graceful_drain::starts_first(view, &task);
         let is_given_up = is_move_given_up(view, slot, &task);
@@ -156,8 +157,9 @@ fn move_new_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 
 /// Shuts down tasks on overcommitted nodes if their slots have another task.
 fn shut_down_redundant(service_plan: &mut ServicePlan<'_, '_>) {
+    let protected = service_plan.protected_version();
     let is_excess = |task: &Arc<Task>| service_plan.evictions.get(&task.id) == Some(&Reason::Overcommitted);
-    let slots = service_plan.slots.iter().filter(|(_, slot)| !slot.desired_tasks().all(is_excess));
+    let slots = service_plan.slots.iter().filter(|(_, slot)| !slot.primary_tasks(protected).all(is_excess));
     let excess_tasks: Vec<Arc<Task>> =
         slots.flat_map(|(_, slot)| slot.desired_tasks()).filter(|task| is_excess(task)).cloned().collect();
     for task in excess_tasks {

@@ -37,9 +37,11 @@ pub(crate) fn starts_first(view: &View, task: &Task) -> bool {
 pub(crate) fn stop_replaced(service_plan: &mut ServicePlan<'_, '_>) {
     let (view, env, now) = (service_plan.view(), &service_plan.env, service_plan.env.now);
     let monitor = rollout::monitor(&rollout::config_of(&service_plan.service));
+    let protected = service_plan.protected_version();
     let mut stops = Vec::new();
     for (_, slot) in service_plan.slots.iter() {
-        let Some(new) = slot.desired_tasks().find(|task| !service_plan.evictions.contains_key(&task.id))
+        let Some(new) =
+            slot.primary_tasks(protected).find(|task| !service_plan.evictions.contains_key(&task.id))
         else {
             continue;
         };

@@ -37,6 +37,7 @@ mod scale;
 mod scheduled_job;
 mod scope;
 mod service_plan;
+mod slot_version;
 mod slots;
 mod template_labels;
 mod unresponsive;

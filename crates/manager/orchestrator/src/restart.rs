@@ -25,16 +25,21 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     }
 }
 
-/// Stops the attempts of a paused update in slots whose old task has ended, so that the old version is restarted. With
+/// Stops the attempts of a paused or unproven update in slots whose old task has ended, so that the old version is restarted. With
 /// both versions restarting in one slot, neither would have a restart delay.
 fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
-    if !rollout::keeps_old_version(&service_plan.service) {
+    if !rollout::keeps_old_version(&service_plan.service) && service_plan.protected_version().is_none() {
         return;
     }
     let (view, version) = (service_plan.view(), service_plan.service.spec_version);
     let slots = service_plan.slots.iter().map(|(_, slot)| slot).filter(|slot| {
         let mut old = slot.desired_tasks().filter(|task| task.spec_version != version);
-        old.any(|task| needs_replacement(view, task) && can_restart(view, slot, task))
+        // A version that keeps crashing must not interrupt the update that fixes it.
+        old.any(|task| {
+            needs_replacement(view, task)
+                && !(service_plan.service.is_updating() && task.has_ended_by_itself())
+                && can_restart(view, slot, task)
+        })
     });
     let retries = slots.flat_map(Slot::desired_tasks).filter(|task| task.spec_version == version);
     for task in retries.cloned().collect::<Vec<_>>() {

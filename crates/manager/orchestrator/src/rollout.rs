@@ -31,6 +31,7 @@ pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
 pub use progress::running_since;
 pub(crate) use progress::{monitor, monitor_end};
+pub(crate) use verdict::has_request_check;
 pub use verdict::{enforces_verdict, needs_verdict};
 pub use version::{has_unfinished_update, start_version};
 
@@ -55,6 +56,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if must_wait(service_plan) || verdict::awaits_baseline(service_plan.view(), &service_plan.service) {
         return;
     }
+    if verdict::await_restarted(service_plan, &config) {
+        return;
+    }
     if awaits_silent_node(service_plan, &config) {
         service_plan.wake_at(service_plan.env.now.plus(Env::SILENCE_POLL));
         return;
@@ -70,14 +74,28 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         service_plan.wake_at(time);
     }
     for key in progress.next_slots(config.parallelism) {
-        let old = service_plan.slots.get(key).and_then(|slot| slot.desired_tasks().next());
-        if !old.is_some_and(|old| graceful_drain::is_held(service_plan.view(), &service_plan.service, old)) {
-            update_slot(service_plan, key, config.order);
-        }
+        advance_slot(service_plan, key, config.order);
     }
     if let (false, Some(time)) = (progress.dirty.is_empty(), progress.delay_end) {
         service_plan.wake_at(time);
     }
+}
+
+/// Moves a slot to the current version, unless a drain or an eviction has to move its old task first.
+fn advance_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: UpdateOrder) {
+    let old = || service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
+    let is_protected = service_plan.protected_version().is_some();
+    if old()
+        .next()
+        .is_some_and(|old| graceful_drain::is_held(service_plan.view(), &service_plan.service, old))
+        || is_protected && old().any(|old| service_plan.evictions.contains_key(&old.id))
+    {
+        return;
+    }
+    let desired = stop_for_replacement(service_plan, key, order);
+    let version =
+        if is_protected { service_plan.service.spec_version } else { service_plan.version_for(key) };
+    service_plan.create_version(key, desired, version);
 }
 
 /// Returns `true` if the node of a new task has fallen silent within its monitoring period. This lasts until the node
@@ -156,16 +174,23 @@ pub(crate) fn keeps_old_version(service: &Service) -> bool {
 }
 
 /// Restarts the old version in the slots of a paused update whose only task has not begun to listen. The old task has
-/// stopped early there: for a lock, or to make room.
+/// stopped early there: for a lock, or to make room. It also does if only a rejected version is left.
 fn restore_old_version(service_plan: &mut ServicePlan<'_, '_>) {
     let ServicePlan { service, slots, env, .. } = &*service_plan;
     if !keeps_old_version(service) || service.previous.is_none() {
         return;
     }
+    let is_only_rejected = service.is_version_rejected(service.spec_version)
+        && service_plan.protected_version().is_some_and(|version| {
+            !service_plan
+                .view()
+                .tasks_of_service(service.id)
+                .any(|task| task.spec_version == version && !task.desired_state.is_stop())
+        });
     let is_unserved = |slot: &Slot| {
         let is_waiting = |task: &Arc<Task>| {
             task.spec_version == service.spec_version
-                && progress::listen_deadline(slot, task, env.now).is_some()
+                && (is_only_rejected || progress::listen_deadline(slot, task, env.now).is_some())
         };
         slot.desired_tasks().next().is_some() && slot.desired_tasks().all(is_waiting)
     };
@@ -241,10 +266,13 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
 fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
     let mut outdated: Vec<Arc<Task>> = Vec::new();
     let mut next_end: Option<Timestamp> = None;
+    let protected = service_plan.protected_version();
     for (_, slot) in service_plan.slots.iter() {
+        // A slot that moves with the protected version keeps that one.
+        let newest = slot.desired_tasks().next().map(|task| task.spec_version);
+        let version = protected.filter(|it| Some(*it) == newest).unwrap_or(service_plan.service.spec_version);
         let is_current = |task: &&Arc<Task>| {
-            task.spec_version == service_plan.service.spec_version
-                && !service_plan.evictions.contains_key(&task.id)
+            task.spec_version == version && !service_plan.evictions.contains_key(&task.id)
         };
         let Some(current) = most_advanced(slot.desired_tasks().filter(is_current)) else { continue };
         if service_plan.service.moves().iter().any(|task_move| task_move.slot == current.slot)
@@ -274,19 +302,31 @@ pub(crate) fn most_advanced<'a>(newest_first: impl Iterator<Item = &'a Arc<Task>
     newest_first.filter(|task| !task.status.state.is_terminal()).max_by_key(|task| task.status.state)
 }
 
-/// Replaces the tasks of a slot by one of the current version.
+/// Replaces the tasks of a slot by one of the [version for it](ServicePlan::version_for).
 pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: UpdateOrder) {
+    let desired = stop_for_replacement(service_plan, key, order);
+    service_plan.create(key, desired);
+}
+
+/// Stops the tasks of a slot that do not wait for their replacement, and returns the desired state of that.
+fn stop_for_replacement(
+    service_plan: &mut ServicePlan<'_, '_>,
+    key: SlotKey,
+    order: UpdateOrder,
+) -> TaskState {
+    let protected = service_plan.protected_version();
+    let primary = service_plan.slots.get(key).and_then(|slot| most_advanced(slot.primary_tasks(protected)));
     let old: Vec<_> =
         service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks).cloned().collect();
     let (kept_task, desired) = match order {
         UpdateOrder::StopFirst => (None, TaskState::Ready),
         // One old task continues to run. Others are left from an update that was replaced by this one.
-        UpdateOrder::StartFirst => (most_advanced(old.iter()).map(|task| task.id), TaskState::Running),
+        UpdateOrder::StartFirst => (primary.map(|task| task.id), TaskState::Running),
     };
     for task in old.iter().filter(|task| Some(task.id) != kept_task) {
         service_plan.stop(task);
     }
-    service_plan.create(key, desired);
+    desired
 }
 
 /// Completes the update once the last tasks have passed the monitoring period.

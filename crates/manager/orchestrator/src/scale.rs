@@ -25,7 +25,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
         // Data belongs to slot numbers. The lowest ones stay, as they are those of a service that is created again.
         let victims = match service_plan.service.spec.binds_volumes() {
             true => occupied[desired_count..].to_vec(),
-            false => slots_to_remove(service_plan, &occupied, desired_count),
+            false => surplus_slots(service_plan, &occupied, desired_count),
         };
         for victim in victims {
             remove(service_plan, SlotKey::Slot(victim));
@@ -38,6 +38,19 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
         service_plan.remove(SlotKey::Slot(number));
     }
     end_extended_drains(service_plan);
+}
+
+/// Returns the slots to remove. Those with the protected version are the last.
+fn surplus_slots(service_plan: &ServicePlan<'_, '_>, occupied: &[u32], desired_count: usize) -> Vec<u32> {
+    let protected = service_plan.protected_version();
+    let (good, others): (Vec<u32>, Vec<u32>) = occupied.iter().partition(|number| {
+        let slot = service_plan.slots.get(SlotKey::Slot(**number));
+        slot.zip(protected).is_some_and(|(slot, version)| slot.has_version(version))
+    });
+    match desired_count.checked_sub(good.len()) {
+        Some(rest) => slots_to_remove(service_plan, &others, rest),
+        None => [others, slots_to_remove(service_plan, &good, desired_count)].concat(),
+    }
 }
 
 /// Removes a surplus slot. A decision of the autoscaler is not urgent, so its running tasks get an extended drain.

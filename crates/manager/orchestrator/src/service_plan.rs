@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use model::{
     ExpectedPorts, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause, Task, TaskId,
-    TaskState, TaskStatus, Timestamp, UpdateState, Version,
+    TaskState, TaskStatus, Timestamp, Version,
 };
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::eviction::Evictions;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
-use crate::{graceful_drain, node_loss, node_return, readiness, restart, rollout};
+use crate::{node_loss, node_return, readiness};
 
 /// The interval at which a service checks the tasks of other services, whose changes do not cause a pass for it.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -134,10 +134,14 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         self.slots.remove_others(self.draft, self.service.spec_version);
     }
 
-    /// Creates a task. While the service waits for dependencies, it is only prepared.
+    /// Creates a task of the [version for its slot](Self::version_for).
     pub(crate) fn create(&mut self, key: SlotKey, desired: TaskState) {
+        self.create_version(key, desired, self.version_for(key));
+    }
+
+    /// Creates a task. While the service waits for dependencies, it is only prepared.
+    pub(crate) fn create_version(&mut self, key: SlotKey, desired: TaskState, spec_version: SpecVersion) {
         let desired = if self.service.is_awaiting_dependencies { TaskState::Ready } else { desired };
-        let spec_version = self.version_for(key);
         let earlier = self.slots.get(key).map_or(&[][..], Slot::tasks);
         let is_replacement = !earlier.is_empty();
         let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);
@@ -165,67 +169,6 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         tasks
             .filter(|task| task.spec_version == self.service.spec_version)
             .max_by_key(|task| task.meta.created_at)
-    }
-
-    /// Returns the version for a new task, which is the current one. But a replicated service must still be able to grow
-    /// after that version has failed, so slots that its paused update has not reached get one that works.
-    fn version_for(&self, key: SlotKey) -> SpecVersion {
-        let Service { spec, spec_version, update_status, .. } = &*self.service;
-        let is_reached = || {
-            self.slots.get(key).and_then(Slot::newest).is_some_and(|task| task.spec_version == *spec_version)
-        };
-        let is_empty = || self.slots.get(key).is_none_or(|slot| slot.desired_tasks().next().is_none());
-        let mut tasks = self.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
-        if update_status.as_ref().is_some_and(|status| status.state.is_paused())
-            && let Some(moving) = tasks.find(|task| graceful_drain::starts_first(self.view(), task))
-        {
-            return moving.spec_version;
-        }
-        match update_status {
-            Some(status) if rollout::keeps_old_version(&self.service) && is_empty() => {
-                self.serving_version(status.state).unwrap_or(*spec_version)
-            }
-            Some(status) if status.state.is_paused() && spec.replicas().is_some() && !is_reached() => {
-                self.serving_version(status.state).unwrap_or(*spec_version)
-            }
-            Some(status) => self.version_without_image(key, status.state).unwrap_or(*spec_version),
-            // The task may end before the update has a status.
-            None if self
-                .slots
-                .get(key)
-                .and_then(Slot::newest)
-                .is_some_and(|task| task.status.state.is_terminal()) =>
-            {
-                self.version_without_image(key, UpdateState::Updating).unwrap_or(*spec_version)
-            }
-            None => *spec_version,
-        }
-    }
-
-    /// Returns the serving version for a slot that has it, while the image of the current one is missing. A rollback in
-    /// progress does not restart the version that has failed.
-    fn version_without_image(&self, key: SlotKey, state: UpdateState) -> Option<SpecVersion> {
-        let slot = self.slots.get(key)?;
-        let last = slot.newest().filter(|task| task.spec_version != self.service.spec_version)?;
-        let is_kept = state != UpdateState::RollbackStarted
-            && rollout::lacks_image_for(self, last)
-            && restart::can_restart(self.view(), slot, last)
-            && self.serving_version(state) == Some(last.spec_version);
-        is_kept.then_some(last.spec_version)
-    }
-
-    /// Returns the version of the oldest ready task, since the previous version may have failed too.
-    fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
-        let Service { id, spec_version, previous, fallback, .. } = &*self.service;
-        let ready = self.view().tasks_of_service(*id).filter(|task| task.is_live() && task.is_ready());
-        let accepted = ready.filter(|task| !self.service.is_version_rejected(task.spec_version));
-        let oldest = accepted.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);
-        if state == UpdateState::RollbackPaused {
-            return oldest;
-        }
-        oldest
-            .filter(|version| version != spec_version)
-            .or(fallback.as_ref().or(previous.as_ref()).map(|target| target.1))
     }
 
     /// Creates a task in each of these empty slots, which are ordered. Only the first one is added to `slots`.

@@ -67,7 +67,7 @@ pub(crate) fn decide(
         && (verdict.state == VerdictState::Collecting
             || awaits_probes(view, service, &verdict, &evidence, now));
     if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
-        if results.contains(&VerdictState::Worse) {
+        if results.contains(&VerdictState::Worse) || fails_all_probes(service, &verdict, &evidence) {
             next.state = VerdictState::Worse;
             next.is_failing = !has_recovered;
             next.fails_update = verdict.state.is_pending() && orchestrator::enforces_verdict(view, service);
@@ -83,6 +83,17 @@ pub(crate) fn decide(
     } else {
         next
     })
+}
+
+/// Returns `true` if the baseline is lost, but its version has passed, and the new one fails every probe.
+fn fails_all_probes(service: &Service, verdict: &Verdict, evidence: &Evidence) -> bool {
+    let (old, new) = (&evidence.probes.old, &evidence.probes.new);
+    let earlier = service.request_check.of_version(verdict.baseline);
+    earlier.is_some_and(|it| it.state == VerdictState::Passed && !it.is_failing)
+        && old.len() < PROBES_MIN
+        && old.iter().all(|probe| !probe.is_error)
+        && new.len() >= PROBES_MIN
+        && new.iter().all(|probe| probe.is_error)
 }
 
 /// Returns `true` while the new version has answered too few probes, and more can be expected.

@@ -106,7 +106,16 @@ pub(super) fn dry_run_result(
     let mut result = json::DryRunResult { name: service.spec.name.clone(), ..json::DryRunResult::default() };
     let wait_reason = wait_reasons.get(&service.id).cloned().unwrap_or_default();
     let tasks = view.tasks_of_service(service.id).filter(|task| !task.desired_state.is_stop());
-    for task in tasks.filter(|task| task.spec_version == service.spec_version) {
+    // The replicas of a paused update keep their versions, and a slot may have a task of each.
+    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+    let mut tasks: Vec<_> =
+        tasks.filter(|task| is_paused || task.spec_version == service.spec_version).collect();
+    if is_paused {
+        let slot = |task: &model::Task| (task.slot, task.node.filter(|_| !service.spec.mode.has_slots()));
+        tasks.sort_by_key(|task| (slot(task), task.spec_version, std::cmp::Reverse(task.meta.created_at)));
+        tasks.dedup_by_key(|task| slot(task));
+    }
+    for task in tasks {
         let node = task.node.and_then(|node| view.node(node)).map(|node| node.name()).unwrap_or_default();
         let count = match task.status.state {
             TaskState::Running | TaskState::Complete => result.nodes.entry(node),

@@ -6,6 +6,7 @@ mod graceful_drain;
 mod invariants;
 mod maintenance;
 mod one_off;
+mod protected_version;
 mod rebalance;
 mod scheduled_jobs;
 

@@ -65,6 +65,13 @@ pub(super) fn remaining(
         // The drain stops it.
         return Overlap::Open;
     }
+    if old.spec_version != new.spec_version
+        && service_plan.protected_version() == Some(old.spec_version)
+        && (!service_plan.service.is_updating() || service_plan.evictions.contains_key(&old.id))
+    {
+        // Only a running rollout stops it for another version. An eviction moves it.
+        return Overlap::Open;
+    }
     if config.order == UpdateOrder::StopFirst {
         return Overlap::Over;
     }
@@ -82,6 +89,7 @@ pub(super) fn remaining(
     }
     let is_standby = old.status.state == TaskState::Running
         && old.spec_version != new.spec_version
+        && new.spec_version == service_plan.service.spec_version
         && !service_plan.evictions.contains_key(&old.id);
     if !is_standby {
         return Overlap::Over;

@@ -1,15 +1,17 @@
 //! The points at which an update waits for its request check. The crate `request-check` writes the verdicts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use model::{
-    FailureAction, FormatVersion, Service, Timestamp, UpdateConfig, UpdateState, Verdict, VerdictState,
-};
+use model::{FailureAction, FormatVersion, Service, Timestamp, UpdateConfig, Verdict, VerdictState};
 use store::View;
 
-use super::progress::{UpdateProgress, has_overlap};
+use super::progress::{UpdateProgress, has_overlap, running_since};
 use super::{config_of, monitor};
 use crate::service_plan::ServicePlan;
+
+/// The longest time for which an update waits for a restarted replica of the protected version to become ready.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns `true` during an update that gets a verdict.
 pub fn needs_verdict(view: &View, service: &Service) -> bool {
@@ -22,9 +24,16 @@ pub fn needs_verdict(view: &View, service: &Service) -> bool {
 
 /// Returns `true` during an update that fails if its version answers worse.
 pub fn enforces_verdict(view: &View, service: &Service) -> bool {
+    needs_verdict(view, service) && has_request_check(view, service)
+}
+
+/// Returns `true` if the update to the current version depends on its verdict, whatever its state.
+pub(crate) fn has_request_check(view: &View, service: &Service) -> bool {
     let of_cluster = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().checks_requests);
-    needs_verdict(view, service)
-        && service.spec.labels.extensions().checks_requests.unwrap_or(of_cluster)
+    service.spec.labels.extensions().checks_requests.unwrap_or(of_cluster)
+        && service.spec.has_proxied_requests()
+        && !service.is_awaiting_dependencies
+        && view.format() >= FormatVersion::V5
         && service.request_check.skipped_version != Some(service.spec_version)
         && config_of(service).failure_action != FailureAction::Continue
 }
@@ -44,11 +53,34 @@ pub(super) fn monitored_since(view: &View, service: &Service) -> Option<Timestam
             service.current_verdict().filter(|it| it.state != VerdictState::Due && !it.fails_update);
         return verdict.map(|it| it.started_at);
     }
-    // A resumed update has no status at first.
-    let is_stopped = service.update_status.as_ref().is_none_or(|status| status.state == UpdateState::Paused);
-    let latest = service.request_check.of_version(service.spec_version);
-    let is_rejected = is_stopped && latest.is_some_and(|verdict| verdict.fails_update);
-    (!is_rejected).then_some(Timestamp(0))
+    Some(Timestamp(0))
+}
+
+/// Returns `true` until the replicas of the protected version that a reboot or a drain has replaced have served for the
+/// monitoring period. Proxies that have restarted collect the baseline again meanwhile.
+pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+    let Some(protected) = service_plan.protected_version() else { return false };
+    let started_at = service_plan.service.update_status.as_ref().and_then(|status| status.started_at);
+    let ends = service_plan.slots.iter().filter_map(|(_, slot)| {
+        let task = slot.desired_tasks().next().filter(|task| task.spec_version == protected)?;
+        // A version that keeps crashing must not delay its fix.
+        let is_restarted =
+            Some(task.meta.created_at) >= started_at && !slot.before(task.id).first()?.has_ended_by_itself();
+        is_restarted.then(|| match task.is_ready() {
+            true => running_since(task).plus(monitor(config)),
+            false => task.meta.created_at.plus(RESTART_TIMEOUT),
+        })
+    });
+    let Some(end) = ends.max().filter(|end| *end > service_plan.env.now) else { return false };
+    service_plan.wake_at(end);
+    if let Some(due) =
+        service_plan.service.current_verdict().copied().filter(|it| it.state == VerdictState::Due)
+    {
+        let verdict = Verdict { state: VerdictState::Collecting, ..due };
+        Arc::make_mut(&mut service_plan.service).request_check.record(verdict);
+        service_plan.draft.put(Arc::clone(&service_plan.service));
+    }
+    true
 }
 
 /// Makes the verdict of a start-first update due when its last old task would stop.

@@ -187,3 +187,21 @@ fn result_waits_for_enough_probes_for_a_limited_time() {
         assert_eq!(settle(cluster, &reports).0, Some(verdict), "{probes} {errors}");
     }
 }
+
+#[test]
+fn earlier_verdict_replaces_a_lost_baseline_of_probes() {
+    for (state, errors, verdict) in
+        [(Passed, 10, Worse), (Passed, 9, TooLittleEvidence), (Worse, 10, TooLittleEvidence)]
+    {
+        let cluster = &mut cluster(&format!("{CHECKED} drover.update.probes=/"), REPLACED);
+        let (mut service, mut reports) = (web(cluster), reports(cluster, 10, errors));
+        service.request_check.record(Verdict { version: SpecVersion(1), state, ..Verdict::default() });
+        cluster.edit(|draft| draft.put(service));
+        for versions in reports.received[0].1.services.values_mut() {
+            versions.remove(0);
+            versions[0].probes = std::mem::take(&mut versions[0].samples);
+        }
+
+        assert_eq!(settle(cluster, &reports).0, Some(verdict), "{state:?} {errors}");
+    }
+}
