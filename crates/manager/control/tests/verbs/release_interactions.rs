@@ -57,7 +57,7 @@ async fn job_that_nothing_awaits_is_retried_after_its_release_has_failed() {
 async fn automatic_rollback_undoes_only_its_release_whatever_else_is_written() {
     for (command, expected) in [
         ("deploy new image=v3", "db:v1 new:v3 other:v1 web:v1"),
-        ("update web image=bad drover.route=http://a.test", "db:v1 other:v1 web:v1"),
+        ("update web image=bad parallel=2", "db:v1 other:v1 web:v1"),
         ("update other image=v3", "db:v1 other:v3 web:v1"),
         ("update db image=v3", "db:v3 other:v1 web:v1"),
         ("rm other", "db:v1 web:v1"),
