@@ -52,12 +52,12 @@ impl Rollback<'_> {
 
     /// Executes a plan, unless there is a newer revision.
     pub(crate) async fn start(&self, context: &Context, plan: &RollbackPlan) -> Result<RollbackStarted> {
-        let to = match self.subject {
+        let route = match self.subject {
             // A number would restore the tuning of that revision too.
-            Subject::Service(_) => self.to,
-            Subject::Stack(_) => Some(plan.to),
+            Subject::Service(_) => self.route(self.to),
+            Subject::Stack(_) => self.route(Some(plan.to)).with_flag("release", true),
         };
-        let body = context.engine.post_empty(self.route(to).with("latest", plan.latest.to_string())).await?;
+        let body = context.engine.post_empty(route.with("latest", plan.latest.to_string())).await?;
         Ok(if body.is_empty() { RollbackStarted::default() } else { serde_json::from_slice(&body)? })
     }
 

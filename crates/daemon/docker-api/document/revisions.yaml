@@ -64,9 +64,11 @@ paths:
         - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}
+        - {name: release, in: query, schema: {type: boolean}, description: Return the id of its release.}
       responses:
-        '200':
-          description: The rollback has started.
+        '200': {description: The rollback has started.}
+        '201':
+          description: The same, with `release`.
           content: {application/json: {schema: {$ref: '#/components/schemas/RollbackStarted'}}}
 
 components:

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use control::{Control, RollbackTarget, find};
 use engine_json::{self as json, DEPLOYMENT_HEADER};
+use http::StatusCode;
 use http::request::Parts;
 use model::Risk;
 use orchestrator::revision::{Action, Author, Rollback, Step};
@@ -116,7 +117,9 @@ async fn roll_back_service(
 }
 
 async fn roll_back_stack(app: App, control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
-    Ok(respond::ok(&roll_back(&app, control.0, stack_target(name, &query)?, &query).await?))
+    let returns_release = query.strict_flag("release")?;
+    let started = roll_back(&app, control.0, stack_target(name, &query)?, &query).await?;
+    Ok(if returns_release { respond::json(StatusCode::CREATED, &started) } else { respond::empty() })
 }
 
 /// The response needs no masking: only those who may change the services get it.
