@@ -53,7 +53,7 @@ impl ServicePlan<'_, '_> {
                 | UpdateState::RollbackCompleted,
             ) => false,
         };
-        if !is_untrusted || service.spec.mode.is_job() {
+        if !is_untrusted || service.spec.mode.is_job() || self.has_handed_over_data() {
             return None;
         }
         let is_good = |version: &SpecVersion| {
@@ -61,6 +61,17 @@ impl ServicePlan<'_, '_> {
         };
         let target = service.fallback.as_ref().or(service.previous.as_ref()).map(|target| target.1);
         target.filter(is_good).or_else(|| self.serving_version(UpdateState::Paused).filter(is_good))
+    }
+
+    /// Returns `true` if the current version alone has the data of a slot. It may have converted that data, so that only a
+    /// rollback starts an earlier version there.
+    fn has_handed_over_data(&self) -> bool {
+        let current = self.service.spec_version;
+        self.view().template(self.service.template_id()).is_some_and(|template| !template.is_stateless())
+            && self.slots.iter().any(|(_, slot)| {
+                slot.newest().is_some_and(|task| task.spec_version == current)
+                    && slot.desired_tasks().all(|task| task.spec_version == current)
+            })
     }
 
     /// Returns the version for a task that no rollout creates.

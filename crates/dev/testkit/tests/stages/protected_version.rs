@@ -121,14 +121,19 @@ fn tick(cluster: &mut TestCluster) {
     plan(cluster);
 }
 
-fn check(replicas: u32, events: &[(u32, Event)]) {
+fn start_update(replicas: u32, settings: &str) -> TestCluster {
     let tasks: Vec<_> = (1..=replicas).map(|slot| format!("{slot}→a running 99s made=100s v1")).collect();
-    let cluster = &mut TestCluster::parse(&format!(
-        "cluster history=5 | node a | node b | node c | web x{replicas} v2 previous=v1 {SETTINGS} : {}",
+    let mut cluster = TestCluster::parse(&format!(
+        "cluster history=5 | node a | node b | node c | web x{replicas} v2 previous=v1 {SETTINGS} {settings} : {}",
         tasks.join(", ")
     ));
     let settings = Cluster::clone(cluster.view.cluster().expect("it is in the notation"));
     cluster.edit(|draft| draft.put(Cluster { format: FormatVersion::V5, ..settings }));
+    cluster
+}
+
+fn check(replicas: u32, events: &[(u32, Event)]) {
+    let cluster = &mut start_update(replicas, "");
     plan(cluster);
     apply(cluster, Event::Judge(VerdictState::Collecting));
     for (ticks, event) in events {
@@ -143,6 +148,39 @@ fn check(replicas: u32, events: &[(u32, Event)]) {
     );
     let mut nodes = live().filter_map(|task| cluster.view.node(task.node?));
     assert!(nodes.all(|node| node.spec.availability == Availability::Active), "a drain does not end");
+}
+
+#[test]
+fn old_version_does_not_return_to_data_that_the_new_one_has_used() {
+    for (mount, expected) in [("", GOOD), ("bind=/data", NEW)] {
+        let cluster = &mut start_update(1, &format!("order=stop-first {mount}"));
+        let run = |cluster: &mut TestCluster| {
+            for _ in 0..6 {
+                cluster.advance_clock(Duration::from_millis(500));
+                let plan = cluster.plan_stages(STAGES, &Touched::Everything);
+                cluster.apply(&plan);
+                report(cluster, None, |task| {
+                    Some(task.desired_state.min(TaskState::Shutdown)).filter(|it| *it > task.status.state)
+                });
+            }
+        };
+        while !cluster
+            .view
+            .tasks()
+            .any(|task| task.spec_version == NEW && task.status.state == TaskState::Running)
+        {
+            assert!(
+                cluster.now.duration_since(testkit::notation::NOW).as_secs() < 60,
+                "the update does not start"
+            );
+            run(cluster);
+        }
+
+        report(cluster, None, |_| Some(TaskState::Failed));
+        run(cluster);
+
+        assert_eq!(slots_with(cluster, expected), [1].into(), "{mount}");
+    }
 }
 
 #[test]

@@ -66,7 +66,8 @@ async fn failing_migration_is_not_retried_until_it_is_deployed_again() {
         cluster.run(10).await;
         assert_eq!(cluster.running("migrate"), "bad");
         cluster.run(40).await;
-        assert_eq!(outcomes(&cluster, "migrate"), [Succeeded, Failed, Failed]);
+        // Outside of a release, the job keeps its restart policy.
+        assert_eq!(outcomes(&cluster, "migrate"), [Succeeded, Failed, model::RevisionOutcome::Pending]);
     }
 }
 
