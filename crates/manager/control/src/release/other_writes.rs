@@ -11,7 +11,7 @@ use model::{
 use orchestrator::revision::Author;
 use store::{Change, Key, Object, View};
 
-use super::{outcome, queue};
+use super::{outcome, queue, step};
 use crate::service::has_same_tasks;
 
 /// The longest expected pause between two removals of `docker stack rm`.
@@ -47,26 +47,34 @@ pub(crate) fn adjust_releases(view: &View, author: &Author, changes: &mut Vec<Ch
     }
 }
 
-/// Returns `true` for tuning and forced updates.
+/// Returns `true` for tuning, labels and forced updates.
 fn is_kept_by_steps(before: &Service, after: &Service) -> bool {
     let (before, mut after) = (before.requested_spec(), after.requested_spec().clone());
     after.task.force_update = before.task.force_update;
-    *before == after || Tuning::is_whole_change(before, &after)
+    after.endpoint.route_format = before.endpoint.route_format;
+    let is_tuned = |after: &ServiceSpec| before == after || Tuning::is_whole_change(before, after);
+    is_tuned(&after)
+        || (before.stack() == after.stack()
+            && is_tuned(&ServiceSpec { labels: before.labels.clone(), ..after }))
 }
 
-/// Supersedes the releases that have yet to write a service.
+/// Takes a service over from the releases that have yet to write it.
 pub(crate) fn supersede_steps(view: &View, spec: &ServiceSpec, changes: &mut Vec<Change>) {
-    edit_releases(view, spec, changes, |release| supersede_step(release, &spec.name, outcome::CHANGED));
+    edit_releases(view, spec, changes, |release| supersede_step(view, release, &spec.name, outcome::CHANGED));
 }
 
-/// Ends a queued release that has a step for a service. A running one first finishes its other services.
-fn supersede_step(release: &mut Release, name: &str, reason: &str) {
+/// Drops the step for a service, or all steps if it is a migration. A release that loses a change cannot succeed.
+pub(super) fn supersede_step(view: &View, release: &mut Release, name: &str, reason: &str) {
     let Some(at) = release.steps.iter().position(|step| step.name == name) else { return };
+    let dropped = release.steps.remove(at);
+    let is_migration = queue::needs_completion(view, release, name);
+    if is_migration {
+        release.steps.clear();
+    }
     let failure = Some(outcome::because(name, reason));
-    if release.state == ReleaseState::Queued {
+    if release.state == ReleaseState::Queued && release.steps.is_empty() {
         outcome::end(release, ReleaseState::Superseded, failure);
-    } else {
-        release.steps.remove(at);
+    } else if is_migration || step::is_change(view, release, &dropped) {
         release.failure = failure;
     }
 }
@@ -112,7 +120,11 @@ fn leave_out(view: &View, release: &mut Release, removed: &Service) {
         .iter()
         .any(|step| step.name == name && !step.spec().is_none_or(queue::is_unscheduled_job))
     {
-        supersede_step(release, name, outcome::REMOVED);
+        // The removal may be the first of `docker stack rm`, after which nothing may start.
+        if release.state == ReleaseState::Queued {
+            release.steps.retain(|step| step.name == name);
+        }
+        supersede_step(view, release, name, outcome::REMOVED);
     }
 }
 

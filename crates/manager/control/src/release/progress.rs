@@ -120,7 +120,7 @@ impl Transaction {
         self.put(release)
     }
 
-    /// Ends the running releases whose services the successor changes. Releases of other files of the stack continue.
+    /// Takes the services of the successor over from the running releases, and ends those that cannot continue.
     /// The rollback of a user ends all, also the queued ones.
     fn supersede(&mut self, successor: &Release) -> Result<(), Error> {
         let view = self.view.clone();
@@ -139,6 +139,10 @@ impl Transaction {
                         .any(|step| successor.steps.iter().any(|own| own.name == step.name))
                     || (is_observer(other) && is_observer_replaced(&view, other)));
             if !ends_all && !overlaps {
+                continue;
+            }
+            if !ends_all && let Some(rest) = remainder(&view, other, successor, &changed) {
+                self.put(rest)?;
                 continue;
             }
             for id in own_revisions(&view, other) {
@@ -260,6 +264,35 @@ impl Transaction {
         }
         Ok(())
     }
+}
+
+/// Returns a running release as it continues beside a successor, unless that takes over all its changes, or replaces
+/// its unfinished migration.
+fn remainder(
+    view: &View,
+    release: &Release,
+    successor: &Release,
+    changed: &BTreeSet<&String>,
+) -> Option<Release> {
+    let revisions = own_revisions(view, release);
+    let own = || release.services.iter().filter(|it| revisions.contains(&it.revision));
+    let mut names = own().map(|it| &it.name).chain(release.steps.iter().map(|it| &it.name));
+    let loses_migration = release.services.iter().any(|job| {
+        changed.contains(&job.name)
+            && view.revision(job.revision).is_some_and(|it| it.state != RevisionState::Succeeded)
+            && queue::needs_completion(view, release, &job.name)
+    });
+    if loses_migration || names.all(|name| successor.steps.iter().any(|step| step.name == *name)) {
+        return None;
+    }
+    let mut rest = release.clone();
+    for step in &successor.steps {
+        other_writes::supersede_step(view, &mut rest, &step.name, outcome::CHANGED);
+    }
+    if let Some(lost) = own().find(|it| changed.contains(&it.name)) {
+        rest.failure = Some(outcome::because(&lost.name, outcome::CHANGED));
+    }
+    Some(rest)
 }
 
 /// Returns `false` if the latest release of a user, which `stack wait` reports, has not succeeded.

@@ -50,7 +50,7 @@ fn tuning_of(view: &View, stack: &str, step: &ReleaseStep) -> Option<(ServiceId,
     Tuning::is_whole_change(&before, &after).then(|| (service.id, Tuning::between(&before, &after)))
 }
 
-/// Returns the writes of the releases that would otherwise undo the tuning in the changes of a service.
+/// Returns the writes of the releases that would otherwise undo the tuning or labels in the changes of a service.
 pub(crate) fn tune_remaining_steps(view: &View, service: &Service, changes: &[Change]) -> Vec<Change> {
     let written = changes.iter().find_map(|change| {
         if let Change::Put(Object::Service(written)) = change { Some(written) } else { None }
@@ -65,10 +65,24 @@ pub(crate) fn tune_remaining_steps(view: &View, service: &Service, changes: &[Ch
     let tuned = view.releases_of_stack(stack).filter_map(|release| {
         let at = release.steps.iter().position(|step| step.name == service.spec.name)?;
         let before = release.steps[at].spec()?;
-        let spec = Some(tuning.apply(before)).filter(|spec| spec != before && is_valid(spec))?;
+        let tuned = tuning.apply(before);
+        let labelled =
+            with_label_changes(&tuned, &tuning.apply(service.requested_spec()), written.requested_spec());
+        let spec = [labelled, tuned].into_iter().find(|spec| spec != before && is_valid(spec))?;
         let mut release = Release::clone(release);
         release.steps[at].operation = ReleaseOperation::Put(Box::new(spec));
         Some(Change::Put(release.into()))
     });
     tuned.collect()
+}
+
+/// Returns a spec with the changes of labels between two others.
+fn with_label_changes(spec: &ServiceSpec, before: &ServiceSpec, after: &ServiceSpec) -> ServiceSpec {
+    let mut spec = spec.clone();
+    spec.labels.edit(|labels| {
+        labels.retain(|key, _| after.labels.contains_key(key) || !before.labels.contains_key(key));
+        let changed = after.labels.iter().filter(|&(key, value)| before.labels.get(key) != Some(value));
+        labels.extend(changed.map(|(key, value)| (key.clone(), value.clone())));
+    });
+    spec
 }

@@ -57,6 +57,8 @@ async fn job_that_nothing_awaits_is_retried_after_its_release_has_failed() {
 async fn automatic_rollback_undoes_only_its_release_whatever_else_is_written() {
     for (command, expected) in [
         ("deploy new image=v3", "db:v1 new:v3 other:v1 web:v1"),
+        ("deploy other image=v3", "db:v1 other:v3 web:v1"),
+        ("deploy db image=v3", "db:v3 other:v1 web:v1"),
         ("update web image=bad parallel=2", "db:v1 other:v1 web:v1"),
         ("update other image=v3", "db:v1 other:v3 web:v1"),
         ("update db image=v3", "db:v3 other:v1 web:v1"),
@@ -204,4 +206,53 @@ async fn release_of_a_removed_user_starts_nothing_further_and_is_rolled_back() {
         assert_eq!(states(&cluster, [id]), [Failed]);
         assert_eq!(["api", "web"].map(|name| cluster.running(name)), [api, "v1"]);
     }
+}
+
+#[tokio::test]
+async fn queued_release_continues_with_the_services_that_a_write_leaves() {
+    for (words, outcome, running) in [
+        ("other image=v4", Succeeded, ["v3", "v4", "v3"]),
+        ("api image=v4", Superseded, ["v4", "v1", "v3"]),
+        ("note", Succeeded, ["v3", "v1", "v3"]),
+    ] {
+        let file =
+            |api: &str, image: &str| format!("api image={api} | other image=v1 | {}", shop(image, image));
+        let mut cluster = deployed(&file("v1", "v1")).await;
+        release(&cluster, &file("v1", "v2")).await;
+        let queued = release(&cluster, &file("v3", "v3")).await;
+
+        if words == "note" {
+            let api = cluster.manager.service("api");
+            let mut labelled = api.spec.clone();
+            labelled.labels.insert("example.note".into(), "x".into());
+            cluster.manager.control.update_service(api.id, api.meta.version, labelled).await.unwrap();
+        } else {
+            cluster.update(words).await;
+        }
+        cluster.run(60).await;
+
+        assert_eq!(states(&cluster, [queued]), [outcome], "{words}");
+        assert_eq!(["api", "other", "web"].map(|name| cluster.running(name)), running, "{words}");
+        assert_eq!(
+            cluster.manager.service("api").spec.labels.contains_key("example.note"),
+            words.contains("note")
+        );
+    }
+}
+
+#[tokio::test]
+async fn write_that_starts_a_cancelled_update_warns() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    let id = release(&cluster, &shop("v2", "v2")).await;
+    cluster.run(1).await;
+    cluster.manager.control.cancel_release("shop", id).await.unwrap();
+    cluster.run(20).await;
+    let (control, before) = (&cluster.manager.control, cluster.manager.service("web"));
+    let mut forced = before.requested_spec().clone();
+    forced.task.force_update += 1;
+
+    control.update_service(before.id, before.meta.version, forced).await.unwrap();
+
+    let warning = control::waiting_edit_warning(control, &before, &cluster.manager.service("web")).unwrap();
+    assert!(warning.contains("also starts the update"), "{warning}");
 }
