@@ -8,12 +8,17 @@ use crate::support::{Browser, Lab, Service, eventually, image_archive};
 const ASSETS: u64 = 30;
 /// The time for which the last old replica serves assets.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
-const PROGRAM: &str = r#"mkdir /site; cd /site
+const PROGRAM: &str = r#"mkdir /site; cd /site; cat /etc/hostname >replica
 echo "<title>$HASH</title><script>loaded = 0</script>" >index.html
 for i in $(seq $ASSETS); do echo "loaded++" >$i-$HASH.js; echo "<script src=$i-$HASH.js></script>" >>index.html; done
 echo "server { listen 80; root /site; add_header Cache-Control no-store; }" >/etc/nginx/conf.d/default.conf
 exec nginx -g "daemon off;"
 "#;
+/// Returns the version of a page, its number of loaded assets and their failures, once it has finished loading.
+const READ_PAGE: &str = "
+    const complete = new Promise(done => document.readyState === 'complete' ? done() : addEventListener('load', done));
+    const failed = () => performance.getEntriesByType('resource').filter(it => it.responseStatus !== 200);
+    return complete.then(() => [document.title, window.loaded, failed().map(it => `${it.name} ${it.responseStatus}`)]);";
 
 #[test]
 fn browser_loads_hashed_assets_during_an_update() {
@@ -23,11 +28,16 @@ fn browser_loads_hashed_assets_during_an_update() {
                  --update-monitor 100ms --update-delay 1h -e HASH=old";
     Service::create(&lab, "m1", "web", &format!("{flags} -e ASSETS={ASSETS} nginx sh -c '{PROGRAM}'"))
         .wait_until_running(2);
-    eventually(60, "nginx answers", || lab.sh("m1", "curl -sSf http://127.0.0.1:8080/").into_result());
+    let mut replicas = BTreeSet::new();
+    eventually(60, "both replicas answer", || {
+        replicas.insert(lab.sh("m1", "curl -sSf http://127.0.0.1:8080/replica").into_result()?);
+        if replicas.len() == 2 { Ok(()) } else { Err(format!("{replicas:?}")) }
+    });
     let browser = Browser::start();
     let load = || {
         browser.load(&format!("http://{}:8080/", lab.address("m1")));
-        let page = browser.run("return [document.title, window.loaded]", &[]);
+        let page = browser.run(READ_PAGE, &[]);
+        println!("{page}");
         (page[0].to_string(), page[1].as_u64())
     };
 
