@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use client::{Context, Route};
 use engine_json::{FormatStatus, Swarm, SwarmSpec};
 
-use super::settings::Settings;
 use super::{Rotate, update};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,21 +29,6 @@ pub(crate) fn is_held(swarm: &Swarm) -> bool {
 pub(crate) fn would_rise(swarm: &Swarm) -> bool {
     let current = model::FormatVersion::CURRENT.number();
     !is_held(swarm) && swarm.format.as_ref().is_none_or(|status| status.active < current)
-}
-
-/// Refuses the settings that a manager of format version 4 would store and ignore. Later managers check them.
-pub(super) fn check_format_4(settings: &Settings) -> Result<()> {
-    let mut spec = SwarmSpec::default();
-    settings.apply(&mut spec);
-    let mut labels = spec.labels.keys().filter_map(|name| label::find(name));
-    if let Some(label) = labels.find(|label| label.since > model::FormatVersion::V4) {
-        bail!(
-            "the label {} requires format {}, which this manager does not support: run `drover upgrade`",
-            label.name,
-            label.since
-        );
-    }
-    Ok(())
 }
 
 /// Prints the active format, after a rise that is due. It prints nothing if the manager does not report one.
@@ -86,28 +70,6 @@ fn describe(FormatStatus { active, supported, held, waiting_for }: &FormatStatus
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn manager_of_format_4_gets_no_later_setting() {
-        use clap::{Args, Command, FromArgMatches};
-
-        for (flag, is_accepted) in [
-            ("--check-requests", false),
-            ("--release-failure-action=rollback", false),
-            ("--hold-format", true),
-            ("--traefik-labels", true),
-        ] {
-            let matches = Settings::augment_args(Command::new("update"))
-                .try_get_matches_from(["update", flag])
-                .unwrap();
-
-            assert_eq!(
-                check_format_4(&Settings::from_arg_matches(&matches).unwrap()).is_ok(),
-                is_accepted,
-                "{flag}"
-            );
-        }
-    }
 
     #[test]
     fn hold_that_comes_after_the_rise_is_not_reported_as_a_way_back() {

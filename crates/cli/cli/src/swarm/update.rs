@@ -27,9 +27,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         bail!("nothing to update: give at least one setting; 'drover swarm update --help' lists them");
     }
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-    if swarm.format.is_none() {
-        active_format::check_format_4(&arguments.settings)?;
-    }
     let was_locking = swarm.spec.encryption_config.auto_lock_managers;
     let route = |version| match arguments.rotate_data_path_keys {
         true => Rotate::Nothing.route(version).with("rotateDataPathKeys", "true"),
