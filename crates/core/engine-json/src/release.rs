@@ -1,6 +1,6 @@
 //! Releases of stacks.
 
-use model::{ReleaseKind, ReleasedAction};
+use model::{ReleaseKind, StepAction};
 use serde::{Deserialize, Serialize};
 
 use crate::{ServiceSpec, Time};
@@ -174,14 +174,14 @@ impl From<&model::Release> for Release {
     }
 }
 
-impl From<&model::ReleasedService> for ReleaseService {
-    fn from(model::ReleasedService { name, action, revision }: &model::ReleasedService) -> Self {
+impl From<&model::StepResult> for ReleaseService {
+    fn from(model::StepResult { name, action, revision }: &model::StepResult) -> Self {
         let action = match action {
-            ReleasedAction::Create => ReleaseAction::Create,
-            ReleasedAction::Update => ReleaseAction::Update,
-            ReleasedAction::Keep => ReleaseAction::Keep,
-            ReleasedAction::Remove => ReleaseAction::Remove,
-            ReleasedAction::Cancel => ReleaseAction::Cancel,
+            StepAction::Create => ReleaseAction::Create,
+            StepAction::Update => ReleaseAction::Update,
+            StepAction::Keep => ReleaseAction::Keep,
+            StepAction::Remove => ReleaseAction::Remove,
+            StepAction::Cancel => ReleaseAction::Cancel,
         };
         Self { name: name.clone(), id: revision.service.to_string(), action, warnings: Vec::new() }
     }

@@ -32,7 +32,7 @@ pub struct Release {
     /// The remaining steps, in their order.
     pub steps: Vec<ReleaseStep>,
     /// The results of the other steps.
-    pub services: Vec<ReleasedService>,
+    pub services: Vec<StepResult>,
 }
 
 /// The origin of a release. `to` is the restored revision of the stack.
@@ -145,16 +145,16 @@ impl ReleaseStep {
 
 /// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReleasedService {
+pub struct StepResult {
     pub name: String,
-    pub action: ReleasedAction,
+    pub action: StepAction,
     /// The revision that the service had after the step.
     pub revision: RevisionId,
 }
 
 /// What a step has done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReleasedAction {
+pub enum StepAction {
     Create,
     Update,
     Keep,
@@ -162,7 +162,7 @@ pub enum ReleasedAction {
     Cancel,
 }
 
-impl ReleasedAction {
+impl StepAction {
     /// Returns `true` if the service has got a spec.
     pub fn writes_spec(self) -> bool {
         matches!(self, Self::Create | Self::Update)

@@ -45,7 +45,7 @@ enums! {
     PublishMode { Ingress, Host }
     ReleaseFailureAction { Pause, Rollback }
     ReleaseState { Queued, Running, Succeeded, Failed, Cancelled, Superseded }
-    ReleasedAction { Create, Update, Keep, Remove, Cancel }
+    StepAction { Create, Update, Keep, Remove, Cancel }
     RestartCondition { None, OnFailure, Any }
     RevisionAction { Create, Update, Rollback, AutomaticRollback, Remove, Prune }
     RevisionOutcome { Pending, Succeeded, Failed, Superseded }

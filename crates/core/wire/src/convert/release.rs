@@ -1,6 +1,6 @@
 //! Conversion of releases.
 
-use model::{Release, ReleaseFailure, ReleaseKind, ReleaseOperation, ReleaseStep, ReleasedService};
+use model::{Release, ReleaseFailure, ReleaseKind, ReleaseOperation, ReleaseStep, StepResult};
 
 use crate::field::{
     convert_enum, convert_list, convert_optional, convert_required, to_messages, to_optional_message,
@@ -151,20 +151,20 @@ impl TryFrom<pb::ReleaseStep> for ReleaseStep {
     }
 }
 
-impl From<&ReleasedService> for pb::ReleasedService {
-    fn from(ReleasedService { name, action, revision }: &ReleasedService) -> Self {
+impl From<&StepResult> for pb::StepResult {
+    fn from(StepResult { name, action, revision }: &StepResult) -> Self {
         Self {
             name: name.clone(),
-            action: pb::ReleasedAction::from(*action).into(),
+            action: pb::StepAction::from(*action).into(),
             revision: Some((*revision).into()),
         }
     }
 }
 
-impl TryFrom<pb::ReleasedService> for ReleasedService {
+impl TryFrom<pb::StepResult> for StepResult {
     type Error = Error;
 
-    fn try_from(pb::ReleasedService { name, action, revision }: pb::ReleasedService) -> Result<Self, Error> {
+    fn try_from(pb::StepResult { name, action, revision }: pb::StepResult) -> Result<Self, Error> {
         Ok(Self {
             name,
             action: convert_enum(action, "action")?,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Release, ReleaseState, ReleasedAction, ReleasedService, Revision, RevisionAction, Service, ServiceSpec,
-    Timestamp, Tuning,
+    Release, ReleaseState, Revision, RevisionAction, Service, ServiceSpec, StepAction, StepResult, Timestamp,
+    Tuning,
 };
 use orchestrator::revision::Author;
 use store::{Change, Key, Object, View};
@@ -142,12 +142,12 @@ pub(super) fn services_to_restore<'a>(view: &'a View, failed: &'a Release, to: u
     });
     let all = superseded.flat_map(|it| &it.services).chain(&failed.services);
     let mut last_changes = BTreeMap::new();
-    last_changes.extend(all.filter(|it| it.action != ReleasedAction::Keep).map(|it| (it.name.as_str(), it)));
+    last_changes.extend(all.filter(|it| it.action != StepAction::Keep).map(|it| (it.name.as_str(), it)));
     last_changes.into_iter().filter(|(_, change)| is_in_effect(view, change)).map(|(name, _)| name).collect()
 }
 
-fn is_in_effect(view: &View, change: &ReleasedService) -> bool {
-    if change.action == ReleasedAction::Remove {
+fn is_in_effect(view: &View, change: &StepResult) -> bool {
+    if change.action == StepAction::Remove {
         return view.service_by_name(&change.name).is_none();
     }
     view.revision(change.revision).is_some_and(|own| {

@@ -2,8 +2,8 @@
 
 use authorization::Principal;
 use model::{
-    FailureCause, Release, ReleaseFailure, ReleaseKind, ReleaseState, ReleasedAction, ReleasedService,
-    RevisionState, Timestamp,
+    FailureCause, Release, ReleaseFailure, ReleaseKind, ReleaseState, RevisionState, StepAction, StepResult,
+    Timestamp,
 };
 use orchestrator::revision;
 use store::View;
@@ -39,7 +39,7 @@ fn of_revisions(
     release: &Release,
     now: Timestamp,
 ) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
-    let states: Vec<(&ReleasedService, RevisionState)> =
+    let states: Vec<(&StepResult, RevisionState)> =
         release.services.iter().filter_map(|it| Some((it, state(view, it, now)?))).collect();
     let written =
         || states.iter().filter(|(service, _)| service.action.writes_spec()).map(|(_, state)| state);
@@ -56,7 +56,7 @@ fn of_revisions(
         });
         if let Some((service, state)) = cause {
             let (name, mut failure) = (&service.name, failure(&service.name, state));
-            if service.action == ReleasedAction::Keep && state.cause() == Some(FailureCause::Paused) {
+            if service.action == StepAction::Keep && state.cause() == Some(FailureCause::Paused) {
                 failure.reason = format!(
                     "{}; the service is unchanged since then, and `drover service update --force {name}` tries it again",
                     failure.reason
@@ -87,22 +87,22 @@ fn of_revisions(
 }
 
 /// Returns a job that the release needs, and that another command has removed before its success.
-fn removed_migration<'a>(view: &View, release: &'a Release) -> Option<&'a ReleasedService> {
+fn removed_migration<'a>(view: &View, release: &'a Release) -> Option<&'a StepResult> {
     release.services.iter().find(|job| {
-        job.action != ReleasedAction::Remove
+        job.action != StepAction::Remove
             && view.service(job.revision.service).is_none()
             && view.revision(job.revision).is_some_and(|it| it.state != RevisionState::Succeeded)
             && queue::needs_completion(view, release, &job.name)
     })
 }
 
-fn state(view: &View, service: &ReleasedService, now: Timestamp) -> Option<RevisionState> {
+fn state(view: &View, service: &StepResult, now: Timestamp) -> Option<RevisionState> {
     match service.action {
-        ReleasedAction::Create | ReleasedAction::Update => {
+        StepAction::Create | StepAction::Update => {
             Some(revision::state(view, service.revision, now).unwrap_or(RevisionState::Superseded))
         }
-        ReleasedAction::Keep => revision::state(view, service.revision, now),
-        ReleasedAction::Remove | ReleasedAction::Cancel => None,
+        StepAction::Keep => revision::state(view, service.revision, now),
+        StepAction::Remove | StepAction::Cancel => None,
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Release, ReleaseFailure, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, ReleasedAction,
-    ReleasedService, RevisionId, RevisionState, ServiceId,
+    Release, ReleaseFailure, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, RevisionId,
+    RevisionState, ServiceId, StepAction, StepResult,
 };
 use orchestrator::revision::{self, Rollback};
 use store::{Change, View};
@@ -311,7 +311,7 @@ fn is_independent_job(view: &View, release: &Release, id: ServiceId) -> bool {
 
 /// Returns `true` for a started release that keeps all its services, and only waits for their outcomes.
 fn is_observer(release: &Release) -> bool {
-    release.steps.is_empty() && release.services.iter().all(|service| service.action == ReleasedAction::Keep)
+    release.steps.is_empty() && release.services.iter().all(|service| service.action == StepAction::Keep)
 }
 
 /// Limits the running releases of a script that keeps deploying a stack which does not converge.
@@ -324,8 +324,7 @@ fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
     let superseded = view.releases_of_stack(&release.stack).filter(|it| it.state == ReleaseState::Superseded);
     let written = superseded.flat_map(|it| &it.services).filter(|it| it.action.writes_spec());
     let written: BTreeSet<RevisionId> = written.map(|it| it.revision).collect();
-    let is_taken_over =
-        |it: &ReleasedService| it.action == ReleasedAction::Keep && written.contains(&it.revision);
+    let is_taken_over = |it: &StepResult| it.action == StepAction::Keep && written.contains(&it.revision);
     release
         .services
         .iter()

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Mode, Release, ReleaseKind, ReleaseOperation, ReleaseStep, ReleasedAction, ReleasedService, Risk,
-    Service, ServiceId, ServiceSpec,
+    Mode, Release, ReleaseKind, ReleaseOperation, ReleaseStep, Risk, Service, ServiceId, ServiceSpec,
+    StepAction, StepResult,
 };
 use orchestrator::revision;
 use store::{Change, Object, View};
@@ -88,7 +88,7 @@ impl Transaction {
             let latest = self.view.latest_revision(revision.service);
             let own = latest.filter(|it| it.deployment == control.proposer.author.deployment);
             release.number = release.number.or(own.map(|it| it.stack_number));
-            release.services.push(ReleasedService { name: step.name, action, revision });
+            release.services.push(StepResult { name: step.name, action, revision });
         }
         Ok(())
     }
@@ -130,38 +130,38 @@ impl Control {
         release: &Release,
         step: &ReleaseStep,
         id: ServiceId,
-    ) -> Result<(ReleasedAction, Vec<Change>), Error> {
+    ) -> Result<(StepAction, Vec<Change>), Error> {
         let is_rollback = release.kind != ReleaseKind::Deploy;
         let (action, mut changes) = match (&step.operation, current(view, &release.stack, step)) {
             (ReleaseOperation::Put(spec), None) => {
-                (ReleasedAction::Create, self.create_changes(view, id, ServiceSpec::clone(spec))?)
+                (StepAction::Create, self.create_changes(view, id, ServiceSpec::clone(spec))?)
             }
             (ReleaseOperation::Put(_), Some(service)) if !is_change(view, release, step) => {
-                (ReleasedAction::Keep, self.renewal_changes(view, service))
+                (StepAction::Keep, self.renewal_changes(view, service))
             }
             (ReleaseOperation::Put(spec), Some(service)) => {
                 let spec = with_present_values(step, spec, service);
                 let write = if is_rollback { Self::restore_changes } else { Self::update_changes };
-                (ReleasedAction::Update, write(self, view, service, service.meta.version, spec)?)
+                (StepAction::Update, write(self, view, service, service.meta.version, spec)?)
             }
             (ReleaseOperation::Remove, Some(service)) => {
-                (ReleasedAction::Remove, vec![Change::Delete(service.id.into(), service.meta.version)])
+                (StepAction::Remove, vec![Change::Delete(service.id.into(), service.meta.version)])
             }
             (ReleaseOperation::Cancel, Some(service)) if service.pending.is_some() => {
-                (ReleasedAction::Cancel, self.roll_back_spec(view, service, service.spec.clone(), None))
+                (StepAction::Cancel, self.roll_back_spec(view, service, service.spec.clone(), None))
             }
             // The cancellation is recorded in the revision of the job.
             (ReleaseOperation::Cancel, Some(service)) => {
-                (ReleasedAction::Cancel, vec![Change::Put(Arc::clone(service).into())])
+                (StepAction::Cancel, vec![Change::Put(Arc::clone(service).into())])
             }
-            (ReleaseOperation::Remove | ReleaseOperation::Cancel, None) => (ReleasedAction::Keep, Vec::new()),
+            (ReleaseOperation::Remove | ReleaseOperation::Cancel, None) => (StepAction::Keep, Vec::new()),
         };
         for service in written_services(&mut changes) {
             if release.skips_request_check {
                 service.skip_request_check();
             }
             // It would wait for a job that the rollback leaves in its failed state.
-            if is_rollback && action == ReleasedAction::Create {
+            if is_rollback && action == StepAction::Create {
                 service.is_awaiting_dependencies = false;
             }
         }

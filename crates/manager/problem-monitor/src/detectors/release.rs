@@ -1,8 +1,6 @@
 //! Stacks that a failed or cancelled release has left with two versions.
 
-use model::{
-    Release, ReleaseState, ReleasedAction, ReleasedService, RevisionAction, RevisionState, Timestamp,
-};
+use model::{Release, ReleaseState, RevisionAction, RevisionState, StepAction, StepResult, Timestamp};
 use problem::node_report::Reports;
 use problem::{Detected, Object, Remedy, Severity, name_some};
 use store::View;
@@ -16,13 +14,13 @@ fn incomplete(view: &View, release: &Release) -> Option<Detected> {
     if !matches!(release.state, ReleaseState::Failed | ReleaseState::Cancelled) {
         return None;
     }
-    let is_deployed = |it: &&ReleasedService| {
+    let is_deployed = |it: &&StepResult| {
         let latest = view.latest_revision(it.revision.service).filter(|latest| latest.id == it.revision);
         it.action.writes_spec()
             && latest.is_some_and(|it| it.state == RevisionState::Succeeded && !it.spec.mode.is_job())
     };
-    let is_left_behind = |it: &&ReleasedService| {
-        it.action == ReleasedAction::Update
+    let is_left_behind = |it: &&StepResult| {
+        it.action == StepAction::Update
             && view.latest_revision(it.revision.service).is_some_and(|latest| {
                 match latest.id == it.revision {
                     true => latest.state.is_failure(),
@@ -57,7 +55,7 @@ mod tests {
 
     use super::*;
 
-    fn add_update(view: &mut View, name: &str, state: RevisionState) -> ReleasedService {
+    fn add_update(view: &mut View, name: &str, state: RevisionState) -> StepResult {
         let service = notation::service(&format!("{name} stack=shop"));
         let id = RevisionId { service: service.id, number: 2 };
         let revision = Revision {
@@ -75,10 +73,10 @@ mod tests {
         };
         view.apply_unchecked(&Change::Put(revision.into()));
         view.apply_unchecked(&Change::Put(service.into()));
-        ReleasedService { name: name.into(), action: ReleasedAction::Update, revision: id }
+        StepResult { name: name.into(), action: StepAction::Update, revision: id }
     }
 
-    fn add_release(view: &mut View, number: u32, state: ReleaseState, services: Vec<ReleasedService>) {
+    fn add_release(view: &mut View, number: u32, state: ReleaseState, services: Vec<StepResult>) {
         let release = Release {
             id: ReleaseId::from_bits(number.into()),
             meta: Meta::default(),
