@@ -19,6 +19,7 @@ mod daemon_ports;
 mod encryption;
 mod endpoint;
 mod endpoint_phase;
+mod error_detail;
 mod extension;
 mod id;
 mod image_tag;
@@ -88,6 +89,7 @@ pub use endpoint::{
     Endpoint, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort, VirtualIp,
 };
 pub use endpoint_phase::{CheckFailure, EndpointPhase};
+pub use error_detail::ErrorDetail;
 pub use extension::ParsedLabels;
 pub use extension::acme::{AcmeRefusal, AcmeSettings, ChallengeType, DnsDomain};
 pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};

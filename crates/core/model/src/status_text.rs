@@ -4,6 +4,8 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::ErrorDetail;
+
 /// The most frequent messages. Messages that are not in the list work as well, but need more memory.
 const INTERNED: [&str; 13] = [
     "",
@@ -30,7 +32,31 @@ pub struct StatusText(Repr);
 enum Repr {
     /// The index in [`INTERNED`].
     Interned(u8),
-    Shared(Arc<str>),
+    Shared(Arc<Message>),
+}
+
+#[derive(PartialEq, Eq)]
+struct Message {
+    text: Box<str>,
+    detail: Option<Box<ErrorDetail>>,
+}
+
+impl StatusText {
+    /// Returns the text of an error with its detail, which thus needs no memory in tasks without an error.
+    pub fn with_detail(text: &str, detail: Option<ErrorDetail>) -> Self {
+        match detail.map(Box::new) {
+            None => Self::from(text),
+            detail => Self(Repr::Shared(Arc::new(Message { text: text.into(), detail }))),
+        }
+    }
+
+    /// Returns the detail of an error. Nodes below format version 5 report none.
+    pub fn detail(&self) -> Option<&ErrorDetail> {
+        match &self.0 {
+            Repr::Interned(_) => None,
+            Repr::Shared(message) => message.detail.as_deref(),
+        }
+    }
 }
 
 impl<T: AsRef<str>> From<T> for StatusText {
@@ -38,7 +64,7 @@ impl<T: AsRef<str>> From<T> for StatusText {
         let text = text.as_ref();
         match (0..).zip(INTERNED).find(|(_, common)| *common == text) {
             Some((index, _)) => Self(Repr::Interned(index)),
-            None => Self(Repr::Shared(text.into())),
+            None => Self(Repr::Shared(Arc::new(Message { text: text.into(), detail: None }))),
         }
     }
 }
@@ -55,7 +81,7 @@ impl Deref for StatusText {
     fn deref(&self) -> &str {
         match &self.0 {
             Repr::Interned(index) => INTERNED[usize::from(*index)],
-            Repr::Shared(text) => text,
+            Repr::Shared(message) => &message.text,
         }
     }
 }
@@ -102,5 +128,6 @@ mod tests {
             }
         }
         assert!(StatusText::default().is_empty());
+        assert!(size_of::<StatusText>() <= 16);
     }
 }

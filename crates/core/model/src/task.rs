@@ -123,7 +123,7 @@ pub struct TaskStatus {
     pub at: Timestamp,
     /// A description of the last event, in Swarm's words.
     pub message: StatusText,
-    /// The reason why the task waits or failed; empty otherwise.
+    /// The reason why the task waits or failed, with its [typed detail](StatusText::detail); empty otherwise.
     pub err: StatusText,
     /// The cause of an end that managers have not requested. Read it through [`Task::end_cause`].
     pub cause: Option<EndCause>,
