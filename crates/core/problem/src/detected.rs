@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::{NodeId, Timestamp};
 
-use crate::{Object, Problem, Remedy, Severity};
+use crate::{Kind, Object, Problem, Remedy, Severity};
 
 /// The number of names that a sentence lists.
 const NAMES_MAX: usize = 5;
@@ -22,12 +22,13 @@ pub struct Detected {
 
 impl Detected {
     pub fn new(
-        kind: &str,
+        kind: Kind,
         severity: Severity,
         object: Object,
         cause: impl Into<String>,
         remedy: Remedy,
     ) -> Self {
+        let kind = kind.as_str();
         let (id, kind, cause) = (format!("{kind}/{}", object.id), kind.to_owned(), cause.into());
         let problem = Problem { id, kind, severity, object, cause, remedy, ..Problem::default() };
         Self { problem, delay: Duration::ZERO, reporters: Vec::new() }

@@ -3,7 +3,7 @@
 use model::{Node, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::Remedy;
+use crate::{Kind, Remedy};
 
 /// Something that is wrong with one object, for one cause.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -12,7 +12,7 @@ pub struct Problem {
     /// `KIND/OBJECT` or `KIND/OBJECT/KEY`. It is the same whenever the problem occurs.
     #[serde(rename = "ID")]
     pub id: String,
-    /// The kind of the cause, such as `node-down`.
+    /// The kind of the cause, such as `node-down`. A newer manager may send one that [`Kind`] lacks.
     pub kind: String,
     pub severity: Severity,
     pub object: Object,
@@ -30,9 +30,14 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Returns `true` if it is of this kind.
+    pub fn is(&self, kind: Kind) -> bool {
+        self.kind == kind.as_str()
+    }
+
     /// Returns `true` for a risk that is not accepted. Nothing has failed, so it changes no exit status.
     pub fn is_risk(&self) -> bool {
-        self.kind == crate::RISK
+        self.is(Kind::Risk)
     }
 
     /// Returns `true` if it affects the object with this id.

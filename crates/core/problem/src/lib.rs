@@ -9,6 +9,7 @@
 
 mod detected;
 mod entry;
+mod kind;
 mod list;
 pub mod node_report;
 mod remedy;
@@ -16,5 +17,6 @@ mod subject;
 
 pub use detected::{Detected, milliseconds, name_some};
 pub use entry::{Object, ObjectKind, Problem, Severity};
-pub use list::{ManagerEntry, NODE_UNREPORTED, ProblemList, QUORUM_LOST, RISK};
+pub use kind::Kind;
+pub use list::{ManagerEntry, ProblemList};
 pub use remedy::{Remedy, command_line};

@@ -3,14 +3,7 @@
 use model::ServiceId;
 use serde::{Deserialize, Serialize};
 
-use crate::{ObjectKind, Problem};
-
-/// The kind of the problem that a manager without a quorum reports.
-pub const QUORUM_LOST: &str = "quorum-lost";
-/// The kind of the problem of nodes that are up, but send no reports.
-pub const NODE_UNREPORTED: &str = "node-unreported";
-/// The kind of the problem of a risk that is not accepted.
-pub const RISK: &str = "risk";
+use crate::{Kind, ObjectKind, Problem};
 
 /// The open problems, and how much the answering manager knows.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -45,7 +38,7 @@ impl ProblemList {
 
     /// Keeps some problems. Without the entry about missing reports, the list has to say that it is incomplete.
     pub fn retain(&mut self, is_kept: impl Fn(&Problem) -> bool) {
-        let unreported = self.problems.iter().find(|it| it.kind == NODE_UNREPORTED && !is_kept(it));
+        let unreported = self.problems.iter().find(|it| it.is(Kind::NodeUnreported) && !is_kept(it));
         if let Some(problem) = unreported.filter(|_| self.incomplete.is_empty()) {
             self.incomplete.clone_from(&problem.cause);
         }
@@ -55,7 +48,7 @@ impl ProblemList {
     /// Returns the list with the problems that affect a service.
     pub fn of_service(&self, service: ServiceId) -> Self {
         let (mut list, id) = (self.clone(), service.to_string());
-        list.retain(|problem| problem.kind == QUORUM_LOST || problem.concerns(ObjectKind::Service, &id));
+        list.retain(|problem| problem.is(Kind::QuorumLost) || problem.concerns(ObjectKind::Service, &id));
         list
     }
 
@@ -69,7 +62,7 @@ impl ProblemList {
     /// Returns the list with nothing but the lost quorum, for a user who may have been removed meanwhile.
     pub fn only_quorum(&self) -> Self {
         let mut list = Self { omitted: 0, last_backup: None, ..self.clone() };
-        list.problems.retain(|problem| problem.kind == QUORUM_LOST);
+        list.problems.retain(|problem| problem.is(Kind::QuorumLost));
         list
     }
 }
@@ -91,7 +84,8 @@ mod tests {
 
     #[test]
     fn list_without_risks_keeps_the_other_problems() {
-        let problems = [RISK, QUORUM_LOST].map(|kind| Problem { kind: kind.into(), ..Problem::default() });
+        let problems = [Kind::Risk, Kind::QuorumLost]
+            .map(|kind| Problem { kind: kind.as_str().into(), ..Problem::default() });
         let list = ProblemList { problems: problems.to_vec(), ..ProblemList::default() };
 
         assert_eq!(list.without_risks().problems, &problems[1..]);

@@ -2,32 +2,68 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The text of the API for a step without a risk.
+const NO_RISK: &str = "none";
+
 /// The next step, and what it may cost.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
+#[serde(from = "RemedyJson", into = "RemedyJson")]
 pub struct Remedy {
     pub text: String,
-    /// A line for a POSIX shell, without placeholders; empty if there is none.
-    pub command: String,
+    /// A line for a POSIX shell, without placeholders.
+    pub command: Option<String>,
     /// The name of the node on which the command has to run; empty for any manager.
     pub node: String,
-    /// What the step interrupts or loses, or `none`.
-    pub risk: String,
+    /// What the step interrupts or loses.
+    pub risk: Option<String>,
 }
 
 impl Remedy {
     pub fn new(text: impl Into<String>, risk: impl Into<String>) -> Self {
-        Self { text: text.into(), risk: risk.into(), ..Self::default() }
+        Self { text: text.into(), risk: Some(risk.into()), ..Self::default() }
+    }
+
+    /// Creates a remedy without a risk.
+    pub fn advice(text: impl Into<String>) -> Self {
+        Self { text: text.into(), ..Self::default() }
     }
 
     /// Sets the command from its words, which it quotes.
     pub fn command(self, words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
-        Self { command: command_line(words), ..self }
+        Self { command: Some(command_line(words)), ..self }
     }
 
     /// Sets the node on which the command has to run.
     pub fn on_node(self, name: impl Into<String>) -> Self {
         Self { node: name.into(), ..self }
+    }
+}
+
+/// A remedy in the API, in which each field is a string.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct RemedyJson {
+    text: String,
+    command: String,
+    node: String,
+    risk: String,
+}
+
+impl From<Remedy> for RemedyJson {
+    fn from(Remedy { text, command, node, risk }: Remedy) -> Self {
+        Self {
+            text,
+            command: command.unwrap_or_default(),
+            node,
+            risk: risk.unwrap_or_else(|| NO_RISK.to_owned()),
+        }
+    }
+}
+
+impl From<RemedyJson> for Remedy {
+    fn from(RemedyJson { text, command, node, risk }: RemedyJson) -> Self {
+        let command = Some(command).filter(|line| !line.is_empty());
+        Self { text, command, node, risk: Some(risk).filter(|risk| !risk.is_empty() && risk != NO_RISK) }
     }
 }
 
@@ -47,6 +83,14 @@ fn quote(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn absent_command_and_risk_keep_their_strings_in_the_api() {
+        let json = RemedyJson::from(Remedy::advice("wait"));
+
+        assert_eq!((&*json.command, &*json.risk), ("", "none"));
+        assert_eq!(Remedy::from(json), Remedy::advice("wait"));
+    }
 
     #[test]
     fn words_that_a_shell_would_interpret_are_quoted() {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnosis::service_problems::Summary;
+use diagnosis::Summary;
 use engine_json::extension::{ServiceEntry, WatchEvent};
 use model::ServiceId;
 use problem::{ObjectKind, Problem};

@@ -1,11 +1,32 @@
 //! Finds what is wrong with a cluster, from its state and the reports of its nodes.
 //!
-//! [`explanation`] says why a service is not in its desired state. [`service_problems`] and [`network_problems`] detect
-//! the problems of services, and of the data path, names and routes.
+//! * [`Engine`]: evaluates all rules on an [`Input`]. Each subject, such as placement or updates, has one module.
+//! * [`Summary`]: the state of a service in one word, which all interfaces show.
 //!
 //! All functions are pure: `problem-monitor` collects their input, and tracks problems over time.
 
+mod engine;
 pub mod explanation;
-pub mod network_problems;
-pub mod risk_problems;
-pub mod service_problems;
+mod failure;
+mod host;
+mod image;
+mod job;
+mod listener;
+mod network;
+mod node;
+mod placement;
+mod port;
+mod release;
+mod replicas;
+mod requests;
+mod restart;
+mod risk;
+mod summary;
+mod symptom;
+mod update;
+mod volume;
+
+pub use engine::{Engine, Input, problems};
+pub use network::is_under_maintenance;
+pub use node::{DAEMON_LOG, REDUNDANCY_PREFIX, redundancy};
+pub use summary::{ServiceState, Summary};

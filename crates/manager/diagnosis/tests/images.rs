@@ -44,7 +44,8 @@ fn missing_copy_is_a_problem_with_its_reason() {
         (IDLE, "FF", "image-unavailable"),
         ("node a | web : 1→a rejected cause=image-unavailable", "F", "image-unavailable"),
     ] {
-        let found = diagnosis::service_problems::problems(&cluster(text, states), &Reports::new(), NOW);
+        let mut found = diagnosis::problems(&cluster(text, states), &Reports::new(), NOW);
+        found.retain(|it| !it.problem.is(problem::Kind::NodeDown) && !it.problem.is_risk());
 
         let lines: Vec<_> =
             found.iter().map(|it| format!("{}: {}", it.problem.kind, it.problem.cause)).collect();
@@ -101,7 +102,7 @@ fn lost_image_of_a_revision_is_a_problem() {
     view.apply_unchecked(&Change::Put(revision.into()));
     view.apply_unchecked(&Change::Put(image.into()));
 
-    let found = diagnosis::service_problems::problems(&view, &Reports::new(), NOW);
+    let found = diagnosis::problems(&view, &Reports::new(), NOW);
 
     assert_eq!(found[0].problem.cause, "its earlier image old:1 is lost; it was last on c");
 }
@@ -117,7 +118,7 @@ fn update_that_has_paused_for_its_image_says_how_to_continue() {
         service.update_status.as_mut().unwrap().image_error = Some("node a cannot get image".into());
         view.apply_unchecked(&Change::Put(service.into()));
 
-        let found = diagnosis::service_problems::problems(&view, &Reports::new(), NOW);
+        let found = diagnosis::problems(&view, &Reports::new(), NOW);
 
         let problem = &found.iter().find(|it| it.problem.kind == "update-paused").unwrap().problem;
         assert!(problem.cause.ends_with(cause), "{}", problem.cause);

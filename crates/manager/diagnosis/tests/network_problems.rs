@@ -9,7 +9,7 @@ use model::{
 };
 use problem::node_report::Reports;
 use problem::node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
-use problem::{Problem, Severity};
+use problem::{Kind, Problem, Severity};
 use store::{Change, Object, View};
 use testkit::encryption::{cluster_in, report};
 use testkit::notation::{NOW, id_bits, parse};
@@ -54,10 +54,16 @@ impl Cluster {
     }
 
     fn problems(&self) -> Vec<Problem> {
-        diagnosis::network_problems::problems(&self.view, &self.reports, NOW)
-            .into_iter()
-            .map(|it| it.problem)
-            .collect()
+        let others = [
+            Kind::NodeDown,
+            Kind::Risk,
+            Kind::Unschedulable,
+            Kind::NotRestarted,
+            Kind::StartStalled,
+            Kind::CrashLoop,
+        ];
+        let all = diagnosis::problems(&self.view, &self.reports, NOW).into_iter().map(|it| it.problem);
+        all.filter(|problem| !others.iter().any(|kind| problem.is(*kind))).collect()
     }
 
     /// Returns the only problem, whose cause has this text. Without a text, there must be none.
@@ -141,7 +147,7 @@ fn command_of_a_node_is_suggested_only_for_that_node() {
 
     let remedy = cluster.expect("the firewall of a, b drops").remedy;
 
-    assert_eq!((&*remedy.node, &*remedy.command), ("a", "open 80 && open 81"));
+    assert_eq!((&*remedy.node, remedy.command.as_deref()), ("a", Some("open 80 && open 81")));
 }
 
 #[test]
@@ -207,7 +213,14 @@ fn failed_lookups_say_where_the_name_exists() {
         cluster.fail_lookups(name, true);
 
         let remedy = cluster.expect(cause).remedy;
-        assert_eq!(remedy.command.trim_start_matches("drover service update --network-add "), command);
+        assert_eq!(
+            remedy
+                .command
+                .as_deref()
+                .unwrap_or_default()
+                .trim_start_matches("drover service update --network-add "),
+            command
+        );
     }
 }
 
@@ -371,11 +384,11 @@ fn detector_follows_changes_of_the_view() {
     let (healthy, mut routed) = (Cluster::new("web x0"), Cluster::new("web x0"));
     routed.route("web", "http://a.test");
     let mixed = Cluster::new("node d address=fd00::1");
-    let mut detector = diagnosis::network_problems::Detector::default();
+    let mut detector = diagnosis::Engine::default();
 
     for cluster in [&healthy, &routed, &routed, &healthy, &mixed, &mixed, &healthy] {
-        let found = detector.problems(&cluster.view, &cluster.reports, NOW);
+        let found = detector.problems(&diagnosis::Input::new(&cluster.view, &cluster.reports, NOW));
 
-        assert_eq!(found, diagnosis::network_problems::problems(&cluster.view, &cluster.reports, NOW));
+        assert_eq!(found, diagnosis::problems(&cluster.view, &cluster.reports, NOW));
     }
 }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::service_problems::Summary;
+use diagnosis::Summary;
 use model::{LabelFormat, Listeners, NodeId, Run, RunState, Service, SkipReason, Task, TaskState};
-use problem::Problem;
 use problem::node_report::task::{FailedCheck, LastOutput, Sockets, Symptoms};
 use problem::node_report::{NodeReport, Reports};
+use problem::{Kind, Problem};
 use store::{Change, View};
 use testkit::TestCluster;
 use testkit::notation::{NOW, id_bits, live_task, parse};
@@ -31,7 +31,9 @@ fn web(view: &View) -> &Service {
 }
 
 fn problems(view: &View, reports: &Reports) -> Vec<Problem> {
-    diagnosis::service_problems::problems(view, reports, NOW).into_iter().map(|found| found.problem).collect()
+    let others = [Kind::NodeDown, Kind::Risk, Kind::RouteWithoutBackend];
+    let all = diagnosis::problems(view, reports, NOW).into_iter().map(|found| found.problem);
+    all.filter(|problem| !others.iter().any(|kind| problem.is(*kind))).collect()
 }
 
 /// Checks the state of each service, followed by the severity and kind of its problems.
@@ -129,7 +131,10 @@ fn no_command_gives_up_the_data_of_a_volume() {
         let [problem] = &problems(&view, &Reports::new())[..] else { panic!("{node}") };
 
         assert_eq!(problem.kind, "volume-unavailable", "{node}");
-        assert_eq!(problem.remedy.command.split(" --availability active").next(), Some(command));
+        assert_eq!(
+            problem.remedy.command.as_deref().unwrap_or_default().split(" --availability active").next(),
+            Some(command)
+        );
     }
 }
 
@@ -200,8 +205,18 @@ fn command_corrects_only_the_wrong_port_and_drops_no_option() {
     ] {
         let remedy = listening(&format!("{settings} : 1→a running"), &[8080], None).unwrap().remedy;
 
-        assert_eq!(remedy.command.trim_start_matches("drover service update --detach "), expected);
-        assert_eq!(remedy.risk.contains("named volumes"), !expected.contains("--label-add"));
+        assert_eq!(
+            remedy
+                .command
+                .as_deref()
+                .unwrap_or_default()
+                .trim_start_matches("drover service update --detach "),
+            expected
+        );
+        assert_eq!(
+            remedy.risk.as_deref().unwrap_or_default().contains("named volumes"),
+            !expected.contains("--label-add")
+        );
     }
 }
 
@@ -209,7 +224,10 @@ fn command_corrects_only_the_wrong_port_and_drops_no_option() {
 fn no_command_publishes_a_further_port_of_a_service_that_works() {
     let problem = listening("publish=1:80 publish=2:443 : 1→a running", &[80, 9113], None).unwrap();
 
-    assert_eq!((problem.severity.as_str(), problem.remedy.command.as_str()), ("warning", ""));
+    assert_eq!(
+        (problem.severity.as_str(), problem.remedy.command.as_deref().unwrap_or_default()),
+        ("warning", "")
+    );
 }
 
 #[test]
@@ -226,7 +244,7 @@ fn server_that_exits_with_status_0_is_an_outage() {
         let problem = |task| listening(&format!("{settings} : 1→a {task}"), opened, None).unwrap();
 
         assert_eq!(problem("complete to-shutdown").kind, "not-restarted");
-        assert_eq!(problem("complete restarts=2").remedy.command, "");
+        assert_eq!(problem("complete restarts=2").remedy.command, None);
     }
 }
 
@@ -318,7 +336,7 @@ fn remedy_does_not_refer_to_an_empty_log() {
 #[test]
 fn rollback_is_no_remedy_for_a_forced_update() {
     let mut view = cluster("node a | web v2 previous=v1 status=paused : 1→a failed");
-    let command = |view: &View| problems(view, &Reports::new()).remove(0).remedy.command;
+    let command = |view: &View| problems(view, &Reports::new()).remove(0).remedy.command.unwrap_or_default();
     assert_eq!(command(&view), "drover service rollback --detach web");
 
     let mut service = web(&view).clone();
@@ -442,7 +460,7 @@ fn version_is_a_server_if_one_of_its_tasks_has_listened() {
         task.status.listeners = task.desired_state.is_stop().then(|| listeners.clone())
     });
 
-    assert_eq!(problems(&view, &Reports::new())[0].remedy.command, "");
+    assert_eq!(problems(&view, &Reports::new())[0].remedy.command, None);
 }
 
 #[test]

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Member;
-use diagnosis::network_problems::{FIREWALL_DROP, is_under_maintenance};
+use diagnosis::{Engine, Input, is_under_maintenance};
 use model::{Node, NodeId, NodeState, Role, Timestamp};
-use problem::{Detected, NODE_UNREPORTED, ObjectKind, Problem, ProblemList, name_some};
+use problem::{Detected, Kind, ObjectKind, Problem, ProblemList, name_some};
 use store::View;
 
-use crate::detectors::{Detectors, host, manager, node};
+use crate::detectors::{manager, node};
 use crate::limits;
 use crate::reports::Coverage;
 use crate::tracker::Tracker;
@@ -25,16 +25,12 @@ pub(crate) struct Observation {
     pub elapsed: Duration,
 }
 
-/// Runs the detectors, and returns the problems that are open then.
-pub(crate) fn evaluate(
-    detectors: &mut Detectors,
-    tracker: &mut Tracker,
-    observation: &Observation,
-) -> ProblemList {
+/// Runs the engine, and returns the problems that are open then.
+pub(crate) fn evaluate(engine: &mut Engine, tracker: &mut Tracker, observation: &Observation) -> ProblemList {
     let Observation { view, nodes, members, delivery_problem, now, elapsed } = observation;
     let managers = manager::entries(view, members);
-    let detected = detectors
-        .problems(view, &nodes.reports, *now)
+    let detected = engine
+        .problems(&Input::new(view, &nodes.reports, *now))
         .into_iter()
         .chain(manager::unreachable(view, &nodes.reports, &managers))
         .chain(node::unreported(view, nodes))
@@ -50,7 +46,7 @@ pub(crate) fn evaluate(
     let omitted = open.len() - problems.len();
     let incomplete = if omitted > 0 {
         format!("it has no room for {omitted} more")
-    } else if nodes.missing.is_empty() || problems.iter().any(|problem| problem.kind == NODE_UNREPORTED) {
+    } else if nodes.missing.is_empty() || problems.iter().any(|problem| problem.is(Kind::NodeUnreported)) {
         String::new()
     } else {
         format!("there is no report yet from {}", name_some(node::names(view, nodes.missing.keys())))
@@ -87,12 +83,11 @@ impl Observation {
 
 /// Returns `true` if a problem that a node has reported is one of its host, and still matters. Its tasks are replaced.
 fn keeps_while_down(node: &Node, problem: &Problem) -> bool {
-    match problem.kind.as_str() {
-        _ if is_under_maintenance(node) => false,
-        host::BACKUP_FAILING => node.role == Role::Manager,
-        FIREWALL_DROP => true,
-        _ => problem.object.id == node.id.to_string(),
-    }
+    !is_under_maintenance(node)
+        && match problem.is(Kind::BackupFailing) {
+            true => node.role == Role::Manager,
+            false => problem.is(Kind::FirewallDrop) || problem.object.id == node.id.to_string(),
+        }
 }
 
 #[cfg(test)]

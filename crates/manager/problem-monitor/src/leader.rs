@@ -9,7 +9,6 @@ use node_client::NodeClient;
 use tokio::time::{Instant, sleep};
 
 use crate::ProblemMonitor;
-use crate::detectors::Detectors;
 use crate::evaluation::{Observation, evaluate};
 use crate::reports::ReportCache;
 use crate::tracker::Tracker;
@@ -51,7 +50,7 @@ impl Leader<'_> {
 
     async fn evaluate_repeatedly(&self, term: u64) -> Infallible {
         let ProblemMonitor { proposer, state, file, .. } = self.monitor;
-        let mut detectors = Box::<Detectors>::default();
+        let mut engine = Box::<diagnosis::Engine>::default();
         let mut tracker = Tracker::resume(&state.snapshot.borrow());
         loop {
             let (view, elapsed) = (proposer.view(), self.elected_at.elapsed());
@@ -63,9 +62,9 @@ impl Leader<'_> {
                 now: proposer.now(),
                 elapsed,
             };
-            let work = move || (evaluate(&mut detectors, &mut tracker, &observation), detectors, tracker);
+            let work = move || (evaluate(&mut engine, &mut tracker, &observation), engine, tracker);
             let list;
-            (list, detectors, tracker) = file_system::unblock(&*file.file_system, work).await;
+            (list, engine, tracker) = file_system::unblock(&*file.file_system, work).await;
             state.update(|snapshot| {
                 snapshot.term = term;
                 snapshot.reporters = tracker.reporters(&list.problems);

@@ -22,11 +22,9 @@ pub(crate) fn shorten(mut detected: Detected) -> Detected {
     evidence.truncate(LINES_MAX);
     output.drain(..output.len().saturating_sub(LINES_MAX));
     // A command that is cut, or escaped for display, would do something else.
-    if command.len() > TEXT_BYTES_MAX || command.contains(char::is_control) {
-        command.clear();
-    }
+    command.take_if(|line| line.len() > TEXT_BYTES_MAX || line.contains(char::is_control));
     let names = related.iter_mut().chain([object]).map(|object| &mut object.name);
-    names.chain([cause, text, node, risk]).chain(evidence).chain(output).for_each(cut);
+    names.chain([cause, text, node]).chain(risk).chain(evidence).chain(output).for_each(cut);
     detected
 }
 
@@ -58,7 +56,7 @@ mod tests {
         let long = "é".repeat(5000);
         let lines = || (0..50).map(|number| format!("{number} {long}"));
         let detected = Detected::new(
-            "a",
+            problem::Kind::NodeDown,
             Severity::Warning,
             Object::cluster(),
             &long,
@@ -67,7 +65,10 @@ mod tests {
 
         let large = shorten(detected.evidence(lines()).output(lines())).problem;
 
-        assert_eq!((large.cause.len(), large.evidence.len(), large.remedy.command.len()), (999, 20, 0));
+        assert_eq!(
+            (large.cause.len(), large.evidence.len(), large.remedy.command.as_deref()),
+            (999, 20, None)
+        );
         assert!(large.output[0].starts_with("30 "));
         assert!((90..110).contains(&first(&[&large; 200]).len()));
         assert_eq!(first(&[&Problem::default(); 1001]).len(), 1000);

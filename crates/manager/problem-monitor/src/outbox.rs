@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn new_receiver_gets_the_open_problems_once() {
-        let problem = Problem { remedy: Remedy::new("repair", "none"), ..Problem::default() };
+        let problem = Problem { remedy: Remedy::advice("repair"), ..Problem::default() };
         let mut outbox = Outbox::default();
 
         let counts = ["first", "first", "second", "second"].map(|url| {

@@ -107,8 +107,14 @@ mod tests {
     /// the start of the open problem.
     fn starts(delay_seconds: u64, timeline: &str) -> String {
         let mut tracker = Tracker::default();
-        let detected = Detected::new("a", Severity::Warning, Object::cluster(), "", Remedy::default())
-            .delay(Duration::from_secs(delay_seconds));
+        let detected = Detected::new(
+            problem::Kind::NodeDown,
+            Severity::Warning,
+            Object::cluster(),
+            "",
+            Remedy::default(),
+        )
+        .delay(Duration::from_secs(delay_seconds));
         let step = |(second, state)| {
             let elapsed = Duration::from_secs(second);
             tracker.update(

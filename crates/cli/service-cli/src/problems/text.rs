@@ -30,8 +30,8 @@ fn paragraph(problem: &Problem, now: Time) -> String {
         ("Output:", output),
         ("Remedy:", slice::from_ref(text)),
         ("On node:", slice::from_ref(node)),
-        ("Run:", slice::from_ref(command)),
-        ("Risk:", slice::from_ref(risk)),
+        ("Run:", command.as_slice()),
+        ("Risk:", risk.as_slice()),
     ] {
         let labels = std::iter::once(label).chain(std::iter::repeat(""));
         let values = values.iter().filter(|value| !value.is_empty());
@@ -47,9 +47,9 @@ mod tests {
     use super::*;
 
     fn full_disk() -> Detected {
-        let remedy = Remedy::new("free space", "none").command(["df", "a b"]).on_node("w1");
+        let remedy = Remedy::new("free space", "loses logs").command(["df", "a b"]).on_node("w1");
         Detected::new(
-            "disk-full",
+            problem::Kind::DiskFull,
             Severity::Critical,
             Object::new(ObjectKind::Node, "1", "w1"),
             "it is full",
@@ -72,7 +72,7 @@ critical  node w1: it is full
   Remedy:   free space
   On node:  w1
   Run:      df 'a b'
-  Risk:     none
+  Risk:     loses logs
 "
         );
     }

@@ -4,7 +4,7 @@ use model::{BlockReason, Blocker, PendingUpdate, Service, UpdateState};
 use store::View;
 
 use crate::explanation::{Finding, advice};
-use crate::service_problems::update::may_rollback_help;
+use crate::update::may_rollback_help;
 
 /// Returns the finding for an update that is pending, in progress, paused, or completed without its image.
 pub(crate) fn finding(view: &View, service: &Service) -> Option<Finding> {

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use consensus::Member;
+use diagnosis::{REDUNDANCY_PREFIX, redundancy};
 use model::{Node, NodeState, Role, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::network::Traffic;
-use problem::{Detected, ManagerEntry, Object, ProblemList, QUORUM_LOST, Remedy, Severity, name_some};
+use problem::{Detected, Kind, ManagerEntry, Object, ProblemList, Remedy, Severity, name_some};
 use store::View;
 
 /// The time in which a manager that is off turns out to be down.
 const UNREACHABLE_DELAY: Duration = Duration::from_secs(8);
 /// The time that a promoted node has to receive the log.
 const JOIN_DELAY: Duration = Duration::from_secs(60);
-const REDUNDANCY_PREFIX: &str = "reachable managers: ";
 
 /// Returns the voters, by name.
 pub(crate) fn entries(view: &View, members: &[Member]) -> Vec<ManagerEntry> {
@@ -59,7 +59,7 @@ fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
         remedy = remedy.command(["systemctl", "start", "drover"]).on_node(*first);
     }
     let cause = "this manager has no quorum: containers keep running, but nothing can be changed, and failed tasks are not replaced";
-    Detected::new(QUORUM_LOST, Severity::Critical, Object::cluster(), cause, remedy)
+    Detected::new(Kind::QuorumLost, Severity::Critical, Object::cluster(), cause, remedy)
         .evidence([redundancy(managers.iter().map(|manager| manager.is_reachable))])
         .evidence((!silent.is_empty()).then(|| format!("no answer from {}", name_some(silent))))
 }
@@ -75,9 +75,9 @@ pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry
             None => ("this node is promoted, but has not joined the managers", JOIN_DELAY),
         };
         let text = "let the other managers reach its manager port, 2377/tcp by default. If they do, the node names its error";
-        let remedy = Remedy::new(text, "none").command(["drover", "info"]).on_node(node.name());
+        let remedy = Remedy::advice(text).command(["drover", "info"]).on_node(node.name());
         let detected =
-            Detected::new("manager-unreachable", Severity::Warning, Object::node(node), cause, remedy);
+            Detected::new(Kind::ManagerUnreachable, Severity::Warning, Object::node(node), cause, remedy);
         Some(detected.evidence([redundancy(voters.iter().map(|voter| voter.is_reachable))]).delay(delay))
     };
     let managers = view
@@ -90,11 +90,4 @@ pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry
         drops.any(|drop| drop.traffic == Traffic::ManagerPort)
     };
     managers.filter(|node| !is_blocked(node)).filter_map(|node| detect(node)).collect()
-}
-
-/// Compares the reachable managers with the quorum.
-pub(super) fn redundancy(are_reachable: impl Iterator<Item = bool>) -> String {
-    let (reachable, all) =
-        are_reachable.fold((0, 0), |(count, all), is_reachable| (count + u32::from(is_reachable), all + 1));
-    format!("{REDUNDANCY_PREFIX}{reachable} of {all}; a quorum needs {}", all / 2 + 1)
 }

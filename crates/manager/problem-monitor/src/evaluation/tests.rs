@@ -34,7 +34,7 @@ fn observe(cluster: &str, host: Option<HostReport>) -> Observation {
 }
 
 fn evaluate(tracker: &mut Tracker, observation: &Observation) -> ProblemList {
-    super::evaluate(&mut Detectors::default(), tracker, observation)
+    super::evaluate(&mut Engine::default(), tracker, observation)
 }
 
 /// Returns the list after the same was observed for longer than all delays.

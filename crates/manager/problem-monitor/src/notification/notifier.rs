@@ -7,11 +7,11 @@ use crate::ProblemState;
 use crate::outbox::{Completeness, Notification, Outbox};
 use consensus::{Proposer, Status};
 use model::ClusterId;
-use problem::{Problem, ProblemList, QUORUM_LOST, milliseconds};
+use problem::{Kind, Problem, ProblemList, milliseconds};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::notification::retry::{Retry, WEBHOOK_FAILING};
+use crate::notification::retry::Retry;
 use crate::notification::{HttpTransport, Transport, message};
 
 /// The pause between two steps, which is also the rate that chat servers allow.
@@ -103,7 +103,7 @@ impl Sender {
     /// Returns `false` if notifications have to be retried.
     async fn notify_of_quorum(&mut self, webhook: &Webhook) -> bool {
         let (list, now) = (self.problems.list(), milliseconds(self.proposer.now()));
-        let lost = list.problems.iter().find(|problem| problem.kind == QUORUM_LOST);
+        let lost = list.problems.iter().find(|problem| problem.is(Kind::QuorumLost));
         let due = {
             let mut outbox = self.notifier.quorum_outbox.lock().await;
             if outbox.is_empty() && !is_first_reachable(&list, &self.proposer.status()) {
@@ -143,7 +143,7 @@ impl Sender {
 }
 
 fn is_sent_by_leader(problem: &Problem) -> bool {
-    !problem.is_risk() && ![QUORUM_LOST, WEBHOOK_FAILING].contains(&&*problem.kind)
+    !problem.is_risk() && !problem.is(Kind::QuorumLost) && !problem.is(Kind::WebhookFailing)
 }
 
 fn completeness(list: &ProblemList) -> Completeness {
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn risks_are_not_notified() {
-        for (kind, is_sent) in [("node-down", true), (problem::RISK, false)] {
+        for (kind, is_sent) in [("node-down", true), ("risk", false)] {
             assert_eq!(
                 is_sent_by_leader(&Problem { kind: kind.into(), ..Problem::default() }),
                 is_sent,

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use problem::{Detected, Object, Remedy, Severity};
+use problem::{Detected, Kind, Object, Remedy, Severity};
 use tokio::time::Instant;
 
 use crate::notification::DeliveryError;
 
-pub(crate) const WEBHOOK_FAILING: &str = "webhook-failing";
 /// The failures in a row that are a problem.
 const FAILURES_MIN: u32 = 3;
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -41,7 +40,7 @@ impl Retry {
             "the receiver gets the notifications that have waited",
         );
         (self.failures >= FAILURES_MIN)
-            .then(|| Detected::new(WEBHOOK_FAILING, Severity::Warning, Object::cluster(), cause, remedy))
+            .then(|| Detected::new(Kind::WebhookFailing, Severity::Warning, Object::cluster(), cause, remedy))
     }
 }
 

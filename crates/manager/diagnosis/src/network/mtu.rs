@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use model::{Network, NetworkSpec, Node};
 use problem::node_report::network::MtuMismatch;
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-use crate::network_problems::topology::{
+use crate::network::topology::{
     NodeReports, active_tasks, find_network, network_object, nodes_by_address, services_on,
 };
 
@@ -45,7 +45,7 @@ pub(crate) fn problem(view: &View, reports: &NodeReports<'_>) -> Option<Detected
         format!("the path between {} and {} carries {} bytes", node.name(), peer.name(), mismatch.path_mtu)
     });
     let detected =
-        Detected::new("mtu-too-large", Severity::Warning, Object::cluster(), cause, remedy(smallest))
+        Detected::new(Kind::MtuTooLarge, Severity::Warning, Object::cluster(), cause, remedy(smallest))
             .evidence([format!("networks with a larger MTU: {mtus}")])
             .evidence(sizes)
             .related(networks.values().map(|(network, _)| network_object(network)))

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use model::{Availability, Node, NodeId, Service, SpecVersion, Task, TaskState};
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-use crate::service_problems::listener::target_ports;
+use crate::listener::target_ports;
 
 /// The risk of a change of the task template.
 pub(crate) const REPLACES_TASKS: &str =
@@ -131,7 +131,7 @@ impl<'a> Replicas<'a> {
 
     pub fn problem(
         &self,
-        kind: &str,
+        kind: Kind,
         severity: Severity,
         cause: impl Into<String>,
         remedy: Remedy,
@@ -149,7 +149,7 @@ impl<'a> Replicas<'a> {
         (task.spec_version != self.service.spec_version
             && self.service.is_rolling_out()
             && !self.is_update_paused())
-        .then(|| Remedy::new("wait for the update, which replaces the failing version", "none"))
+        .then(|| Remedy::advice("wait for the update, which replaces the failing version"))
     }
 
     /// Returns a remedy that changes the spec, which the next deployment of a stack would revert.

@@ -6,11 +6,10 @@ use std::time::Duration;
 use crate::explanation::advice;
 use model::{EndCause, Restarts, Task, TaskState, Timestamp};
 use problem::node_report::Reports;
-use problem::{Detected, Remedy};
+use problem::{Detected, Kind, Remedy};
 
-use crate::service_problems::failure::{Failure, kind_of};
-use crate::service_problems::kind;
-use crate::service_problems::replicas::{REPLACES_TASKS, Replicas, is_refused};
+use crate::failure::{Failure, both_risks, kind_of};
+use crate::replicas::{REPLACES_TASKS, Replicas, is_refused};
 
 /// The time that a replica has to return after a single exit. The default restart delay is 5 s.
 const SINGLE_EXIT_DELAY: Duration = Duration::from_secs(10);
@@ -28,12 +27,12 @@ struct FailingSlot<'a> {
 
 /// Returns one problem for each kind of cause.
 pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp) -> Vec<Detected> {
-    let mut by_kind: BTreeMap<&str, Vec<FailingSlot<'_>>> = BTreeMap::new();
+    let mut by_kind: BTreeMap<Kind, Vec<FailingSlot<'_>>> = BTreeMap::new();
     for (kind, slot) in replicas.slots().filter_map(|slot| inspect(replicas, slot, now)) {
-        let kind = if replicas.service.spec.mode.is_job() { kind::JOB_FAILED } else { kind };
+        let kind = if replicas.service.spec.mode.is_job() { Kind::JobFailed } else { kind };
         by_kind.entry(kind).or_default().push(slot);
     }
-    by_kind.iter().map(|(kind, slots)| problem(replicas, reports, kind, slots)).collect()
+    by_kind.iter().map(|(kind, slots)| problem(replicas, reports, *kind, slots)).collect()
 }
 
 /// Returns the replicas that have none of these problems.
@@ -46,7 +45,7 @@ fn inspect<'a>(
     replicas: &Replicas<'_>,
     tasks: &[&'a Task],
     now: Timestamp,
-) -> Option<(&'static str, FailingSlot<'a>)> {
+) -> Option<(Kind, FailingSlot<'a>)> {
     let current = tasks[0];
     let has_ended = |task: &&Task| task.has_ended_unexpectedly();
     let is_complete = |task: &&Task| task.status.state == TaskState::Complete;
@@ -57,14 +56,14 @@ fn inspect<'a>(
         let slot = FailingSlot { current, failed: Some(current).filter(has_ended) };
         // The nodes of a global service get a new task regardless of the restart policy, unless the last one has failed.
         let is_final = slot.failed.is_some() || replicas.service.spec.mode.has_slots() || current.is_job;
-        return (is_final && !replicas.has_finished(current)).then_some((kind::NOT_RESTARTED, slot));
+        return (is_final && !replicas.has_finished(current)).then_some((Kind::NotRestarted, slot));
     }
     if is_refused(current) || current.restarts.consecutive == 0 && !has_ended(&current) {
         return None;
     }
     let failed =
         tasks.iter().copied().filter(has_ended).find(|task| task.spec_version == current.spec_version);
-    let kind = failed.and_then(Task::end_cause).map_or(kind::CRASH_LOOP, kind_of);
+    let kind = failed.and_then(Task::end_cause).map_or(Kind::CrashLoop, kind_of);
     let slot = FailingSlot { current, failed };
     let is_harmless =
         failed.is_some_and(|task| is_periodic(replicas, task)) || has_recovered(&slot, kind, now);
@@ -77,12 +76,9 @@ pub(crate) fn is_periodic(replicas: &Replicas<'_>, task: &Task) -> bool {
     replicas.has_finished(task) && task.final_uptime().max(delay.unwrap_or_default()) >= PERIOD_MIN
 }
 
-fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: &str, now: Timestamp) -> bool {
-    let may_recur = match kind {
-        kind::IMAGE_UNAVAILABLE | kind::START_FAILED => false,
-        kind::OUT_OF_MEMORY => true,
-        _ => current.restarts.consecutive > 1,
-    };
+fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: Kind, now: Timestamp) -> bool {
+    let may_recur = kind == Kind::OutOfMemory
+        || !matches!(kind, Kind::ImageUnavailable | Kind::StartFailed) && current.restarts.consecutive > 1;
     let last_uptime = failed.map_or(Duration::ZERO, Task::final_uptime);
     let required = last_uptime.saturating_mul(2).clamp(RECOVERY_UPTIME_MIN, Restarts::STABLE_UPTIME);
     // The time of the status is that of the node, whose clock may differ.
@@ -90,7 +86,7 @@ fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: &str, 
         && (!may_recur || now.duration_since(current.meta.updated_at) >= required)
 }
 
-fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[FailingSlot<'_>]) -> Detected {
+fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[FailingSlot<'_>]) -> Detected {
     let tasks: Vec<&Task> = slots.iter().map(|slot| slot.current).collect();
     let last = slots.iter().filter_map(|slot| slot.failed).max_by_key(|task| task.status.at);
     let failure = last.map(|task| Failure::new(replicas, task));
@@ -121,7 +117,7 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
         ),
     };
     let restarts: u64 = tasks.iter().map(|task| u64::from(task.restarts.total)).sum();
-    let is_single_exit = matches!(kind, kind::CRASH_LOOP | kind::JOB_FAILED)
+    let is_single_exit = matches!(kind, Kind::CrashLoop | Kind::JobFailed)
         && !is_final
         && tasks.iter().all(|task| task.restarts.consecutive <= 1);
     let problem = replicas
@@ -138,16 +134,8 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: &str, slots: &[Fail
 fn fix_and_start_again(replicas: &Replicas<'_>, fix: Remedy) -> Remedy {
     let text = format!("{}. An update starts it again; after another fix, force one", fix.text);
     let start = start_again(replicas, &text);
-    if fix.command.is_empty() {
-        return start;
-    }
-    // A command for managers is an update itself.
-    let text = if fix.node.is_empty() {
-        fix.text
-    } else {
-        format!("{}; then run `{}` on a manager", fix.text, start.command)
-    };
-    Remedy { text, risk: format!("{}; {}", fix.risk, start.risk), ..fix }
+    // The command for a cause is an update itself.
+    if fix.command.is_some() { Remedy { risk: both_risks(fix.risk, start.risk), ..fix } } else { start }
 }
 
 fn start_again(replicas: &Replicas<'_>, text: &str) -> Remedy {

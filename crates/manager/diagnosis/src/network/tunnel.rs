@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use model::EncryptionPhase;
-use problem::{Detected, Object, Remedy, Severity};
+use problem::{Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
-use crate::network_problems::topology::network_object;
+use crate::network::topology::network_object;
 
 /// Nodes repair a deleted link and a dead process by themselves.
 const DELAY: Duration = Duration::from_secs(4);
@@ -34,7 +34,7 @@ pub(crate) fn problem(view: &View) -> Option<Detected> {
             let cause = format!("traffic between nodes is not encrypted: {first}");
             (Severity::Warning, cause, tunnel_remedy(port, vxlan_port))
         };
-    let detected = Detected::new("tunnel-failed", severity, Object::cluster(), cause, remedy)
+    let detected = Detected::new(Kind::TunnelFailed, severity, Object::cluster(), cause, remedy)
         .evidence(others)
         .related(view.ingress_network().map(|network| network_object(network)));
     Some(detected.delay(DELAY))

@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Node, Service};
 use problem::node_report::network::{FirewallDrop, Traffic};
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-use crate::network_problems::topology::{NodeReports, services_on};
+use crate::network::topology::{NodeReports, services_on};
 
-/// The kind of the problem of traffic that the firewall of a node drops.
-pub const FIREWALL_DROP: &str = "firewall-drop";
 /// The number of commands in one remedy. The next remedy has the following ones.
 const COMMANDS_MAX: usize = 6;
 const OPEN_PORT_RISK: &str =
@@ -67,10 +65,11 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
     let own = drops.iter().filter(|(node, _)| node.id == first_node.id).take(COMMANDS_MAX);
     let command = own.map(|(_, drop)| drop.command.as_str()).collect::<Vec<_>>().join(" && ");
     let text = "accept this traffic on each node that drops it, and keep the rule in the configuration of its firewall";
-    let remedy = Remedy { command, ..Remedy::new(text, risk) }.on_node(first_node.name());
+    let remedy = Remedy { command: Some(command).filter(|line| !line.is_empty()), ..Remedy::new(text, risk) }
+        .on_node(first_node.name());
     let cause =
         format!("the firewall of {} drops {traffic}", name_some(nodes.values().map(|node| node.name())));
-    let detected = Detected::new(FIREWALL_DROP, severity, Object::cluster(), cause, remedy)
+    let detected = Detected::new(Kind::FirewallDrop, severity, Object::cluster(), cause, remedy)
         .evidence(drops.iter().map(|(node, drop)| format!("{} drops {}", node.name(), drop.description)))
         .related(services)
         .related(nodes.values().map(|node| Object::node(node)));

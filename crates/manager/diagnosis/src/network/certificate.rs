@@ -1,7 +1,7 @@
 //! The problems of the ACME client that belong to no route.
 
 use model::{AcmeSettings, Certificate, CertificateId};
-use problem::{Detected, Object, ObjectKind, Remedy, Severity};
+use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity};
 use store::View;
 
 /// Returns them, except for those among the problems of routes.
@@ -19,7 +19,7 @@ pub(crate) fn problems(view: &View, of_routes: &[Detected]) -> Vec<Detected> {
 pub(crate) fn order_remedy(view: &View, name: &str) -> Remedy {
     let failure = view.certificate(CertificateId::of_host(name)).and_then(|it| it.failure.as_ref());
     if failure.is_some_and(|failure| failure.rate_limited_by.is_some()) {
-        return Remedy::new("wait: the order is repeated when the ACME server allows it", "none");
+        return Remedy::advice("wait: the order is repeated when the ACME server allows it");
     }
     let text = "remove this cause, then wait for the next order, or repeat it at once";
     Remedy::new(text, "failed orders count towards the rate limits of the ACME server")
@@ -34,7 +34,7 @@ fn object(certificate: &Certificate) -> Object {
 fn failed_order(view: &View, certificate: &Certificate) -> Option<Detected> {
     let cause = format!("the order of its certificate has failed: {}", certificate.failure.as_ref()?.message);
     let remedy = order_remedy(view, &certificate.host);
-    Some(Detected::new("certificate-order-failed", Severity::Warning, object(certificate), cause, remedy))
+    Some(Detected::new(Kind::CertificateOrderFailed, Severity::Warning, object(certificate), cause, remedy))
 }
 
 fn failed_revocation(certificate: &Certificate) -> Option<Detected> {
@@ -44,7 +44,7 @@ fn failed_revocation(certificate: &Certificate) -> Option<Detected> {
         "remove this cause and wait for the next attempt, or ask the authority to revoke the certificate";
     let remedy = Remedy::new(text, "clients accept the certificate until then");
     Some(Detected::new(
-        "certificate-revocation-failed",
+        Kind::CertificateRevocationFailed,
         Severity::Warning,
         object(certificate),
         cause,
@@ -58,5 +58,5 @@ fn refused_contact(view: &View, settings: &AcmeSettings) -> Option<Detected> {
     let cause = format!("the ACME server has refused the contact address: {reason}");
     let remedy =
         Remedy::new("set another address with `drover swarm update --acme-email`", "none: orders continue");
-    Some(Detected::new("acme-contact-refused", Severity::Warning, Object::cluster(), cause, remedy))
+    Some(Detected::new(Kind::AcmeContactRefused, Severity::Warning, Object::cluster(), cause, remedy))
 }

@@ -4,10 +4,9 @@ use crate::explanation::service_advice;
 use model::{EndCause, Task, TaskSpec, TaskState};
 use problem::node_report::Reports;
 use problem::node_report::task::{FailedCheck, LastOutput};
-use problem::{Detected, Remedy, command_line};
+use problem::{Detected, Kind, Remedy, command_line};
 
-use crate::service_problems::kind;
-use crate::service_problems::replicas::{REPLACES_TASKS, Replicas};
+use crate::replicas::{REPLACES_TASKS, Replicas};
 
 const MEBIBYTE: u64 = 1 << 20;
 
@@ -188,18 +187,23 @@ impl<'a> Failure<'a> {
 }
 
 /// Returns the kind of the problem of a service whose tasks are restarted for this cause.
-pub(crate) fn kind_of(cause: EndCause) -> &'static str {
+pub(crate) fn kind_of(cause: EndCause) -> Kind {
     match cause {
         EndCause::Exit | EndCause::User | EndCause::Cluster | EndCause::Fenced | EndCause::HostShutdown => {
-            kind::CRASH_LOOP
+            Kind::CrashLoop
         }
-        EndCause::OutOfMemory => kind::OUT_OF_MEMORY,
-        EndCause::Unhealthy => kind::UNHEALTHY,
-        EndCause::ImageUnavailable | EndCause::CredentialsRefused => kind::IMAGE_UNAVAILABLE,
+        EndCause::OutOfMemory => Kind::OutOfMemory,
+        EndCause::Unhealthy => Kind::Unhealthy,
+        EndCause::ImageUnavailable | EndCause::CredentialsRefused => Kind::ImageUnavailable,
         EndCause::NotExecutable
         | EndCause::UnknownUser
         | EndCause::MissingBindSource
         | EndCause::HostPortInUse
-        | EndCause::StartFailed => kind::START_FAILED,
+        | EndCause::StartFailed => Kind::StartFailed,
     }
+}
+
+/// Returns the risk of two steps.
+pub(crate) fn both_risks(first: Option<String>, second: Option<String>) -> Option<String> {
+    first.into_iter().chain(second).reduce(|first, second| format!("{first}; {second}"))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use control::{RouteFault, RouteProblem, RouteStatus};
 use engine_json::Time;
 use model::Service;
-use problem::{Detected, Object, ObjectKind, Remedy, Severity};
+use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity};
 use store::View;
 
 /// A deployment changes the services of a URL one after the other.
@@ -54,26 +54,32 @@ fn route_problem(
             let remedy = Remedy::new("start a replica, or remove the route", "the service runs again")
                 .command(["drover", "service", "scale", &format!("{}=1", service.spec.name)]);
             let cause = format!("its route {url} has no backend, since it is scaled to 0");
-            Detected::new("route-without-backend", Severity::Warning, Object::service(service), cause, remedy)
+            Detected::new(
+                Kind::RouteWithoutBackend,
+                Severity::Warning,
+                Object::service(service),
+                cause,
+                remedy,
+            )
         }
         RouteFault::Closed => {
             let remedy = Remedy::new(
                 "restore what the route needs; it then opens by itself",
                 "a replacement may admit more clients",
             );
-            Detected::new("route-closed", Severity::Critical, route, text, remedy)
+            Detected::new(Kind::RouteClosed, Severity::Critical, route, text, remedy)
         }
         RouteFault::Conflict => {
             let remedy =
                 Remedy::new("remove the route from one of the services", "the other one gets all requests");
-            Detected::new("route-conflict", Severity::Critical, route, text, remedy)
+            Detected::new(Kind::RouteConflict, Severity::Critical, route, text, remedy)
         }
         RouteFault::Unsafe => {
             let remedy = Remedy::new(
                 "change the labels of the service as the cause says",
                 "clients that rely on the missing protection are refused",
             );
-            Detected::new("route-unsafe", Severity::Warning, route, text, remedy)
+            Detected::new(Kind::RouteUnsafe, Severity::Warning, route, text, remedy)
         }
         // Missing tasks and taken ports are problems of the service.
         RouteFault::NoTask | RouteFault::PortTaken | RouteFault::Certificate(_) => return None,
@@ -91,9 +97,9 @@ fn certificate_problem(view: &View, status: &RouteStatus<'_>) -> Option<Detected
         Remedy::new(text, "none: open connections stay")
     };
     let (kind, cause, remedy) = if let Some(failure) = find(OrderFailed) {
-        let remedy = crate::network_problems::certificate::order_remedy(view, &status.certificate_name);
+        let remedy = crate::network::certificate::order_remedy(view, &status.certificate_name);
         (
-            "certificate-order-failed",
+            Kind::CertificateOrderFailed,
             format!("the order of its certificate has failed: {}", failure.text),
             remedy,
         )
@@ -101,14 +107,14 @@ fn certificate_problem(view: &View, status: &RouteStatus<'_>) -> Option<Detected
         let text = "select the production server with `drover swarm update --acme-directory`";
         let remedy = Remedy::new(text, "the orders count towards its rate limits");
         (
-            "certificate-staging",
+            Kind::CertificateStaging,
             "no client trusts its certificate, which is from a staging server".to_owned(),
             remedy,
         )
     } else if let Some(invalid) = find(Invalid) {
-        ("certificate-invalid", format!("its certificate cannot be used: {}", invalid.text), replacement())
+        (Kind::CertificateInvalid, format!("its certificate cannot be used: {}", invalid.text), replacement())
     } else {
-        ("certificate-expiring", find(Expired).or(find(Expiring))?.text.clone(), replacement())
+        (Kind::CertificateExpiring, find(Expired).or(find(Expiring))?.text.clone(), replacement())
     };
     let is_valid = status.expires_at.is_some() && find(Expired).is_none();
     let severity = if is_valid { Severity::Warning } else { Severity::Critical };

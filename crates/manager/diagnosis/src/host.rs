@@ -6,18 +6,17 @@ use engine_json::Time;
 use model::{Node, NodeState, Role, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::host::{Backups, LowDisk};
-use problem::{Detected, Object, Remedy, Severity};
+use problem::{Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
-use super::node::DAEMON_LOG;
+use crate::node::DAEMON_LOG;
 
-pub(crate) const BACKUP_FAILING: &str = "backup-failing";
 /// The time that a backup may take.
 const BACKUP_DURATION_MAX: Duration = Duration::from_secs(600);
 /// The time that a node that was off has to renew its certificate.
 const RENEWAL_DELAY: Duration = Duration::from_secs(10);
 
-pub(super) fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+pub(crate) fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
     let mut problems = Vec::new();
     for node in view.nodes().filter(|node| node.status.state != NodeState::Down) {
         let host = reports.get(&node.id).map(|report| &report.host);
@@ -36,11 +35,11 @@ pub(super) fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<De
 fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
     let (kind, severity, cause) = match node.has_disk_pressure() || disk?.has_pressure {
         true => (
-            "disk-full",
+            Kind::DiskFull,
             Severity::Critical,
             "its disk is full: it gets no new tasks, and log lines may be lost",
         ),
-        false => ("disk-low", Severity::Warning, "its disk is almost full"),
+        false => (Kind::DiskLow, Severity::Warning, "its disk is almost full"),
     };
     let remedy = Remedy::new(
         "free disk space, or enlarge the file system. `drover system df` shows what takes it (docs/operate/full-disk.md)",
@@ -65,7 +64,7 @@ fn unpublished_tags(node: &Node, tags: &[String]) -> Option<Detected> {
         "the tag then means the image of this node, even if another node has built a later one",
     );
     let remedy = remedy.command(["drover", "tag", first, first]).on_node(node.name());
-    let detected = Detected::new("tag-unpublished", Severity::Warning, Object::node(node), cause, remedy);
+    let detected = Detected::new(Kind::TagUnpublished, Severity::Warning, Object::node(node), cause, remedy);
     Some(detected.evidence(tags.iter().cloned()))
 }
 
@@ -84,11 +83,11 @@ fn backups(node: &Node, backups: &Backups, now: Timestamp) -> Option<Detected> {
         .map_or("no earlier backup is known".to_owned(), |time| format!("the newest backup is of {time}"));
     Some(
         Detected::new(
-            BACKUP_FAILING,
+            Kind::BackupFailing,
             Severity::Warning,
             Object::node(node),
             cause,
-            Remedy::new(text, "none"),
+            Remedy::advice(text),
         )
         .evidence([fact]),
     )
@@ -96,9 +95,9 @@ fn backups(node: &Node, backups: &Backups, now: Timestamp) -> Option<Detected> {
 
 fn certificate(node: &Node, expiry: Time) -> Detected {
     let text = "check the clock and the disk of the node. Its log says why the renewal fails";
-    let remedy = Remedy::new(text, "none").command(DAEMON_LOG).on_node(node.name());
+    let remedy = Remedy::advice(text).command(DAEMON_LOG).on_node(node.name());
     Detected::new(
-        "node-certificate-expiring",
+        Kind::NodeCertificateExpiring,
         Severity::Warning,
         Object::node(node),
         "it has not renewed its certificate in time",

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use engine_json::container_id;
 use model::{Network, NodeId, Service, ServiceId};
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-use crate::network_problems::topology::{NodeReports, find_network};
+use crate::network::topology::{NodeReports, find_network};
 
 /// The services of a stack are created one after the other.
 const DELAY: Duration = Duration::from_secs(2);
@@ -52,12 +52,17 @@ pub(crate) fn problems(view: &View, reports: &NodeReports<'_>) -> Vec<Detected> 
             };
             let cause = format!("its tasks cannot resolve the name {name}: {reason}");
             let node_names = name_some(nodes.iter().filter_map(|node| Some(view.node(*node)?.name())));
-            let detected =
-                Detected::new("name-unresolved", Severity::Warning, Object::service(service), cause, remedy)
-                    .evidence([
-                        format!("lookups have failed repeatedly on {node_names}"),
-                        client.describe_networks(),
-                    ]);
+            let detected = Detected::new(
+                Kind::NameUnresolved,
+                Severity::Warning,
+                Object::service(service),
+                cause,
+                remedy,
+            )
+            .evidence([
+                format!("lookups have failed repeatedly on {node_names}"),
+                client.describe_networks(),
+            ]);
             problems.push(detected.key(name).reported_by(nodes).delay(DELAY));
         }
     }

@@ -1,4 +1,4 @@
-//! The detection of problems, which skips the services that cannot have got one.
+//! The rules, and their evaluation, which skips unchanged input.
 
 use std::collections::BTreeSet;
 
@@ -7,28 +7,72 @@ use problem::Detected;
 use problem::node_report::Reports;
 use store::{Difference, Object, View};
 
-use crate::service_problems::replicas::Replicas;
-use crate::service_problems::{
-    image, job, listener, placement, port, requests, restart, symptom, update, volume,
+use crate::replicas::Replicas;
+use crate::{
+    host, image, job, listener, network, node, placement, port, release, requests, restart, risk, symptom,
+    update, volume,
 };
 
-/// A detector for successive states. Its results do not depend on earlier calls.
+/// All that is known about the cluster at one time.
+#[derive(Clone, Copy)]
+pub struct Input<'a> {
+    pub view: &'a View,
+    pub reports: &'a Reports,
+    pub now: Timestamp,
+}
+
+impl<'a> Input<'a> {
+    pub fn new(view: &'a View, reports: &'a Reports, now: Timestamp) -> Self {
+        Self { view, reports, now }
+    }
+}
+
+type Rule = fn(&Input<'_>) -> Vec<Detected>;
+type ViewRule = fn(&View) -> Vec<Detected>;
+
+/// The rules that run at each evaluation.
+const RULES: &[Rule] = &[
+    // Each has to be cheap while nothing is wrong.
+    |input| host::problems(input.view, input.reports, input.now),
+    network::problems,
+];
+
+/// The rules that run when the view has changed.
+const VIEW_RULES: &[ViewRule] = &[
+    node::problems,
+    release::problems,
+    port::problems,
+    volume::duplicates,
+    |view| Vec::from_iter(network::ip_version::problem(view)),
+    |view| Vec::from_iter(network::tunnel::problem(view)),
+    network::subnet::problems,
+];
+
+/// Returns the problems of a single state.
+pub fn problems(view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+    Engine::default().problems(&Input::new(view, reports, now))
+}
+
+/// Evaluates successive states. Only risks, which lag by seconds, depend on earlier calls.
 #[derive(Default)]
-pub struct Detector {
+pub struct Engine {
     view: View,
     now: Timestamp,
     /// The problems that follow from that view alone.
     of_view: Vec<Detected>,
     /// The services that have no problem until they or their tasks are written, or a node reports on one of these.
     steady: BTreeSet<ServiceId>,
+    may_have_routes: bool,
+    risks: risk::Risks,
 }
 
-impl Detector {
-    /// Returns the problems of all services.
-    pub fn problems(&mut self, view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+impl Engine {
+    /// Returns the problems that exist at this moment.
+    pub fn problems(&mut self, input: &Input<'_>) -> Vec<Detected> {
+        let Input { view, reports, now, .. } = *input;
         self.advance_to(view, now);
         let reported = reported_services(view, reports);
-        let (mut found, mut budget) = (self.of_view.clone(), placement::Budget::new(view));
+        let (mut found, mut budget) = (Vec::new(), placement::Budget::new(view));
         for service in view.services() {
             let is_reported = reported.contains(&service.id);
             if !is_reported && self.steady.contains(&service.id) {
@@ -42,6 +86,15 @@ impl Detector {
             found.extend(problems);
         }
         found.extend(image::problems(view, &found));
+        found.extend(RULES.iter().flat_map(|rule| rule(input)));
+        found.extend_from_slice(&self.of_view);
+        if self.may_have_routes {
+            let statuses = control::route_statuses(view, now);
+            self.may_have_routes = !statuses.is_empty();
+            found.extend(network::route::problems(view, &statuses));
+        }
+        found.extend(network::certificate::problems(view, &found));
+        found.extend(self.risks.problems(view, reports, now));
         found
     }
 
@@ -62,8 +115,9 @@ impl Detector {
                 self.steady.remove(&service.id);
             }
         }
-        if !differences.is_empty() {
-            self.of_view = [port::problems(view), volume::duplicates(view)].concat();
+        if !differences.is_empty() || self.view.index() != view.index() {
+            self.of_view = VIEW_RULES.iter().flat_map(|rule| rule(view)).collect();
+            self.may_have_routes = true;
         }
         self.view = view.clone();
         self.now = now;
@@ -168,22 +222,26 @@ mod tests {
         let all: Vec<_> = clusters.into_iter().flat_map(inputs).collect();
 
         for (view, reports, now) in &all {
-            let expected = crate::service_problems::problems(view, reports, *now);
+            let expected = crate::problems(view, reports, *now);
             for (earlier_view, earlier_reports, earlier) in &all {
-                let mut detector = Detector::default();
-                detector.problems(earlier_view, earlier_reports, *earlier);
+                let mut engine = Engine::default();
+                engine.problems(&Input::new(earlier_view, earlier_reports, *earlier));
 
-                assert_eq!(detector.problems(view, reports, *now), expected);
+                assert_eq!(engine.problems(&Input::new(view, reports, *now)), expected);
             }
         }
     }
 
     #[test]
     fn running_service_is_steady() {
-        let mut detector = Detector::default();
+        let mut engine = Engine::default();
 
-        detector.problems(&parse("node a | web : 1→a running | db : 1→a preparing"), &Reports::new(), NOW);
+        engine.problems(&Input::new(
+            &parse("node a | web : 1→a running | db : 1→a preparing"),
+            &Reports::new(),
+            NOW,
+        ));
 
-        assert_eq!(detector.steady.len(), 1);
+        assert_eq!(engine.steady.len(), 1);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use control::{OpenRisk, RiskFacts};
 use model::{Risk, Service, Timestamp, Version};
 use problem::node_report::Reports;
-use problem::{Detected, Object, Remedy, Severity};
+use problem::{Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
 /// The time for which a result is reused while no spec changes, since some rules compare all pairs of services.
@@ -14,15 +14,15 @@ const REUSE_PERIOD: Duration = Duration::from_secs(5);
 /// Bounds the evidence that workers can add to a problem.
 const PATHS_MAX: usize = 20;
 
-/// The detector, with its last result.
+/// The last result.
 #[derive(Default)]
-pub struct Detector {
+pub(crate) struct Risks {
     versions: Vec<Version>,
     checked_at: Timestamp,
     found: Vec<Detected>,
 }
 
-impl Detector {
+impl Risks {
     /// Returns a problem for each service and name of a risk.
     pub fn problems(&mut self, view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
         // Nobody could accept them yet.
@@ -67,6 +67,6 @@ fn detected(service: &Service, group: &[OpenRisk]) -> Option<Detected> {
         "the edit may replace tasks; acceptance replaces none",
     );
     let cause = format!("risk {risk}: {}", finding.text);
-    let detected = Detected::new(problem::RISK, Severity::Warning, Object::service(service), cause, remedy);
+    let detected = Detected::new(Kind::Risk, Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.key(risk).evidence(others.iter().map(|other| other.finding.warning(name))))
 }

@@ -5,12 +5,11 @@ use std::time::Duration;
 use model::{BlockReason, Blocker, RevisionOutcome, RevisionState, Service, Task, Timestamp, UpdateState};
 use orchestrator::{AwaitedImage, Copies};
 use problem::node_report::Reports;
-use problem::{Detected, Remedy, Severity};
+use problem::{Detected, Kind, Remedy, Severity};
 
 use crate::explanation::advice;
-use crate::service_problems::failure::Failure;
-use crate::service_problems::kind;
-use crate::service_problems::replicas::{REPLACES_TASKS, Replicas};
+use crate::failure::Failure;
+use crate::replicas::{REPLACES_TASKS, Replicas};
 
 /// The time in which the deployment of a stack creates or updates a dependency.
 const DEPENDENCY_DELAY: Duration = Duration::from_secs(8);
@@ -72,7 +71,7 @@ pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detec
     let is_stopped = service.spec.replicas() == Some(0);
     let severity = if is_stopped { Severity::Warning } else { replicas.severity(&restarted) };
     let problem = replicas
-        .problem(kind::UPDATE_PAUSED, severity, cause, remedy)
+        .problem(Kind::UpdatePaused, severity, cause, remedy)
         .evidence([format!("restarts: {restarts}")]);
     Some(match failure {
         Some(failure) => failure.add_evidence(problem, reports),
@@ -130,7 +129,7 @@ pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detecte
     let cause = format!("{subject} {}", Blocker::describe(&blockers));
     Some(
         replicas
-            .problem(kind::DEPENDENCY_BLOCKED, replicas.severity(&[]), cause, remedy)
+            .problem(Kind::DependencyBlocked, replicas.severity(&[]), cause, remedy)
             .delay(DEPENDENCY_DELAY),
     )
 }

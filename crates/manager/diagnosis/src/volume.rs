@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{Availability, Node, NodeId, NodeState, Task};
-use problem::{Detected, Object, ObjectKind, Remedy, Severity};
+use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity};
 use store::View;
 
-use crate::service_problems::kind;
-use crate::service_problems::replicas::Replicas;
+use crate::replicas::Replicas;
 
 /// A move has two copies until it has removed the original.
 const DUPLICATE_DELAY: Duration = Duration::from_secs(10);
@@ -55,21 +54,19 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task])
         ),
         None => (
             format!("its copy of volume {volume} is gone from {name}"),
-            Remedy::new(
-                format!("bring back its directory or disk on {name}, and restart that daemon"),
-                "none",
-            ),
+            Remedy::advice(format!("bring back its directory or disk on {name}, and restart that daemon")),
         ),
     };
     remedy.text += "; the replica then returns with its data";
-    if remedy.command.is_empty() {
+    if remedy.command.is_none() {
         remedy.text +=
             &format!(". If that is lost, `drover service why {}` shows how to continue", replicas.name());
-        "none; removing the node or binding the volume by force would start the replica without its data"
-            .clone_into(&mut remedy.risk);
+        let risk =
+            "none; removing the node or binding the volume by force would start the replica without its data";
+        remedy.risk = Some(risk.to_owned());
     }
     replicas
-        .problem(kind::VOLUME_UNAVAILABLE, replicas.severity(tasks), cause, remedy)
+        .problem(Kind::VolumeUnavailable, replicas.severity(tasks), cause, remedy)
         .key(node.id)
         .evidence([replicas.affected(tasks)])
         .related([Object::new(ObjectKind::Volume, volume, volume), Object::node(node)])
@@ -89,10 +86,9 @@ pub(crate) fn restore_node(node: &Node) -> Option<Remedy> {
     if node.status.state != NodeState::Ready {
         let activation =
             if node.spec.availability == Availability::Active { "" } else { ", and make it active" };
-        return Some(Remedy::new(
-            format!("start {name}, or restore its connection to the managers{activation}"),
-            "none",
-        ));
+        return Some(Remedy::advice(format!(
+            "start {name}, or restore its connection to the managers{activation}"
+        )));
     }
     // Several nodes can have one name.
     (node.spec.availability != Availability::Active).then(|| {
@@ -109,7 +105,7 @@ pub(crate) fn duplicates(view: &View) -> Vec<Detected> {
     let problem = |volume: crate::explanation::DuplicateVolume| {
         let object = Object::new(ObjectKind::Volume, &volume.name, &volume.name);
         let remedy = Remedy::new(volume.help(), "the files of a removed copy are lost: export it first");
-        Detected::new(kind::DUPLICATE_VOLUME, Severity::Warning, object, volume.reason(), remedy)
+        Detected::new(Kind::DuplicateVolume, Severity::Warning, object, volume.reason(), remedy)
             .delay(DUPLICATE_DELAY)
     };
     crate::explanation::duplicate_volumes(view).into_iter().map(problem).collect()

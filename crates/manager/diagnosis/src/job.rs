@@ -2,11 +2,10 @@
 
 use model::{Run, RunState, SkipReason, TaskState};
 use problem::node_report::Reports;
-use problem::{Detected, Remedy, Severity};
+use problem::{Detected, Kind, Remedy, Severity};
 
-use crate::service_problems::failure::Failure;
-use crate::service_problems::kind;
-use crate::service_problems::replicas::Replicas;
+use crate::failure::{Failure, both_risks};
+use crate::replicas::Replicas;
 
 /// The number of due times in a row that a run has to overlap. Skipping fewer is the purpose of the overlap policy.
 const OVERLAPS_MIN: u64 = 3;
@@ -18,7 +17,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports) -> Vec<Detect
     let skipped = last.filter(|run| run.state == RunState::Skipped(SkipReason::Deadline)).map(|run| {
         let cause = format!("run {} was skipped: {}", run.number, run.reason());
         let remedy = run_again(replicas, "check that a node can run the job, or raise --schedule-deadline");
-        replicas.problem(kind::RUN_SKIPPED, Severity::Warning, cause, remedy)
+        replicas.problem(Kind::RunSkipped, Severity::Warning, cause, remedy)
     });
     let skipped = skipped.or_else(|| overlong_run(replicas));
     failed.map(|run| failed_run(replicas, reports, run)).into_iter().chain(skipped).collect()
@@ -38,7 +37,7 @@ fn overlong_run(replicas: &Replicas<'_>) -> Option<Detected> {
             "the limit also stops the active run, whose work stays unfinished",
         );
         replicas
-            .problem(kind::RUN_SKIPPED, Severity::Warning, cause, remedy)
+            .problem(Kind::RunSkipped, Severity::Warning, cause, remedy)
             .evidence([format!("skipped in a row: {count}")])
     })
 }
@@ -49,7 +48,7 @@ fn failed_run(replicas: &Replicas<'_>, reports: &Reports, run: &Run) -> Detected
     });
     let problem = |cause: String, remedy: Remedy| {
         let cause = format!("run {} failed: {cause}", run.number);
-        let problem = replicas.problem(kind::JOB_FAILED, Severity::Critical, cause, remedy);
+        let problem = replicas.problem(Kind::JobFailed, Severity::Critical, cause, remedy);
         problem.since(run.finished_at.unwrap_or(run.due_at))
     };
     if run.state != RunState::Failed {
@@ -64,10 +63,10 @@ fn failed_run(replicas: &Replicas<'_>, reports: &Reports, run: &Run) -> Detected
     let failure = Failure::new(replicas, task);
     let fix = failure.remedy(reports);
     let mut remedy = run_again(replicas, &fix.text);
-    // An update since the run may have been the fix. A command for a node cannot be joined with one for managers.
-    if task.spec_version == replicas.service.spec_version && !fix.command.is_empty() && fix.node.is_empty() {
-        remedy.command = format!("{} && {}", fix.command, remedy.command);
-        remedy.risk = format!("{}; {}", fix.risk, remedy.risk);
+    // An update since the run may have been the fix.
+    if let Some(update) = fix.command.filter(|_| task.spec_version == replicas.service.spec_version) {
+        remedy.command = remedy.command.map(|run| format!("{update} && {run}"));
+        remedy.risk = both_risks(fix.risk, remedy.risk);
     }
     failure.add_evidence(problem(failure.describe(), remedy), reports)
 }

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{Node, NodeState, PortFailure, Protocol, PublishMode, Service};
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
-
-use crate::service_problems::kind;
 
 /// The time in which a port passes from a stopped task to the proxy.
 const DELAY: Duration = Duration::from_secs(2);
@@ -76,7 +74,7 @@ fn problem(object: Object, failures: &[(&Node, &PortFailure)], node_count: usize
         false => failures[0].1.remedy(),
     };
     let remedy = Remedy::new(text, "clients of the other program lose it");
-    Detected::new(kind::PORT_UNAVAILABLE, severity, object, describe(failures), remedy)
+    Detected::new(Kind::PortUnavailable, severity, object, describe(failures), remedy)
         .evidence([format!("clients of {} of {node_count} nodes do not reach the port", failures.len())])
         .delay(DELAY)
 }

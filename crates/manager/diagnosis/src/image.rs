@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use model::{KeptImage, KeptImageId, Service};
 use orchestrator::Copies;
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::{ImageNeed, View};
 
 use crate::explanation::{advice, incomplete_architecture};
-use crate::service_problems::kind;
 
 /// The time in which keepers recover from a restart or an election, and failing tasks get a problem of their own.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -40,8 +39,7 @@ pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
     if view.format() >= model::FormatVersion::V5 {
         found.extend(view.services().filter_map(|service| unexpanded_source(view, service)));
     }
-    found
-        .retain(|it| it.problem.kind != kind::IMAGE_UNAVAILABLE || !affected.contains(&it.problem.object.id));
+    found.retain(|it| !it.problem.is(Kind::ImageUnavailable) || !affected.contains(&it.problem.object.id));
     found
 }
 
@@ -57,7 +55,7 @@ fn unexpanded_source(view: &View, service: &Service) -> Option<Detected> {
         "the tasks are replaced",
     );
     let detected =
-        Detected::new(kind::IMAGE_SINGLE_COPY, Severity::Warning, Object::service(service), cause, remedy);
+        Detected::new(Kind::ImageSingleCopy, Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.delay(COPY_DELAY))
 }
 
@@ -81,18 +79,18 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
     let (kind, delay, cause, text) = match (copies.holders.first(), &copies.failure) {
         (Some(holder), _) => {
             let (delay, reason, text) = single_copy(&copies);
-            (kind::IMAGE_SINGLE_COPY, delay, format!("only {holder} keeps {subject}, since {reason}"), text.to_owned())
+            (Kind::ImageSingleCopy, delay, format!("only {holder} keeps {subject}, since {reason}"), text.to_owned())
         }
         (None, _) if copies.is_copying => return None,
         (None, failure) if !image.last_holders.is_empty() && (failure.is_some() || !image.is_in_registry) => (
-            kind::IMAGE_LOST,
+            Kind::ImageLost,
             if failure.is_some() { LOST_DELAY } else { RETRY_DELAY },
             format!("{subject} is lost; it was last on {}", name_some(&image.last_holders)),
             "start one of these nodes, make the same image available again with `drover load` or in its registry, or \
              deploy another image. An earlier image is reported as long as a revision has it".to_owned(),
         ),
         (None, Some(failure)) if need == ImageNeed::Spec => (
-            kind::IMAGE_UNAVAILABLE,
+            Kind::ImageUnavailable,
             RETRY_DELAY,
             format!("{subject} cannot be pulled"),
             advice(failure.cause, &service.spec.name, &failure.node),

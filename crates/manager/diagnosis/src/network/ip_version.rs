@@ -1,10 +1,10 @@
 //! Data path addresses of both IP versions, which VXLAN cannot connect without tunnels.
 
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-use crate::network_problems::topology::{live_nodes, network_object};
-use crate::network_problems::tunnel;
+use crate::network::topology::{live_nodes, network_object};
+use crate::network::tunnel;
 
 pub(crate) fn problem(view: &View) -> Option<Detected> {
     let nodes = live_nodes(view).filter_map(|node| Some((node.status.address?, node)));
@@ -21,7 +21,8 @@ pub(crate) fn problem(view: &View) -> Option<Detected> {
         "leaving removes the tasks of a node; demote a manager first",
     );
     let fewer = std::cmp::min_by_key(ipv4, ipv6, Vec::len);
-    let detected = Detected::new("ip-version-mismatch", Severity::Critical, Object::cluster(), cause, remedy)
-        .related(view.ingress_network().map(|network| network_object(network)));
+    let detected =
+        Detected::new(Kind::IpVersionMismatch, Severity::Critical, Object::cluster(), cause, remedy)
+            .related(view.ingress_network().map(|network| network_object(network)));
     Some(detected.related(fewer.iter().map(|(_, node)| Object::node(node))))
 }

@@ -6,10 +6,9 @@ use std::time::Duration;
 use model::{LabelFormat, PortSet, PortSpec, Protocol, PublishMode, ServiceSpec, Task, TaskState, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::task::Sockets;
-use problem::{Detected, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Remedy, Severity, name_some};
 
-use crate::service_problems::kind;
-use crate::service_problems::replicas::{REPLACES_TASKS, Replicas, nodes_of};
+use crate::replicas::{REPLACES_TASKS, Replicas, nodes_of};
 
 /// The time that a program has for opening its ports, before the delay.
 const START_TIME: Duration = Duration::from_secs(8);
@@ -83,7 +82,7 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
         let has_clients = is_served || first.open().iter().any(|open| targets.contains(&open));
         let severity = if has_clients { Severity::Warning } else { Severity::Critical };
         let problem = replicas.problem(
-            kind::NOT_LISTENING,
+            Kind::NotListening,
             severity,
             format!("replicas refuse port {port}: {sockets}"),
             remedy,
@@ -111,7 +110,7 @@ fn internal_problem(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detect
     let cause = format!("replicas refuse port {port}: {sockets}");
     Some(
         replicas
-            .problem(kind::NOT_LISTENING, replicas.severity(&tasks), cause, remedy)
+            .problem(Kind::NotListening, replicas.severity(&tasks), cause, remedy)
             .evidence([replicas.affected(&tasks), format!("its image exposes port {port}")])
             .delay(INTERNAL_DELAY)
             .reported_by(nodes_of(&tasks)),

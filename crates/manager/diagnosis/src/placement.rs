@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{Mode, Node, NodeState, Task, TaskState, Timestamp};
-use problem::{Detected, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Remedy, Severity, name_some};
 use scheduler::NodeRefusal;
 use store::View;
 
-use crate::service_problems::replicas::{REPLACES_TASKS, Replicas, is_refused};
-use crate::service_problems::{kind, volume};
+use crate::replicas::{REPLACES_TASKS, Replicas, is_refused};
+use crate::volume;
 
 /// The time in which nodes reconnect, and stopped tasks free their reservations.
 const DELAY: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
         };
         let remedy = replicas.wait_for_update(first).unwrap_or(remedy);
         let problem =
-            replicas.problem(kind::UNSCHEDULABLE, replicas.severity(&waiting), &*first.status.err, remedy);
+            replicas.problem(Kind::Unschedulable, replicas.severity(&waiting), &*first.status.err, remedy);
         found.push(
             problem
                 .evidence([replicas.affected(&waiting)])
@@ -67,7 +67,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
         let (evidence, remedy) = explain(replicas, None, budget, now);
         let cause = "no node is eligible for its tasks";
         let severity = if replicas.has_ports() { Severity::Critical } else { Severity::Warning };
-        found.push(replicas.problem(kind::UNSCHEDULABLE, severity, cause, remedy).evidence(evidence));
+        found.push(replicas.problem(Kind::Unschedulable, severity, cause, remedy).evidence(evidence));
     }
     found.into_iter().map(|problem| problem.delay(DELAY)).collect()
 }
@@ -115,10 +115,10 @@ fn explain(
     now: Timestamp,
 ) -> (Vec<String>, Remedy) {
     let view = replicas.view;
-    let details = Remedy::new(
-        format!("`drover service why {}` has the reason and the remedy for each node", replicas.name()),
-        "none",
-    );
+    let details = Remedy::advice(format!(
+        "`drover service why {}` has the reason and the remedy for each node",
+        replicas.name()
+    ));
     if !budget.take() {
         return (Vec::new(), details);
     }
@@ -202,11 +202,9 @@ pub(crate) fn stalled(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detecte
     let (node, state, error) = (replicas.node_name(first), first.status.state.as_str(), &first.status.err);
     let cause =
         format!("a task has been {state} on {node} for more than {} minutes", STEP_TIMEOUT.as_secs() / 60);
-    let remedy = Remedy::new(
-        format!("check the log of the daemon on {node}, and its connection to the registry"),
-        "none",
-    );
-    let problem = replicas.problem(kind::START_STALLED, replicas.severity(&tasks), cause, remedy);
+    let remedy =
+        Remedy::advice(format!("check the log of the daemon on {node}, and its connection to the registry"));
+    let problem = replicas.problem(Kind::StartStalled, replicas.severity(&tasks), cause, remedy);
     Some(
         problem
             .evidence([replicas.affected(&tasks)])

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use model::{Network, Node, Subnet};
-use problem::{Detected, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Remedy, Severity, name_some};
 use store::View;
 
-use crate::network_problems::topology::{is_under_maintenance, network_object};
+use crate::network::topology::{is_under_maintenance, network_object};
 
 /// A route with this prefix length, such as a company's 10.0.0.0/8, does not tell which of its parts are in use.
 const SUMMARY_PREFIX: u8 = 8;
@@ -37,6 +37,7 @@ fn problem(network: &Network, of_hosts: &HostNetworks<'_>) -> Option<Detected> {
         "its services have to leave it first, which replaces their tasks",
     );
     let names = name_some(nodes.iter().map(|node| node.name()));
-    let detected = Detected::new("subnet-overlap", Severity::Warning, network_object(network), cause, remedy);
+    let detected =
+        Detected::new(Kind::SubnetOverlap, Severity::Warning, network_object(network), cause, remedy);
     Some(detected.evidence([format!("nodes with an address in {other}, or a route to it: {names}")]))
 }

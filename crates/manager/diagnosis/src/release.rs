@@ -1,11 +1,10 @@
 //! Stacks that a failed or cancelled release has left with two versions.
 
-use model::{Release, ReleaseState, RevisionAction, RevisionState, StepAction, StepResult, Timestamp};
-use problem::node_report::Reports;
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use model::{Release, ReleaseState, RevisionAction, RevisionState, StepAction, StepResult};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-pub(crate) fn problems(view: &View, _: &Reports, _: Timestamp) -> Vec<Detected> {
+pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let latest = |stack: &str| view.releases_of_stack(stack).rfind(|release| release.number.is_some());
     view.stacks_with_releases().filter_map(latest).filter_map(|release| incomplete(view, release)).collect()
 }
@@ -43,7 +42,7 @@ fn incomplete(view: &View, release: &Release) -> Option<Detected> {
             .command(["drover", "stack", "rollback", release.stack.as_str()]);
     let evidence = release.failure.iter().map(|it| format!("{}: {}", it.service, it.reason));
     let detected =
-        Detected::new("release-incomplete", Severity::Warning, Object::service(service), cause, remedy);
+        Detected::new(Kind::ReleaseIncomplete, Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.since(release.meta.updated_at).evidence(evidence))
 }
 
@@ -114,7 +113,7 @@ mod tests {
                 vec![add_update(&mut view, "db", db), add_update(&mut view, "web", RevisionState::Cancelled)];
             add_release(&mut view, 2, state, services);
 
-            let found = problems(&view, &Reports::new(), notation::NOW);
+            let found = problems(&view);
 
             assert_eq!(
                 found.first().map(|it| (&*it.problem.kind, &*it.problem.cause)),
@@ -122,7 +121,7 @@ mod tests {
                 "{state:?}"
             );
             add_release(&mut view, 3, ReleaseState::Succeeded, Vec::new());
-            assert!(problems(&view, &Reports::new(), notation::NOW).is_empty());
+            assert!(problems(&view).is_empty());
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Requests that fail since an update.
 
 use model::VerdictState;
-use problem::{Detected, Remedy, Severity};
+use problem::{Detected, Kind, Remedy, Severity};
 
-use crate::service_problems::kind;
-use crate::service_problems::replicas::Replicas;
+use crate::replicas::Replicas;
 
 pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
     let service = replicas.service;
@@ -34,5 +33,5 @@ pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
             risk,
         ),
     };
-    Some(replicas.problem(kind::REQUESTS_FAILING, severity, cause, remedy))
+    Some(replicas.problem(Kind::RequestsFailing, severity, cause, remedy))
 }

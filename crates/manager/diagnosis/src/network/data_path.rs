@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use model::{Node, NodeId};
 use problem::node_report::network::Traffic;
-use problem::{Detected, Object, Remedy, Severity, name_some};
+use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
-use crate::network_problems::topology::{NodeReports, network_object, services_on};
-use crate::network_problems::tunnel;
+use crate::network::topology::{NodeReports, network_object, services_on};
+use crate::network::tunnel;
 
 /// After a partition or the repair of a firewall, reports are outdated until the next probe.
 const DELAY: Duration = Duration::from_secs(4);
@@ -42,7 +42,7 @@ pub(crate) fn problem(view: &View, reports: &NodeReports<'_>) -> Option<Detected
         format!("{name} ({address}) and {other_name} ({other_address}) {symptom}")
     });
     let cause = format!("packets of overlays ({port}/udp) do not pass {ends}");
-    let detected = Detected::new("data-path-blocked", severity, Object::cluster(), cause, remedy)
+    let detected = Detected::new(Kind::DataPathBlocked, severity, Object::cluster(), cause, remedy)
         .evidence(evidence)
         .related(view.ingress_network().map(|network| network_object(network)))
         .related(nodes.values().map(|node| Object::node(node)))

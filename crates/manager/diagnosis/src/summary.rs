@@ -1,12 +1,12 @@
 //! The state of a service in one word.
 
 use model::{Mode, Service, Task, TaskState, Timestamp};
-use problem::{Problem, Severity};
+use problem::{Kind, Problem, Severity};
 use store::View;
 
-use crate::service_problems::replicas::{Replicas, is_refused};
-use crate::service_problems::restart::is_periodic;
-use crate::service_problems::{kind, listener, placement};
+use crate::replicas::{Replicas, is_refused};
+use crate::restart::is_periodic;
+use crate::{listener, placement};
 
 /// The state of a service or job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,17 +85,17 @@ impl Summary {
 }
 
 fn implied_state(problem: &Problem) -> Option<ServiceState> {
-    match (problem.kind.as_str(), problem.severity) {
-        (kind::CRASH_LOOP | kind::OUT_OF_MEMORY | kind::UNHEALTHY, _) => Some(ServiceState::Crashing),
-        (kind::JOB_FAILED, _)
+    match (Kind::parse(&problem.kind)?, problem.severity) {
+        (Kind::CrashLoop | Kind::OutOfMemory | Kind::Unhealthy, _) => Some(ServiceState::Crashing),
+        (Kind::JobFailed, _)
         | (
-            kind::IMAGE_UNAVAILABLE | kind::START_FAILED | kind::NOT_RESTARTED | kind::UPDATE_PAUSED,
+            Kind::ImageUnavailable | Kind::StartFailed | Kind::NotRestarted | Kind::UpdatePaused,
             Severity::Critical,
         ) => Some(ServiceState::Failed),
-        (kind::NOT_LISTENING | kind::PORT_UNAVAILABLE | kind::CONTAINER_PAUSED, Severity::Critical) => {
+        (Kind::NotListening | Kind::PortUnavailable | Kind::ContainerPaused, Severity::Critical) => {
             Some(ServiceState::Unreachable)
         }
-        (kind::START_STALLED, Severity::Critical) => Some(ServiceState::Pending),
+        (Kind::StartStalled, Severity::Critical) => Some(ServiceState::Pending),
         _ => None,
     }
 }

@@ -6,11 +6,10 @@ use model::EndCause;
 use model::Task;
 use problem::node_report::Reports;
 use problem::node_report::task::Symptoms;
-use problem::{Detected, Remedy, Severity};
+use problem::{Detected, Kind, Remedy, Severity};
 
-use crate::service_problems::failure::Failure;
-use crate::service_problems::kind;
-use crate::service_problems::replicas::{Replicas, nodes_of};
+use crate::failure::Failure;
+use crate::replicas::{Replicas, nodes_of};
 
 /// The time for which a commit or a snapshot may pause a container.
 const PAUSE_DELAY: Duration = Duration::from_secs(6);
@@ -41,7 +40,7 @@ fn paused(replicas: &Replicas<'_>, reported: &[Reported<'_>]) -> Option<Detected
         Remedy::new("resume the container", "a copy of its files that is in progress may be inconsistent")
             .command(["drover", "unpause", &engine_json::container_id(first.id)])
             .on_node(node);
-    let problem = replicas.problem(kind::CONTAINER_PAUSED, replicas.severity(&tasks), cause, remedy);
+    let problem = replicas.problem(Kind::ContainerPaused, replicas.severity(&tasks), cause, remedy);
     Some(add_tasks(problem, replicas, &tasks).delay(PAUSE_DELAY))
 }
 
@@ -59,7 +58,7 @@ fn overloaded(replicas: &Replicas<'_>) -> Option<Detected> {
             "the services that it calls may get more load",
         );
         replicas
-            .problem(kind::OVERLOADED, Severity::Warning, cause, remedy)
+            .problem(Kind::Overloaded, Severity::Warning, cause, remedy)
             .evidence([replicas.affected(&tasks)])
     })
 }
@@ -69,7 +68,7 @@ fn oom_kills(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reported<'_
     let failure = Failure::with_cause(replicas, tasks.first()?, EndCause::OutOfMemory);
     let count = reported.iter().map(|(_, symptoms)| symptoms.oom_kills).fold(0, u64::saturating_add);
     let problem =
-        replicas.problem(kind::OUT_OF_MEMORY, Severity::Warning, failure.describe(), failure.remedy(reports));
+        replicas.problem(Kind::OutOfMemory, Severity::Warning, failure.describe(), failure.remedy(reports));
     Some(add_tasks(problem, replicas, &tasks).evidence([format!("killed processes: {count}")]))
 }
 
@@ -81,7 +80,7 @@ fn failing_check(replicas: &Replicas<'_>, reports: &Reports, reported: &[Reporte
     let tasks = tasks_with(&reported, |symptoms| symptoms.failed_check.is_some());
     let failure = Failure::with_cause(replicas, first, EndCause::Unhealthy);
     let problem = replicas.problem(
-        kind::UNHEALTHY,
+        Kind::Unhealthy,
         replicas.severity(&tasks),
         failure.describe(),
         failure.remedy(reports),

@@ -1,0 +1,81 @@
+//! The kinds of problems.
+
+macro_rules! kinds {
+    ($($variant:ident = $name:literal,)*) => {
+        /// The kind of a problem. `docs/operate/problems.md` describes each.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Kind {
+            $($variant,)*
+        }
+
+        impl Kind {
+            /// Returns the name used by the Engine API.
+            pub fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+
+            /// Returns the kind with this name.
+            pub fn parse(name: &str) -> Option<Self> {
+                match name {
+                    $($name => Some(Self::$variant),)*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    AcmeContactRefused = "acme-contact-refused",
+    BackupFailing = "backup-failing",
+    CertificateExpiring = "certificate-expiring",
+    CertificateInvalid = "certificate-invalid",
+    CertificateOrderFailed = "certificate-order-failed",
+    CertificateRevocationFailed = "certificate-revocation-failed",
+    CertificateStaging = "certificate-staging",
+    ContainerPaused = "container-paused",
+    CrashLoop = "crash-loop",
+    DataPathBlocked = "data-path-blocked",
+    DependencyBlocked = "dependency-blocked",
+    DiskFull = "disk-full",
+    DiskLow = "disk-low",
+    DuplicateVolume = "duplicate-volume",
+    FirewallDrop = "firewall-drop",
+    ImageLost = "image-lost",
+    ImageSingleCopy = "image-single-copy",
+    ImageUnavailable = "image-unavailable",
+    IpVersionMismatch = "ip-version-mismatch",
+    JobFailed = "job-failed",
+    ManagerUnreachable = "manager-unreachable",
+    MtuTooLarge = "mtu-too-large",
+    NameUnresolved = "name-unresolved",
+    NodeCertificateExpiring = "node-certificate-expiring",
+    NodeDown = "node-down",
+    NodeUnreported = "node-unreported",
+    NotListening = "not-listening",
+    NotRestarted = "not-restarted",
+    OutOfMemory = "out-of-memory",
+    Overloaded = "overloaded",
+    PortUnavailable = "port-unavailable",
+    QuorumLost = "quorum-lost",
+    ReleaseIncomplete = "release-incomplete",
+    RequestsFailing = "requests-failing",
+    Risk = "risk",
+    RouteClosed = "route-closed",
+    RouteConflict = "route-conflict",
+    RouteUnsafe = "route-unsafe",
+    RouteWithoutBackend = "route-without-backend",
+    RunSkipped = "run-skipped",
+    StartFailed = "start-failed",
+    StartStalled = "start-stalled",
+    SubnetOverlap = "subnet-overlap",
+    TagUnpublished = "tag-unpublished",
+    TunnelFailed = "tunnel-failed",
+    Unhealthy = "unhealthy",
+    Unschedulable = "unschedulable",
+    UpdatePaused = "update-paused",
+    VolumeUnavailable = "volume-unavailable",
+    WebhookFailing = "webhook-failing",
+}

@@ -1,0 +1,52 @@
+//! Nodes that are down.
+
+use model::{Node, NodeState, Role};
+use problem::{Detected, Kind, Object, Remedy, Severity};
+use store::View;
+
+use crate::is_under_maintenance;
+
+/// The start of the fact that [`redundancy`] returns.
+pub const REDUNDANCY_PREFIX: &str = "reachable managers: ";
+/// The command that shows the end of the daemon's log.
+pub const DAEMON_LOG: [&str; 5] = ["journalctl", "-u", "drover", "-n", "50"];
+
+/// Returns the nodes that are down, except for drained workers, which are under maintenance.
+pub(crate) fn problems(view: &View) -> Vec<Detected> {
+    let is_down = |node: &Node| node.status.state == NodeState::Down;
+    let managers =
+        redundancy(view.managers().filter(|node| node.role == Role::Manager).map(|node| !is_down(node)));
+    let nodes = view.down_nodes().filter(|node| !is_under_maintenance(node));
+    nodes.map(|node| down(node).evidence((node.role == Role::Manager).then_some(&managers))).collect()
+}
+
+fn down(node: &Node) -> Detected {
+    let (role, otherwise) = match node.role {
+        Role::Worker => ("worker", "drain the node"),
+        Role::Manager => ("manager", "demote and drain the node, and promote another one"),
+    };
+    let text = format!(
+        "start the host and its daemon. If both run, `drover info` there says why it does not connect. If it stays off, {otherwise}"
+    );
+    let remedy =
+        Remedy::new(text, "none; the node keeps its volumes, and stops the tasks that have been replaced")
+            .command(["systemctl", "start", "drover"])
+            .on_node(node.name());
+    Detected::new(
+        Kind::NodeDown,
+        Severity::Critical,
+        Object::node(node),
+        format!("this {role} is down: it sends no heartbeats"),
+        remedy,
+    )
+    .since(node.meta.updated_at)
+    .evidence(Some(&node.status.message).filter(|message| !message.is_empty()))
+    .evidence(node.status.address.map(|address| format!("its last address is {address}")))
+}
+
+/// Compares the reachable managers with the quorum.
+pub fn redundancy(are_reachable: impl Iterator<Item = bool>) -> String {
+    let (reachable, all) =
+        are_reachable.fold((0, 0), |(count, all), is_reachable| (count + u32::from(is_reachable), all + 1));
+    format!("{REDUNDANCY_PREFIX}{reachable} of {all}; a quorum needs {}", all / 2 + 1)
+}
