@@ -3,6 +3,7 @@
 //! * [`Listing`]: rows as a table, as JSON, or with a Go template; [`object`] formats a single object.
 //! * [`expand`]: expands the placeholders in a text, with custom values and functions, within a [`Budget`].
 //! * [`error_chain`]: an error with its causes, on one line.
+//! * [`log_excerpt()`]: the last lines of a log, without outer stack frames.
 //! * [`escape`]: control characters in a visible form.
 //! * [`boolean`], [`duration`], [`size`] and [`json`]: the formats of single values.
 //! * [`natural`]: the natural sort order of names.
@@ -19,12 +20,14 @@ pub mod size;
 
 mod error_chain;
 mod listing;
+mod log_excerpt;
 mod table;
 mod template;
 mod truncate;
 
 pub use error_chain::error_chain;
 pub use listing::{Listing, object};
+pub use log_excerpt::{EXCERPT_INPUT_LINES, log_excerpt};
 pub use table::align_columns;
 pub use template::{Budget, Error, Functions, expand};
 pub use truncate::{SHORT_ID_LENGTH, capitalized, ellipsize, short_id, truncate};

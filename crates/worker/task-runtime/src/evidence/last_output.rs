@@ -13,7 +13,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns what can be read. Some log drivers keep no log, and results of checks end with the daemon.
 pub(super) async fn read(engine: &Engine, id: &ContainerId) -> LastOutput {
     let mut log = String::new();
-    let query = container::LogQuery { tail: Some(LOG_LINES_MAX), ..container::LogQuery::default() };
+    let query =
+        container::LogQuery { tail: Some(format::EXCERPT_INPUT_LINES), ..container::LogQuery::default() };
     if let Ok(mut lines) = engine.containers().logs(id, query) {
         while let Ok(Some(line)) = tokio::time::timeout(READ_TIMEOUT, lines.recv()).await {
             log.push_str(&line.line);
@@ -34,7 +35,8 @@ pub(super) fn failed_check(probe: &ProbeResult) -> FailedCheck {
 }
 
 fn last_lines(text: &str, count: usize) -> Vec<String> {
-    text.lines().skip(text.lines().count().saturating_sub(count)).map(plain).collect()
+    let lines: Vec<String> = text.lines().map(plain).collect();
+    format::log_excerpt(&lines, count).into_iter().map(str::to_owned).collect()
 }
 
 /// Shortens a line, and removes its colors and control characters.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::{Context, Error, Route};
 use engine_json::{Service, Task};
-use format::{ellipsize, escape};
+use format::{EXCERPT_INPUT_LINES, ellipsize, escape, log_excerpt};
 
 use super::failure::has_failed;
 use super::{has_rollback, is_paused, poll};
@@ -13,7 +13,7 @@ use super::{has_rollback, is_paused, poll};
 const LINES_MAX: usize = 20;
 const LINE_CHARACTERS_MAX: usize = 500;
 /// More than the requested lines can have, since a daemon splits them at 16 KiB.
-const READ_BYTES_MAX: usize = 1 << 20;
+const READ_BYTES_MAX: usize = 4 << 20;
 /// The node of the task may be unreachable.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// A node archives a log shortly after the deletion of its task.
@@ -90,7 +90,7 @@ async fn find_cause(context: &Context, service: &Service) -> Result<Option<Task>
 
 async fn read(context: &Context, task: &Task, output: &mut Vec<u8>) -> Result<(), Error> {
     let route = Route::new(format!("/tasks/{}/logs", task.id)).with("stdout", "1").with("stderr", "1");
-    let mut stream = context.engine.get_stream(route.with("tail", LINES_MAX.to_string())).await?;
+    let mut stream = context.engine.get_stream(route.with("tail", EXCERPT_INPUT_LINES.to_string())).await?;
     let has_terminal = task.spec.container_spec.as_ref().is_some_and(|container| container.tty);
     while output.len() < READ_BYTES_MAX {
         let next = match has_terminal {
@@ -106,7 +106,8 @@ async fn read(context: &Context, task: &Task, output: &mut Vec<u8>) -> Result<()
 /// Returns the last lines indented, shortened and without control characters.
 fn quote(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
-    let lines = text.lines().skip(text.lines().count().saturating_sub(LINES_MAX));
+    let all: Vec<&str> = text.lines().collect();
+    let lines = log_excerpt(&all, LINES_MAX).into_iter();
     let lines: Vec<_> =
         lines.map(|line| format!("    {}", ellipsize(&escape::line(line), LINE_CHARACTERS_MAX))).collect();
     lines.join("\n")
