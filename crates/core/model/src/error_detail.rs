@@ -9,7 +9,7 @@ pub enum ErrorDetail {
     ImageUnauthorized,
     /// The registry has not answered, or only with an error of its own.
     RegistryUnreachable,
-    /// The image is in no registry, and no reachable node has it.
+    /// No registry serves the image or the project files, and neither do the nodes that had them last.
     ImageOnLostNode,
     ProgramNotFound,
     /// The program is a directory, lacks the permission, or has no executable format.

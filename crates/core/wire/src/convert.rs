@@ -30,6 +30,7 @@ mod container;
 mod encryption;
 mod endpoint;
 mod enums;
+mod error_detail;
 mod id;
 mod image_tag;
 mod kept_image;

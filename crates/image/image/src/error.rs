@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use model::ErrorDetail;
 use registry_client::manifest;
 
 use crate::{disk, image_archive, index, unpack};
@@ -119,6 +120,33 @@ pub enum ErrorKind {
 }
 
 impl Error {
+    /// Returns the detail for a task whose image cannot be fetched.
+    pub fn detail(&self) -> Option<ErrorDetail> {
+        use registry_client::Error::{
+            Interrupted, ManifestUnknown, NameUnknown, Stalled, UnexpectedResponse, Unreachable,
+        };
+        if let Self::UnresolvedTag { source, .. } = self {
+            return source.detail();
+        }
+        if matches!(self, Self::Lost { .. } | Self::ArchiveLost(_)) {
+            return Some(ErrorDetail::ImageOnLostNode);
+        }
+        let Self::Registry(error) = self else { return None };
+        if matches!(error, ManifestUnknown { .. } | NameUnknown { .. }) {
+            Some(ErrorDetail::ImageNotFound)
+        } else if matches!(
+            error,
+            Unreachable { .. }
+                | Stalled { .. }
+                | Interrupted { .. }
+                | UnexpectedResponse { status: 500.., .. }
+        ) {
+            Some(ErrorDetail::RegistryUnreachable)
+        } else {
+            self.is_refusal().then_some(ErrorDetail::ImageUnauthorized)
+        }
+    }
+
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::NoSuchImage(_)

@@ -1,6 +1,6 @@
 //! The reasons why services and tasks wait for ports and addresses.
 
-use model::{Protocol, PublishMode, ServiceId, Subnet};
+use model::{ErrorDetail, Protocol, PublishMode, ServiceId, Subnet};
 
 use crate::network::AllocationError;
 
@@ -27,6 +27,15 @@ pub(crate) enum WaitReason {
     PortConflict(#[from] PortConflict),
     #[error("version {version} of the service's spec is missing")]
     MissingTemplate { version: u32 },
+}
+
+impl WaitReason {
+    pub(crate) fn detail(&self) -> Option<ErrorDetail> {
+        let (Self::NoFreeAddress { network, .. } | Self::NoOverflowAddress { network, .. }) = self else {
+            return None;
+        };
+        Some(ErrorDetail::SubnetExhausted { network: network.clone() })
+    }
 }
 
 /// A port that another service publishes.

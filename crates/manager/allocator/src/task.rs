@@ -119,7 +119,8 @@ pub(crate) fn handle_waiting(
                 let addresses =
                     networks.and_then(|networks| allocate_addresses(draft.view(), &networks, address_pools));
                 let Err(reason) = addresses else { continue };
-                reason.to_string().into()
+                let detail = reason.detail().filter(|_| draft.view().format() >= model::FormatVersion::V5);
+                StatusText::with_detail(&reason.to_string(), detail)
             }
         };
         if task.status.err != reason {

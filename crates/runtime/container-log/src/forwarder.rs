@@ -20,6 +20,8 @@ use crate::{LineSink, LogStream, PART_BYTES};
 pub const SUBCOMMAND: &str = "log-forwarder";
 /// The second argument of a forwarder that replaces another one, and so must not fail without its collector.
 pub const RESTARTED: &str = "restarted";
+/// The exit status of a forwarder that cannot connect to its collector.
+pub const EXIT_NOT_CONNECTED: u8 = 3;
 /// The time that a forwarder has for the remaining lines after the container has exited.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -46,7 +48,8 @@ struct Process {
 }
 
 impl Forwarder {
-    /// Executes this binary as a forwarder, and waits until it is connected to its collector.
+    /// Executes this binary as a forwarder, and waits until it is connected to its collector. If it cannot connect, the
+    /// error has the kind `NotConnected`.
     pub fn start(config: &serde_json::Value) -> io::Result<Forwarder> {
         let config = format!("{config}\n").into_bytes();
         let mut process = Process::spawn(&[])?;
@@ -57,8 +60,9 @@ impl Forwarder {
         process.socket.read_exact(&mut first).map_err(timed_out)?;
         if first != *b"\n" {
             first.chain(&process.socket).read_to_string(&mut reply)?;
-            process.child.wait()?;
-            return Err(io::Error::other(reply.trim_end()));
+            let is_unreachable = process.child.wait()?.code() == Some(i32::from(EXIT_NOT_CONNECTED));
+            let kind = if is_unreachable { io::ErrorKind::NotConnected } else { io::ErrorKind::Other };
+            return Err(io::Error::new(kind, reply.trim_end()));
         }
         process.socket.set_nonblocking(true)?;
         let (pending, notices) = (Vec::new(), Vec::new());

@@ -38,6 +38,8 @@ pub enum Error {
         message: String,
         /// 126 if the file is not executable, 127 if it does not exist.
         code: i32,
+        /// The message includes it.
+        defect: Option<crate::ProgramDefect>,
     },
     /// The user or group does not exist in the container.
     #[error("{message}")]
@@ -45,6 +47,9 @@ pub enum Error {
         /// The message in Docker's wording.
         message: String,
     },
+    /// The log driver cannot connect to its collector.
+    #[error("container {id} could not be created: {reason}")]
+    LogCollector { id: String, reason: String },
     /// The container could not be created.
     #[error("container {id} could not be created: {reason}")]
     Setup {

@@ -153,7 +153,8 @@ pub(crate) async fn wait_created(
 pub(crate) fn error_from_failure(id: &str, failure: Failure) -> Error {
     let id = id.to_owned();
     match failure {
-        Failure::Command { message, code } => Error::Command { message, code },
+        Failure::Command { message, code, defect } => Error::Command { message, code, defect },
+        Failure::LogCollector { reason } => Error::LogCollector { id, reason },
         Failure::User { message } => Error::User { message },
         Failure::Setup { reason } => Error::Setup { id, reason },
         Failure::NotRunning => Error::NotRunning { id },

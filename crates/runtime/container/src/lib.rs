@@ -46,8 +46,8 @@ pub use options::{RuntimeOptions, has_only_cgroup_v2};
 pub use shim::{
     BlockDeviceLimit, BlockLimitKind, CgroupNamespace, Device, ExecStatus, Exit, ExitInitiator, InlineFile,
     IpcNamespace, LogLine, LogOptions, LogStream, MASKED_PATHS, Mount, MountKind, MountRestriction,
-    ParseSignalError, Phase, PidNamespace, Process, Propagation, READ_ONLY_PATHS, Resources, Seccomp, Signal,
-    Spec, Started, Status, Streams, Submounts, TerminalSize, Ulimit, UtsNamespace, init_main, is_init,
-    open_layers, shim_main,
+    ParseSignalError, Phase, PidNamespace, Process, ProgramDefect, Propagation, READ_ONLY_PATHS, Resources,
+    Seccomp, Signal, Spec, Started, Status, Streams, Submounts, TerminalSize, Ulimit, UtsNamespace,
+    init_main, is_init, open_layers, shim_main,
 };
 pub use stats::{BlockEntry, BlockIo, Cpu, Memory, Network, Pids, Stats, Traffic};

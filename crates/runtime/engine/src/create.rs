@@ -259,7 +259,8 @@ pub(crate) fn check_bind_source(path: &str) -> Result<(), Error> {
     Err(Error::invalid(format!(
         "invalid mount config for type \"bind\": bind source path does not exist: {path}"
     ))
-    .with_start_failure(model::EndCause::MissingBindSource))
+    .with_start_failure(model::EndCause::MissingBindSource)
+    .with_detail(model::ErrorDetail::MissingBindSource { path: path.to_owned(), is_target_file: false }))
 }
 
 /// Creates the missing source of a bind mount, or returns an error if that was not requested.

@@ -3,7 +3,7 @@
 use std::{fmt, io};
 
 use format::error_chain;
-use model::EndCause;
+use model::{EndCause, ErrorDetail};
 
 /// The kind of an error, from which callers derive the HTTP status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,11 +31,12 @@ pub struct Error {
     kind: ErrorKind,
     text: String,
     start_failure: Option<EndCause>,
+    detail: Option<Box<ErrorDetail>>,
 }
 
 impl Error {
     pub fn new(kind: ErrorKind, text: impl Into<String>) -> Error {
-        Error { kind, text: text.into(), start_failure: None }
+        Error { kind, text: text.into(), start_failure: None, detail: None }
     }
 
     pub fn not_found(text: impl Into<String>) -> Error {
@@ -66,6 +67,15 @@ impl Error {
 
     pub(crate) fn with_start_failure(self, cause: EndCause) -> Error {
         Error { start_failure: Some(cause), ..self }
+    }
+
+    pub(crate) fn with_detail(self, detail: ErrorDetail) -> Error {
+        Error { detail: Some(Box::new(detail)), ..self }
+    }
+
+    /// Returns what else is known about a failed start.
+    pub fn detail(&self) -> Option<&ErrorDetail> {
+        self.detail.as_deref()
     }
 
     pub fn kind(&self) -> ErrorKind {
@@ -110,7 +120,18 @@ impl From<container::Error> for Error {
             container::Error::User { .. } => Some(EndCause::UnknownUser),
             _ => None,
         };
-        Error { kind, text: error_chain(&error), start_failure }
+        let detail = match &error {
+            container::Error::BindSource { path } => Some(ErrorDetail::MissingBindSource {
+                path: path.display().to_string(),
+                is_target_file: false,
+            }),
+            container::Error::Command { code, defect, .. } => {
+                Some(crate::error_detail::of_program(*code, defect.clone()))
+            }
+            container::Error::LogCollector { .. } => Some(ErrorDetail::LogCollectorUnreachable),
+            _ => None,
+        };
+        Error { kind, text: error_chain(&error), start_failure, detail: detail.map(Box::new) }
     }
 }
 

@@ -241,7 +241,7 @@ fn inspect(exec: &ExecInstance) -> ExecInspect {
 /// Returns the error of a failed execution, with the exit code to report.
 fn execution_error(error: container::Error) -> (Error, i32) {
     match error {
-        container::Error::Command { message, code } => (Error::invalid(message), code),
+        container::Error::Command { message, code, .. } => (Error::invalid(message), code),
         other => (other.into(), EXIT_CODE_NOT_EXECUTED),
     }
 }

@@ -20,6 +20,7 @@ mod decompressor;
 mod devices;
 mod engine;
 mod error;
+mod error_detail;
 mod events;
 mod exec;
 mod file_paths;

@@ -117,7 +117,7 @@ impl Engine {
         let spec = self.build_spec(record).await.map_err(|error| (error, EXIT_CODE_NOT_STARTED))?;
         let started = self.containers().start_with_secrets(spec, secrets).await;
         started.map_err(|error| match error {
-            container::Error::Command { message, code } => {
+            container::Error::Command { message, code, .. } => {
                 let text = format!("failed to create task for container: {message}");
                 (Error::invalid(text), code)
             }

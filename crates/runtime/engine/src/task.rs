@@ -59,11 +59,15 @@ impl Engine {
     pub async fn create_task(&self, task: TaskContainer) -> Result<(), Error> {
         self.run_to_completion(|engine| async move {
             let (id, provisional) = (task.id.to_string(), engine.begin_provisional_volumes(&task).await);
+            let (mounts, layers) = (task.mounts.clone(), task.image.layers.clone());
             let created = match engine.create_slot_volume(&task).await {
                 Ok(()) => engine.create_task_inner(task).await,
                 Err(error) => Err(error),
             };
-            engine.end_provisional_volumes(id, provisional, created).await
+            match engine.end_provisional_volumes(id, provisional, created).await {
+                Ok(()) => Ok(()),
+                Err(error) => Err(crate::error_detail::with_bind_target(error, &mounts, layers).await),
+            }
         })
         .await
     }

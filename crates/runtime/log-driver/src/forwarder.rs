@@ -6,7 +6,7 @@ use std::io::{self, BufRead};
 use std::process::ExitCode;
 use std::sync::{Arc, mpsc};
 
-use container_log::forwarder::{DRAIN_TIMEOUT, RESTARTED};
+use container_log::forwarder::{DRAIN_TIMEOUT, EXIT_NOT_CONNECTED, RESTARTED};
 use serde::{Deserialize, Serialize};
 
 use crate::buffer::Buffer;
@@ -53,7 +53,11 @@ pub fn forwarder_main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             notify(&format::error_chain(&error));
-            ExitCode::FAILURE
+            if matches!(error, ForwarderError::Connect(_)) {
+                ExitCode::from(EXIT_NOT_CONNECTED)
+            } else {
+                ExitCode::FAILURE
+            }
         }
     }
 }

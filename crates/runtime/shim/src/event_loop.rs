@@ -416,10 +416,12 @@ impl Shim {
     fn exit(&self, code: i32) -> Exit {
         let oom_killed = self.cgroups.oom_killed();
         let (code, error) = match &self.start_failure {
-            Some(Failure::Command { message, code }) => (*code, Some(message.clone())),
-            Some(Failure::User { message: reason } | Failure::Setup { reason }) => {
-                (code, Some(reason.clone()))
-            }
+            Some(Failure::Command { message, code, .. }) => (*code, Some(message.clone())),
+            Some(
+                Failure::User { message: reason }
+                | Failure::LogCollector { reason }
+                | Failure::Setup { reason },
+            ) => (code, Some(reason.clone())),
             Some(Failure::NotRunning | Failure::NoExec | Failure::ExecExists) | None => (code, None),
         };
         let is_killed = self.unhandled_signal.is_some_and(|signal| code == 128 + signal.number());

@@ -10,8 +10,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{AccessFlags, Pid, access, execve};
 
-use crate::kernel;
 use crate::protocol::Failure;
+use crate::{kernel, program_defect};
 
 /// The exit code for a file that cannot be executed.
 const CODE_NOT_EXECUTABLE: i32 = 126;
@@ -21,8 +21,11 @@ const CODE_NOT_FOUND: i32 = 127;
 /// Looks up the program in `PATH`; errors have Docker's exit codes and wording.
 pub(crate) fn look_up(name: &str, search_path: &str) -> Result<PathBuf, Failure> {
     if name.contains('/') {
-        let failure =
-            |code, cause: &str| Failure::Command { message: format!("exec: {name:?}: {cause}"), code };
+        let failure = |code, cause: &str| Failure::Command {
+            message: format!("exec: {name:?}: {cause}"),
+            code,
+            defect: None,
+        };
         return match check(Path::new(name)) {
             Ok(()) => Ok(PathBuf::from(name)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -39,6 +42,7 @@ pub(crate) fn look_up(name: &str, search_path: &str) -> Result<PathBuf, Failure>
     candidates.find(|path| !name.is_empty() && check(path).is_ok()).ok_or_else(|| Failure::Command {
         message: format!("exec: {name:?}: executable file not found in $PATH"),
         code: CODE_NOT_FOUND,
+        defect: None,
     })
 }
 
@@ -59,6 +63,7 @@ pub(crate) fn execute(program: &Path, args: &[String], env: &[String]) -> Failur
         return Failure::Command {
             message: "an argument contains a null byte".into(),
             code: CODE_NOT_EXECUTABLE,
+            defect: None,
         };
     };
     let Err(errno) = execve(&path, &args, &env);
@@ -106,7 +111,13 @@ fn exec_failure(program: &Path, errno: Errno) -> Failure {
     let cause = io::Error::from(errno).to_string();
     let cause = cause.split(" (os error").next().unwrap_or_default().to_lowercase();
     let code = if errno == Errno::ENOENT { CODE_NOT_FOUND } else { CODE_NOT_EXECUTABLE };
-    Failure::Command { message: format!("exec {}: {cause}", program.display()), code }
+    let defect = match errno {
+        Errno::ENOENT => program_defect::missing_interpreter(program),
+        Errno::ENOEXEC => program_defect::other_architecture(program),
+        _ => None,
+    };
+    let detail = defect.as_ref().map(|defect| format!(": {defect}")).unwrap_or_default();
+    Failure::Command { message: format!("exec {}: {cause}{detail}", program.display()), code, defect }
 }
 
 #[cfg(test)]
@@ -115,9 +126,11 @@ mod tests {
 
     fn check(name: &str, expected: Result<&str, (&str, i32)>) {
         let found = look_up(name, "/nowhere:/bin");
-        let expected = expected
-            .map(PathBuf::from)
-            .map_err(|(message, code)| Failure::Command { message: message.to_owned(), code });
+        let expected = expected.map(PathBuf::from).map_err(|(message, code)| Failure::Command {
+            message: message.to_owned(),
+            code,
+            defect: None,
+        });
         assert_eq!(found, expected, "{name}");
     }
 

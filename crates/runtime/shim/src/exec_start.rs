@@ -53,6 +53,7 @@ impl PendingExec {
         let user = user::look_up(&root, name, &process.groups).map_err(|error| Failure::Command {
             message: format::error_chain(&error),
             code: CODE_NOT_STARTED,
+            defect: None,
         })?;
         let spec = exec_spec(&launch.spec, process);
         check_cwd(&root, &spec.cwd)?;
@@ -139,7 +140,7 @@ fn check_cwd(root: &File, cwd: &str) -> Result<(), Failure> {
             let cause = if is_missing { "no such file or directory" } else { "not a directory" };
             let code = if is_missing { CODE_NOT_FOUND } else { CODE_NOT_STARTED };
             let chdir = format!("chdir to cwd ({cwd:?}) set in config.json failed: {cause}");
-            Err(docker_failure(Failure::Command { message: chdir, code }))
+            Err(docker_failure(Failure::Command { message: chdir, code, defect: None }))
         }
     }
 }
@@ -148,14 +149,22 @@ fn check_cwd(root: &File, cwd: &str) -> Result<(), Failure> {
 fn docker_failure(failure: Failure) -> Failure {
     let start = |cause: String| format!("unable to start container process: {cause}");
     match failure {
-        Failure::Command { message, code } => exec_failure(&start(message), code),
+        Failure::Command { message, code, .. } => exec_failure(&start(message), code),
         Failure::Setup { reason } => exec_failure(&start(reason), CODE_NOT_STARTED),
-        Failure::User { .. } | Failure::NotRunning | Failure::NoExec | Failure::ExecExists => failure,
+        Failure::User { .. }
+        | Failure::LogCollector { .. }
+        | Failure::NotRunning
+        | Failure::NoExec
+        | Failure::ExecExists => failure,
     }
 }
 
 fn exec_failure(cause: &str, code: i32) -> Failure {
-    Failure::Command { message: format!("OCI runtime exec failed: exec failed: {cause}: unknown"), code }
+    Failure::Command {
+        message: format!("OCI runtime exec failed: exec failed: {cause}: unknown"),
+        code,
+        defect: None,
+    }
 }
 
 #[cfg(test)]

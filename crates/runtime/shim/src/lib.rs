@@ -43,6 +43,7 @@ mod plan;
 mod prepare;
 mod prepared_mount;
 mod process;
+mod program_defect;
 pub mod protocol;
 mod relocation;
 mod rlimit;
@@ -74,6 +75,7 @@ pub use init::{init_main, is_init};
 pub use layer_mount::open_layers;
 pub use privilege::{Seccomp, apparmor};
 pub use process::{ExecStatus, Process, Streams, TerminalSize};
+pub use program_defect::ProgramDefect;
 pub use signal::{ParseSignalError, Signal};
 pub use spec::{
     CgroupNamespace, Device, InlineFile, IpcNamespace, MASKED_PATHS, Mount, MountKind, MountRestriction,

@@ -13,7 +13,7 @@ use nix::unistd::Pid;
 use crate::event_loop::KILL_TIMEOUT;
 use crate::paths::LaunchConfig;
 use crate::plan::{ContainerPlan, ProcessPlan};
-use crate::protocol::{Failure, setup_failure};
+use crate::protocol::{Failure, forwarder_failure, setup_failure};
 use crate::setup::InitSetup;
 use crate::setup_channel::SetupMonitor;
 use crate::spawn::{Destination, spawn};
@@ -104,7 +104,7 @@ fn create_init(
         |doing: &'static str| move |error: std::io::Error| setup_failure(format!("{doing}: {error}"));
     // Not before the shim is in its systemd scope, to which the forwarder is to belong too.
     let forwarder = spec.log_forwarder.as_ref().map(Forwarder::start).transpose();
-    let forwarder = forwarder.map_err(failed("failed to initialize logging driver"))?;
+    let forwarder = forwarder.map_err(|error| forwarder_failure(&error))?;
     let container = ContainerPlan::new(spec, &cgroups);
     let (ends, stdio) = if spec.tty {
         create_terminal(&root, &process.user, spec.console).map_err(failed("create a terminal"))?

@@ -10,7 +10,7 @@ use format::error_chain;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{InvalidSpec, SetupError};
-use crate::{ExecStatus, Exit, Process, Signal, Started, Streams, TerminalSize};
+use crate::{ExecStatus, Exit, Process, ProgramDefect, Signal, Started, Streams, TerminalSize};
 
 /// The option of a prestarted shim, whose value is the container's cgroup. Such a shim reads the container's record only
 /// after a first byte on its connection, and exits if the connection is closed instead.
@@ -73,12 +73,17 @@ pub enum Failure {
         message: String,
         /// 126 if the file is not executable, 127 if it does not exist.
         code: i32,
+        /// Absent if the code says all that is known, as with a shim below format version 5.
+        #[serde(default)]
+        defect: Option<ProgramDefect>,
     },
     /// The user or group does not exist in the container.
     User {
         /// The message in Docker's wording.
         message: String,
     },
+    /// The log driver cannot connect to its collector.
+    LogCollector { reason: String },
     /// Any other failure.
     Setup {
         /// The operation and the error of the host.
@@ -94,6 +99,15 @@ pub enum Failure {
 
 pub(crate) fn setup_failure(reason: impl Into<String>) -> Failure {
     Failure::Setup { reason: reason.into() }
+}
+
+pub(crate) fn forwarder_failure(error: &std::io::Error) -> Failure {
+    let reason = format!("failed to initialize logging driver: {error}");
+    if error.kind() == std::io::ErrorKind::NotConnected {
+        Failure::LogCollector { reason }
+    } else {
+        setup_failure(reason)
+    }
 }
 
 impl From<SetupError> for Failure {

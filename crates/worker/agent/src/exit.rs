@@ -16,7 +16,7 @@ pub(crate) fn outcome(exit: Result<Exit, Error>) -> Outcome {
     let failed = |cause, err| Outcome { state: TaskState::Failed, cause, err };
     let Exit { code, cause } = match exit {
         Ok(exit) => exit,
-        Err(Error { message, cause }) => return failed(cause.unwrap_or(EndCause::Exit), message),
+        Err(Error { message, cause, .. }) => return failed(cause.unwrap_or(EndCause::Exit), message),
     };
     let cause = cause.unwrap_or(EndCause::Exit);
     if code == 0 && (cause.is_own() || mutant::is_active("shutdown-completes-task")) {

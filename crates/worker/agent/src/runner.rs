@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    CheckFailure, ContainerSpec, ContainerStatus, EndCause, EndpointPhase, Listeners, PredefinedNetwork,
-    TaskId, TaskState, TaskStatus, Timestamp,
+    CheckFailure, ContainerSpec, ContainerStatus, EndCause, EndpointPhase, ErrorDetail, Listeners,
+    PredefinedNetwork, StatusText, TaskId, TaskState, TaskStatus, Timestamp,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -250,12 +250,12 @@ impl Runner {
     async fn failed_to_start(&mut self, error: &Error) {
         self.release().await;
         self.status.cause = error.cause.or(Some(EndCause::StartFailed));
-        self.report(TaskState::Failed, "starting", &error.message);
+        self.report_with_detail(TaskState::Failed, "starting", &error.message, error.detail.clone());
     }
 
     fn reject(&mut self, error: &Error) {
         self.status.cause = error.cause.or(Some(EndCause::StartFailed));
-        self.report(TaskState::Rejected, "preparing", &error.message);
+        self.report_with_detail(TaskState::Rejected, "preparing", &error.message, error.detail.clone());
     }
 
     async fn wait_for_exit(&mut self) {
@@ -417,11 +417,22 @@ impl Runner {
     }
 
     fn report(&mut self, state: TaskState, message: &str, err: &str) {
+        self.report_with_detail(state, message, err, None);
+    }
+
+    fn report_with_detail(
+        &mut self,
+        state: TaskState,
+        message: &str,
+        err: &str,
+        detail: Option<ErrorDetail>,
+    ) {
         self.status.state.advance_to(state);
         self.status.check_failure.take_if(|_| state.is_terminal());
         self.status.at = (self.clock)();
         self.status.message = message.into();
-        self.status.err = err.chars().take(ERR_CHARS_MAX).collect::<String>().into();
+        self.status.err =
+            StatusText::with_detail(&err.chars().take(ERR_CHARS_MAX).collect::<String>(), detail);
         self.send_status();
     }
 

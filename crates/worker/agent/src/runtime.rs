@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
 use model::{
-    CheckFailure, EndCause, Listeners, NodeDescription, PortFailure, PublishedPort, Secret, Task, TaskId,
-    TaskTemplate, Timestamp,
+    CheckFailure, EndCause, ErrorDetail, Listeners, NodeDescription, PortFailure, PublishedPort, Secret,
+    Task, TaskId, TaskTemplate, Timestamp,
 };
 use tokio::sync::watch;
 use wire::assignment::AssignedImage;
@@ -259,12 +259,14 @@ pub struct Error {
     pub message: String,
     /// The cause of a task's end by this error, if it is more than a failed step.
     pub cause: Option<EndCause>,
+    /// What else is known about a failed start.
+    pub detail: Option<ErrorDetail>,
 }
 
 impl Error {
     /// Creates an error with this message.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), cause: None }
+        Self { message: message.into(), cause: None, detail: None }
     }
 
     /// Creates the error of a failed health check, in Swarm's words.
@@ -274,6 +276,11 @@ impl Error {
 
     /// Creates an error that ends a task for this cause.
     pub fn with_cause(cause: EndCause, message: impl Into<String>) -> Self {
-        Self { message: message.into(), cause: Some(cause) }
+        Self { message: message.into(), cause: Some(cause), detail: None }
+    }
+
+    /// Sets the detail.
+    pub fn with_detail(self, detail: Option<ErrorDetail>) -> Self {
+        Self { detail, ..self }
     }
 }

@@ -28,16 +28,18 @@ pub(crate) fn exit(exit: &container::Exit) -> Exit {
 pub(crate) fn exit_or_error(ended: container::Exit) -> Result<Exit, RuntimeError> {
     let Exit { code, cause } = exit(&ended);
     match ended.error.filter(|_| cause != Some(EndCause::HostShutdown)) {
-        Some(message) if code == 0 => Err(RuntimeError { message, cause }),
-        Some(reason) => {
-            Err(RuntimeError { message: format!("task: non-zero exit ({code}): {reason}"), cause })
-        }
+        Some(message) if code == 0 => Err(RuntimeError { message, cause, detail: None }),
+        Some(reason) => Err(RuntimeError {
+            message: format!("task: non-zero exit ({code}): {reason}"),
+            cause,
+            detail: None,
+        }),
         None => Ok(Exit { code, cause }),
     }
 }
 
 pub(crate) fn engine_error(error: &engine::Error) -> RuntimeError {
-    RuntimeError { message: error.to_string(), cause: error.start_failure() }
+    RuntimeError { message: error.to_string(), cause: error.start_failure(), detail: error.detail().cloned() }
 }
 
 pub(crate) fn network_error(error: &NetworkError) -> RuntimeError {
@@ -45,5 +47,6 @@ pub(crate) fn network_error(error: &NetworkError) -> RuntimeError {
     RuntimeError {
         message: format::error_chain(error),
         cause: is_port_in_use.then_some(EndCause::HostPortInUse),
+        detail: None,
     }
 }

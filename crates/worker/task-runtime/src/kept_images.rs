@@ -63,8 +63,10 @@ impl Runtime {
         archive: &model::ProjectArchive,
     ) -> Result<image::Image, RuntimeError> {
         let fetched = self.images.fetch_project_archive(archive).await;
-        fetched
-            .map_err(|error| RuntimeError::with_cause(model::EndCause::ImageUnavailable, error.error_chain()))
+        fetched.map_err(|error| {
+            RuntimeError::with_cause(model::EndCause::ImageUnavailable, error.error_chain())
+                .with_detail(error.detail())
+        })
     }
 
     /// Gives the files of an archive the current time unless they are in use, so that times also rise with a rollback.

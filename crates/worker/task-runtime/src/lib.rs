@@ -426,6 +426,11 @@ impl Runtime {
                     None => message,
                 },
             )
+            .with_detail(if is_refused {
+                Some(model::ErrorDetail::ImageUnauthorized)
+            } else {
+                error.detail()
+            })
         })
     }
 

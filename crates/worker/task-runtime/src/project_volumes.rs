@@ -13,7 +13,7 @@ impl Runtime {
             if self.engine.volume_service().inspect(&mount.source).await.is_err() {
                 self.images.fetch_project_archive(&archive).await.map_err(|error| {
                     let message = format!("fill volume {}: {}", mount.source, error.error_chain());
-                    RuntimeError::with_cause(EndCause::ImageUnavailable, message)
+                    RuntimeError::with_cause(EndCause::ImageUnavailable, message).with_detail(error.detail())
                 })?;
             }
         }

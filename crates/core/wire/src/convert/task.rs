@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use model::{
     CheckFailure, EndCause, ExpectedPorts, Listeners, NodeFailures, PortSet, RunNumber, SpecVersion,
-    StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
+    StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
 };
 
+use super::error_detail;
 use crate::field::{Choice, convert_enum, convert_list, convert_optional, convert_required, to_messages};
 use crate::{Error, pb};
 
@@ -149,6 +150,7 @@ impl From<&TaskStatus> for pb::TaskStatus {
             at: at.0,
             message: message.to_string(),
             err: err.to_string(),
+            error_detail: err.detail().map(error_detail::encode).map(Box::new),
             cause: cause.map_or(0, |cause| pb::EndCause::from(cause).into()),
             check_failure: check_failure.map_or(0, |failure| pb::CheckFailure::from(failure).into()),
             container: container.as_ref().map(Into::into),
@@ -162,13 +164,23 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     type Error = Error;
 
     fn try_from(status: pb::TaskStatus) -> Result<Self, Error> {
-        let pb::TaskStatus { state, at, message, err, cause, check_failure, container, ports, listeners } =
-            status;
+        let pb::TaskStatus {
+            state,
+            at,
+            message,
+            err,
+            error_detail,
+            cause,
+            check_failure,
+            container,
+            ports,
+            listeners,
+        } = status;
         Ok(Self {
             state: convert_enum(state, "state")?,
             at: Timestamp(at),
             message: message.into(),
-            err: err.into(),
+            err: StatusText::with_detail(&err, error_detail.and_then(|detail| error_detail::decode(*detail))),
             cause: EndCause::from_number(cause),
             check_failure: CheckFailure::from_number(check_failure),
             container: convert_optional(container, "container")?,

@@ -112,7 +112,7 @@ pub fn exec_is_refused_with_dockers_error_messages(host: &TestHost) {
     for (number, (process, expected_message, expected)) in cases.into_iter().enumerate() {
         let id = format!("e{number}");
         match host.exec("strict", &id, &process) {
-            Err(Error::Command { message, code }) => {
+            Err(Error::Command { message, code, .. }) => {
                 assert_eq!((message, code), (expected_message, expected))
             }
             Err(other) => panic!("{other}"),

@@ -102,7 +102,7 @@ pub fn unknown_command_is_refused_with_dockers_error_message(host: &TestHost) {
             host.remove("no");
         }
         match error.unwrap_err() {
-            Error::Command { message, code } => (message, code),
+            Error::Command { message, code, .. } => (message, code),
             other => panic!("{other}"),
         }
     };
