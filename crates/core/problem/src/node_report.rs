@@ -8,6 +8,7 @@
 pub mod host;
 pub mod network;
 mod reporter;
+pub mod requests;
 pub mod task;
 
 use std::collections::BTreeMap;
@@ -27,4 +28,7 @@ pub struct NodeReport {
     pub host: host::HostReport,
     pub tasks: task::TasksReport,
     pub network: network::NetworkReport,
+    /// The services whose requests fail in the proxy of this node, by id. Their tasks may run on any node.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<String, requests::FailingRequests>,
 }

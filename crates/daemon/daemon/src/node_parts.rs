@@ -144,6 +144,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
                 never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
                 never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,
+                never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
                 never = runtime.networks.reset_connections_forever() => never,
                 never = exchange_content(exchange, runtime.clone(), peers) => never,
             }

@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use ingress::{
-    ContainerListener, EndpointDelta, Load, PortCounters, Responses, RouteDelta, Routing, RoutingChange,
-    ServiceCounters, Span, Table, TakeoverError, Transport, VersionQuery, VirtualIpDelta,
+    ContainerListener, EndpointDelta, Load, PortCounters, RequestOutcomes, Responses, RouteDelta, Routing,
+    RoutingChange, ServiceCounters, Span, Table, TakeoverError, Transport, VersionQuery, VirtualIpDelta,
 };
 
 use crate::containers::{self, Containers};
@@ -216,6 +216,14 @@ impl Dataplane {
             Ok(Some(Reply::Load(load))) => Ok(load),
             Err(error) if self.is_not_needed(&error) => Ok(BTreeMap::new()),
             Err(error) => Err(error),
+            _ => Err(io::ErrorKind::UnexpectedEof.into()),
+        }
+    }
+
+    /// Returns the outcomes of requests since the last call, by the ids of services. Blocks until they are received.
+    pub fn take_outcomes(&self) -> io::Result<BTreeMap<String, RequestOutcomes>> {
+        match self.query(&Request::TakeOutcomes, Duration::ZERO)? {
+            Some(Reply::Outcomes(outcomes)) => Ok(outcomes),
             _ => Err(io::ErrorKind::UnexpectedEof.into()),
         }
     }
@@ -488,6 +496,7 @@ pub(crate) fn receive_reply(stream: &UnixStream) -> io::Result<Vec<ListenFailure
             Reply::Counters(_)
             | Reply::ServiceCounters(_)
             | Reply::Load(_)
+            | Reply::Outcomes(_)
             | Reply::Responses(_)
             | Reply::Held(_)
             | Reply::Spans(_)

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, NodeHealth, Policy, PortCounters, PublishedPort,
-    Responses, RouteDelta, RoutedService, Routing, RoutingChange, ServiceCounters, Span, Table,
-    TakeoverError, Transport, TrustedProxies, VersionQuery, VirtualIp, VirtualIpDelta,
+    RequestOutcomes, Responses, RouteDelta, RoutedService, Routing, RoutingChange, ServiceCounters, Span,
+    Table, TakeoverError, Transport, TrustedProxies, VersionQuery, VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +57,8 @@ pub(crate) enum Request {
     ServiceCounters,
     /// Send the load of the measured services.
     Load,
+    /// Send the outcomes of requests, and forget them.
+    TakeOutcomes,
     /// Send the responses of versions of services, and start probes.
     Responses(Vec<VersionQuery>),
     /// Send the services whose clients wait for a first replica, once they differ from the known ones.
@@ -89,6 +91,7 @@ pub(crate) enum Reply {
     ServiceCounters(Vec<ServiceCounters>),
     Load(BTreeMap<String, Load>),
     Responses(BTreeMap<String, Vec<Responses>>),
+    Outcomes(BTreeMap<String, RequestOutcomes>),
     Held(BTreeSet<String>),
     Spans(Vec<Span>),
     Routing(Routing),

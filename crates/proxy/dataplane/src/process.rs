@@ -302,6 +302,7 @@ fn execute(
         Request::Routing => return reply(Reply::Routing(table.routing.clone())),
         Request::Counters => return reply(Reply::Counters(ingress.counters())),
         Request::ServiceCounters => return reply(Reply::ServiceCounters(ingress.service_counters())),
+        Request::TakeOutcomes => return reply(Reply::Outcomes(ingress.take_outcomes())),
         Request::Load => return reply(Reply::Load(ingress.load())),
         Request::Responses(queries) => return reply(Reply::Responses(ingress.responses(&queries))),
         Request::WaitForHeld { known, timeout } => {

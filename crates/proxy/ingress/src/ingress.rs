@@ -9,7 +9,7 @@ use std::sync::{Arc, Once, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use load_balancer::{HeldServices, Load, Responses, ServiceCounters};
+use load_balancer::{HeldServices, Load, RequestOutcomes, Responses, ServiceCounters};
 use nix::sys::resource::{Resource, getrlimit};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::sync::oneshot;
@@ -357,6 +357,11 @@ impl Ingress {
     /// Returns the counters of the queue, the ejections and the retries of each service.
     pub fn service_counters(&self) -> Vec<ServiceCounters> {
         self.ports.registry.services.counters()
+    }
+
+    /// Returns the outcomes of requests since the last call, by the ids of services.
+    pub fn take_outcomes(&self) -> BTreeMap<String, RequestOutcomes> {
+        self.ports.registry.services.take_outcomes()
     }
 
     /// Returns the load of each measured service, by id.

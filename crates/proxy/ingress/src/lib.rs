@@ -56,7 +56,7 @@ pub use crate::telemetry::{HttpCounters, Span};
 pub use counters::PortCounters;
 pub use ingress::{Config, Error, Ingress};
 pub use load_balancer::{
-    Backend, BackendCounters, HeldServices, Load, Policy, Responses, Sample, ServiceCounters,
+    Backend, BackendCounters, HeldServices, Load, Policy, RequestOutcomes, Responses, Sample, ServiceCounters,
 };
 pub use route::{NodeHealth, TrustedProxies};
 pub use router::forwarded::proxy_protocol::ProxyVersion;

@@ -80,7 +80,10 @@ impl Attempts {
     }
 
     /// Records the head of a response, for its backend and for the version of that.
-    pub fn record_response(&self, backend: &mut BackendGuard, class: ResponseClass) {
+    pub fn record_response(&self, backend: &mut BackendGuard, status: u16, class: ResponseClass) {
+        if self.source.is_some() {
+            backend.member().record_outcome(status, class);
+        }
         self.count_for_version(backend.member(), class);
         backend.record_response(class);
     }
@@ -110,9 +113,16 @@ impl Attempts {
         match &picked {
             Ok(guard) => {
                 self.arrive(&guard.member().service);
+                self.await_answer(&guard.member().service);
                 self.record(guard);
             }
-            Err(_) => self.arrive(&upstream.pool().service),
+            Err(_) => {
+                let pool = upstream.pool();
+                self.arrive(&pool.service);
+                if upstream.has_backends() {
+                    self.await_answer(&pool.service);
+                }
+            }
         }
         picked
     }
@@ -146,6 +156,12 @@ impl Attempts {
     pub(crate) fn record(&mut self, guard: &BackendGuard) {
         self.tried.add(guard.member().id);
         self.had_backend = true;
+    }
+
+    fn await_answer(&self, service: &Service) {
+        if self.source.is_some() {
+            service.outcomes.record_arrival();
+        }
     }
 
     fn arrive(&mut self, service: &Service) {

@@ -283,6 +283,13 @@ impl BackendGuard {
     /// Counts a failure that is no reason to avoid the backend.
     pub fn count_failure(&self) {
         self.member.failed.fetch_add(1, Ordering::Relaxed);
+        if self.unit == Unit::Request {
+            self.count_failed_request();
+        }
+    }
+
+    pub(crate) fn count_failed_request(&self) {
+        self.member.replica.consecutive_failures.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a failure, and ejects the backend for a while.

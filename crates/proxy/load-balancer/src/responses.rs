@@ -49,6 +49,8 @@ pub(crate) struct Recorder {
     version: u32,
     created_at: Instant,
     successes: AtomicU64,
+    /// Those that [`Recorders::take_successes`] has returned.
+    taken_successes: AtomicU64,
     errors: AtomicU64,
     /// The earliest time of the next sample, in milliseconds after `created_at`.
     next_sample_at_ms: AtomicU64,
@@ -80,6 +82,15 @@ impl Recorders {
         recorder
     }
 
+    /// Returns the number of successes of all versions since the last call.
+    pub(crate) fn take_successes(&self) -> u64 {
+        let take = |recorder: &Arc<Recorder>| {
+            let successes = recorder.successes.load(Relaxed);
+            successes - recorder.taken_successes.swap(successes, Relaxed)
+        };
+        lock(&self.0).iter().map(take).sum()
+    }
+
     /// Returns those of these versions that have any response.
     pub(crate) fn read(&self, versions: &[u32]) -> Vec<Responses> {
         let all = lock(&self.0);
@@ -94,6 +105,7 @@ impl Recorder {
             version,
             created_at: Instant::now(),
             successes: AtomicU64::new(0),
+            taken_successes: AtomicU64::new(0),
             errors: AtomicU64::new(0),
             next_sample_at_ms: AtomicU64::new(0),
             samples: Mutex::default(),

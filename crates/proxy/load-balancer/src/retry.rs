@@ -122,7 +122,10 @@ impl Attempts {
             Health::Broken if needs_samples => backend.count_failure(),
             Health::Broken => backend.record_failure(ejection_time),
             Health::Slow => backend.record_timeout(ejection_time),
-            Health::Erroneous => backend.record_class(ResponseClass::Error),
+            Health::Erroneous => {
+                backend.count_failed_request();
+                backend.record_class(ResponseClass::Error);
+            }
         }
         decision
     }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::RequestTimeCounter;
 use crate::member_index::MemberIndex;
+use crate::outcomes::Outcomes;
 use crate::outlier::{OutlierState, is_outlier};
 use crate::queue::Queue;
 use crate::responses::Recorders;
@@ -22,6 +23,7 @@ pub struct Service {
     pub(crate) members: Mutex<MemberIndex>,
     pub(crate) queue: Queue,
     pub(crate) responses: Recorders,
+    pub(crate) outcomes: Outcomes,
     policy: Mutex<Policy>,
     // Copies of the parts of the policy that each request reads.
     max_concurrency: AtomicU32,
@@ -41,6 +43,8 @@ pub(crate) struct Replica {
     /// The requests that count against the limit of concurrency.
     pub(crate) permits: AtomicU32,
     pub(crate) outlier: OutlierState,
+    /// The attempts of requests that have failed in any way since its last successful response.
+    pub(crate) consecutive_failures: AtomicU32,
 }
 
 /// The counters of a service since it was added to the table.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::{HeldServices, Load, Policy, Responses, Service, ServiceCounters, lock};
+use crate::{HeldServices, Load, Policy, RequestOutcomes, Responses, Service, ServiceCounters, lock};
 
 /// The services that have a policy or an upstream.
 #[derive(Debug, Default)]
@@ -62,6 +62,15 @@ impl Services {
     /// Returns the responses of those of these versions of a service that have any.
     pub fn responses(&self, id: &str, versions: &[u32]) -> Vec<Responses> {
         lock(&self.entries).get(id).map(|entry| entry.service.responses.read(versions)).unwrap_or_default()
+    }
+
+    /// Returns the outcomes of requests since the last call, by the ids of the services that have any.
+    pub fn take_outcomes(&self) -> BTreeMap<String, RequestOutcomes> {
+        let entries = lock(&self.entries);
+        entries
+            .iter()
+            .filter_map(|(id, entry)| entry.service.take_outcomes().map(|it| (id.clone(), it)))
+            .collect()
     }
 
     pub fn counters(&self) -> Vec<ServiceCounters> {

@@ -2,6 +2,7 @@
 
 mod anonymous_data;
 mod last_output;
+mod requests;
 mod symptoms;
 
 use std::collections::BTreeMap;

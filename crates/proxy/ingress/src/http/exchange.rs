@@ -246,7 +246,7 @@ impl Exchange<'_> {
             let had_head = response_stream.response().is_some();
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if let Some(response) = response_stream.response().filter(|_| !had_head) {
-                attempts.record_response(counted, ResponseClass::of(response.status, None));
+                attempts.record_response(counted, response.status, ResponseClass::of(response.status, None));
                 request_stream.discard_retry_buffer();
             }
             if sent + received > 0 {
@@ -369,7 +369,7 @@ impl Exchange<'_> {
         if self.response_stream.has_sent_to_client() {
             return Disposition::Reset;
         }
-        self.observation.set_status(problem.status());
+        self.observation.set_error(problem);
         let keeps_client =
             self.keeps_alive && self.request_stream.is_fully_read() && problem != ProxyError::NoBackend;
         reply_locally(self.client, &problem.reply_on(self.route), &self.request, keeps_client).await

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use http::StatusCode;
 use http1::RequestError;
-use load_balancer::Rejection;
+use load_balancer::{Rejection, RequestFault};
 use router::{AdmittedRequest, Fields, Reply};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
@@ -86,6 +86,24 @@ impl ProxyError {
             | ProxyError::BackendRefused
             | ProxyError::BadResponse(_) => 502,
             ProxyError::BackendTimeout => 504,
+        }
+    }
+
+    /// Returns the fault of the replicas; `None` if the client is the cause, or if there is no replica.
+    pub(crate) fn fault(self) -> Option<RequestFault> {
+        match self {
+            ProxyError::Refused(_)
+            | ProxyError::BadBody
+            | ProxyError::BodyTooLarge
+            | ProxyError::RequestTimeout
+            | ProxyError::BodyTimeout
+            | ProxyError::NoBackend => None,
+            ProxyError::QueueFull => Some(RequestFault::QueueFull),
+            ProxyError::QueueTimeout => Some(RequestFault::QueueTimeout),
+            ProxyError::Unreachable | ProxyError::BackendRefused => Some(RequestFault::Refused),
+            ProxyError::BackendClosed => Some(RequestFault::Closed),
+            ProxyError::BadResponse(_) => Some(RequestFault::NotHttp),
+            ProxyError::BackendTimeout => Some(RequestFault::TimedOut),
         }
     }
 

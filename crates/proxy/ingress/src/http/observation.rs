@@ -2,11 +2,15 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::telemetry::{AccessLogEntry, CLIENT_CLOSED_REQUEST, Outcome, PendingSpan, Tracer};
 
+use super::local_reply::ProxyError;
 use crate::port::Port;
+
+/// The duration from which a successful request shows that its service may hold requests on purpose.
+const LONG_REQUEST: Duration = Duration::from_secs(10);
 
 /// The observation of one request. It is recorded when this is dropped.
 pub(super) struct Observation<P: Deref<Target = Port>> {
@@ -44,6 +48,12 @@ impl<P: Deref<Target = Port>> Observation<P> {
         }
     }
 
+    /// Sets the error with which the proxy answers.
+    pub(super) fn set_error(&mut self, error: ProxyError) {
+        self.set_status(error.status());
+        self.port.upstream.record_local_reply(error.fault());
+    }
+
     /// Sets the task that answered.
     pub(super) fn set_task(&mut self, task: &str) {
         if let Some(entry) = &mut self.entry {
@@ -59,6 +69,9 @@ impl<P: Deref<Target = Port>> Drop for Observation<P> {
     fn drop(&mut self) {
         let duration = self.started_at.elapsed();
         self.port.http_metrics().record(self.status, duration);
+        if duration >= LONG_REQUEST && self.status < CLIENT_CLOSED_REQUEST {
+            self.port.upstream.record_long_request();
+        }
         if let Some(Trace { tracer, span, task }) = self.trace.take().map(|trace| *trace) {
             let snapshot = self.port.snapshot();
             let (status, port, service) = (self.status, self.port.number(), &snapshot.service);

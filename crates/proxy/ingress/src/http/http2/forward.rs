@@ -144,7 +144,7 @@ impl Stream<'_> {
             }
             Err(_) if limit.is_some_and(|limit| limit.is_exceeded()) => ProxyError::BodyTooLarge,
             Err(ForwardError::Reset(reason)) => {
-                observation.set_status(ProxyError::BackendClosed.status());
+                observation.set_error(ProxyError::BackendClosed);
                 self.responder.reset(reason);
                 return None;
             }
@@ -157,7 +157,7 @@ impl Stream<'_> {
                 problem
             }
         };
-        observation.set_status(problem.status());
+        observation.set_error(problem);
         Some(problem.reply_on(route))
     }
 

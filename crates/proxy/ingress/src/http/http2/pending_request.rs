@@ -125,7 +125,11 @@ impl<'r> PendingRequest<'r> {
                     continue;
                 }
                 Some(Ok(response)) => {
-                    self.attempts.record_response(&mut counted, classify(&response));
+                    self.attempts.record_response(
+                        &mut counted,
+                        response.status().as_u16(),
+                        classify(&response),
+                    );
                     return Ok((response, counted));
                 }
                 Some(Err(error)) => self.failure_of(error, is_reused)?,

@@ -1,0 +1,65 @@
+//! Observations of the HTTP requests that the proxy of a node forwards.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+/// The reason for which a request has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum RequestFault {
+    /// The application has answered with this status.
+    Status(u16),
+    /// The application has answered with a gRPC status that corresponds to 5xx.
+    Grpc,
+    NotHttp,
+    Closed,
+    Refused,
+    TimedOut,
+    QueueFull,
+    QueueTimeout,
+}
+
+/// What has become of the requests to a service between two readings of the proxy.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequestOutcomes {
+    /// Set if a request has arrived while the service had a replica.
+    pub has_arrivals: bool,
+    /// Set if a request has ended in a way that says nothing about the replicas.
+    pub has_ignored: bool,
+    pub successes: u64,
+    /// The successful requests that have ended after a long time, as with long polling.
+    pub long_requests: u64,
+    pub faults: Vec<(RequestFault, u64)>,
+    /// The consecutive failed attempts of the replicas that have any, by the ids of tasks.
+    pub consecutive_failures: BTreeMap<String, u32>,
+    /// The versions of the replicas.
+    pub versions: BTreeSet<u32>,
+}
+
+impl RequestOutcomes {
+    /// Returns the number of failed requests.
+    pub fn errors(&self) -> u64 {
+        self.faults.iter().map(|(_, count)| count).sum()
+    }
+}
+
+/// The latest requests to a service whose requests fail.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct FailingRequests {
+    /// The first failure, in milliseconds since 1970-01-01 UTC.
+    pub since: i64,
+    pub successes: u64,
+    pub faults: Vec<(RequestFault, u64)>,
+    /// Set if requests keep arriving, and no replica answers.
+    pub is_unanswered: bool,
+    /// Set if most requests fail.
+    pub is_outage: bool,
+    /// The ids of tasks that fail every request.
+    pub tasks: BTreeSet<String>,
+    /// The versions of the replicas at the first failure; 0 is an unknown one.
+    pub first_versions: BTreeSet<u32>,
+    /// Those at the last failure.
+    pub last_versions: BTreeSet<u32>,
+}

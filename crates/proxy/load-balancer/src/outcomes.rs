@@ -1,0 +1,118 @@
+//! What has become of the requests to a service since the last reading, as the evidence of problems.
+//!
+//! A request that succeeds only reads this state, except for the first one after a reading.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use problem::node_report::requests::{RequestFault, RequestOutcomes};
+
+use crate::{PoolMember, ResponseClass, Service, Upstream, lock};
+
+#[derive(Debug, Default)]
+pub(crate) struct Outcomes {
+    has_arrivals: AtomicBool,
+    has_ignored: AtomicBool,
+    long_requests: AtomicU64,
+    faults: Mutex<BTreeMap<RequestFault, u64>>,
+}
+
+impl Outcomes {
+    pub(crate) fn record_arrival(&self) {
+        if !self.has_arrivals.load(Relaxed) {
+            self.has_arrivals.store(true, Relaxed);
+        }
+    }
+
+    fn record_error(&self, fault: Option<RequestFault>) {
+        match fault {
+            Some(fault) => *lock(&self.faults).entry(fault).or_default() += 1,
+            None => self.has_ignored.store(true, Relaxed),
+        }
+    }
+}
+
+impl PoolMember {
+    /// Records the head of the response to a client.
+    pub(crate) fn record_outcome(&self, status: u16, class: ResponseClass) {
+        let failures = &self.replica.consecutive_failures;
+        match class {
+            ResponseClass::Success if failures.load(Relaxed) == 0 => {}
+            ResponseClass::Success => failures.store(0, Relaxed),
+            // Answers to the unknown methods and versions that scanners send.
+            ResponseClass::Error if matches!(status, 501 | 505) => self.service.outcomes.record_error(None),
+            ResponseClass::Error => {
+                failures.fetch_add(1, Relaxed);
+                let fault = if status < 500 { RequestFault::Grpc } else { RequestFault::Status(status) };
+                self.service.outcomes.record_error(Some(fault));
+            }
+        }
+    }
+}
+
+impl Upstream {
+    /// Records a request that the proxy answers itself. It has no fault if the replicas are not the cause.
+    pub fn record_local_reply(&self, fault: Option<RequestFault>) {
+        self.pool().service.outcomes.record_error(fault.filter(|_| self.has_backends()));
+    }
+
+    /// Records the end of a successful request that has taken long.
+    pub fn record_long_request(&self) {
+        self.pool().service.outcomes.long_requests.fetch_add(1, Relaxed);
+    }
+}
+
+impl Service {
+    /// Returns the outcomes since the last call, if there are any.
+    pub(crate) fn take_outcomes(&self) -> Option<RequestOutcomes> {
+        let Outcomes { has_arrivals, has_ignored, long_requests, faults } = &self.outcomes;
+        let mut taken = RequestOutcomes {
+            has_arrivals: has_arrivals.swap(false, Relaxed),
+            has_ignored: has_ignored.swap(false, Relaxed),
+            successes: self.responses.take_successes(),
+            long_requests: long_requests.swap(0, Relaxed),
+            faults: std::mem::take(&mut *lock(faults)).into_iter().collect(),
+            ..RequestOutcomes::default()
+        };
+        if taken == RequestOutcomes::default() {
+            return None;
+        }
+        for member in lock(&self.members).one_per_task() {
+            taken.versions.insert(member.backend.version);
+            let failures = member.replica.consecutive_failures.load(Relaxed);
+            if failures > 0 {
+                taken.consecutive_failures.insert(member.backend.task.clone(), failures);
+            }
+        }
+        Some(taken)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::{Attempts, Backend, Unit};
+
+    #[test]
+    fn each_outcome_is_read_once() {
+        let (upstream, service) = (Upstream::new(Arc::default()), Arc::new(Service::default()));
+        upstream.replace(Some(service.clone()), vec![Backend::new(([10, 0, 0, 1], 80).into(), "a")]);
+
+        for status in [500, 200, 404, 501, 500] {
+            let mut attempts = Attempts::new(Unit::Request);
+            attempts.source = Some(0);
+            let mut backend = attempts.next_backend(&upstream).unwrap();
+            attempts.record_response(&mut backend, status, ResponseClass::of(status, None));
+        }
+        upstream.record_local_reply(Some(RequestFault::QueueFull));
+
+        let taken = service.take_outcomes().unwrap();
+        assert_eq!((taken.has_arrivals, taken.successes, taken.consecutive_failures["a"]), (true, 2, 1));
+        assert_eq!(taken.faults, [(RequestFault::Status(500), 2), (RequestFault::QueueFull, 1)]);
+        assert_eq!(service.take_outcomes(), None);
+    }
+}

@@ -1,0 +1,130 @@
+//! Simulated traffic.
+
+use problem::node_report::requests::{RequestFault, RequestOutcomes};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::watch::Watch;
+
+/// The readings of an hour.
+const HOUR: usize = 1800;
+
+fn successes(successes: u64) -> RequestOutcomes {
+    RequestOutcomes { has_arrivals: true, successes, ..RequestOutcomes::default() }
+}
+
+fn errors(fault: RequestFault, count: u64, others: u64) -> RequestOutcomes {
+    RequestOutcomes { faults: vec![(fault, count)], ..successes(others) }
+}
+
+/// Returns the seconds until the state changes, within an hour.
+fn change(watch: &mut Watch, mut reading: impl FnMut(usize) -> Option<RequestOutcomes>) -> Option<usize> {
+    let was_failing = watch.failing().is_some();
+    let index = (0..HOUR).find(|index| {
+        watch.advance(reading(*index), 0);
+        watch.failing().is_some() != was_failing
+    });
+    index.map(|index| 2 * (index + 1))
+}
+
+/// Returns an hour with 0.5 % errors, 5 % long polls of 30 s, and an update every 5 minutes that fails all requests for
+/// 2 s from 10 per second on. For the proxy, a 404 and the upgrade to a WebSocket are successes.
+fn ordinary_traffic(per_second: f64, seed: u64) -> Vec<RequestOutcomes> {
+    let mut random = StdRng::seed_from_u64(seed);
+    let (mut readings, mut seconds) = (vec![RequestOutcomes::default(); HOUR + 15], 0.0_f64);
+    let mut failures = 0;
+    while seconds < 3600.0 {
+        let (index, choice) = (seconds as usize / 2, random.random::<f64>());
+        let is_replaced = index % 150 == 149;
+        readings[index].has_arrivals = true;
+        if choice < 0.005 || (is_replaced && per_second >= 10.0) {
+            failures += 1;
+            readings[index].faults.push((RequestFault::Status(500), 1));
+            readings[index].consecutive_failures.insert((index / 150).to_string(), failures);
+        } else if is_replaced {
+            readings[index].has_ignored = true;
+        } else if choice < 0.055 {
+            readings[index + 15].successes += 1;
+            readings[index + 15].long_requests += 1;
+        } else {
+            readings[index].successes += 1;
+            if std::mem::take(&mut failures) > 0 {
+                readings[index].consecutive_failures.clear();
+            }
+        }
+        seconds -= (1.0 - random.random::<f64>()).ln() / per_second;
+    }
+    readings
+}
+
+#[test]
+fn an_hour_of_ordinary_traffic_is_no_failure() {
+    for (per_second, seeds) in [(0.2, 100), (1.0, 100), (10.0, 20), (1000.0, 1)] {
+        for seed in 0..seeds {
+            let mut readings = ordinary_traffic(per_second, seed).into_iter();
+
+            assert_eq!(
+                change(&mut Watch::default(), |_| readings.next()),
+                None,
+                "{per_second}/s, seed {seed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn failures_begin_within_16_seconds_and_end_with_successes() {
+    for (reading, is_unanswered) in [
+        (errors(RequestFault::Status(500), 2, 0), false),
+        (errors(RequestFault::NotHttp, 2, 0), false),
+        (errors(RequestFault::Closed, 2, 0), false),
+        (errors(RequestFault::TimedOut, 2, 0), false),
+        (errors(RequestFault::QueueFull, 4, 1), false),
+        (successes(0), true),
+    ] {
+        let mut watch = Watch::default();
+        assert_eq!(change(&mut watch, |_| Some(successes(2))), None);
+
+        assert!(change(&mut watch, |_| Some(reading.clone())).unwrap() <= 16, "{reading:?}");
+
+        let report = watch.failing().unwrap();
+        assert_eq!((report.is_outage, report.is_unanswered), (true, is_unanswered));
+        assert_eq!(report.faults.first().map(|it| it.0), reading.faults.first().map(|it| it.0));
+        assert_eq!(change(&mut watch, |_| Some(reading.clone())), None);
+        assert_eq!(change(&mut watch, |_| Some(successes(2))), Some(6));
+    }
+}
+
+#[test]
+fn ejected_replica_fails_until_it_answers() {
+    let (mut watch, mut failures) = (Watch::default(), 0);
+    let mut reading = |index: usize| {
+        let is_asked = failures < 6 || index.is_multiple_of(15);
+        failures += u32::from(is_asked);
+        let outcomes = if is_asked { errors(RequestFault::Status(503), 1, 1) } else { successes(2) };
+        Some(RequestOutcomes { consecutive_failures: [("a".to_owned(), failures)].into(), ..outcomes })
+    };
+
+    assert_eq!(change(&mut watch, &mut reading), Some(12));
+    assert_eq!(change(&mut watch, &mut reading), None);
+    assert!(watch.failing().is_some_and(|report| report.tasks.contains("a") && !report.is_outage));
+    assert_eq!(change(&mut watch, |_| Some(successes(2))), Some(2));
+}
+
+#[test]
+fn outage_with_one_request_a_minute_is_noticed_and_outlasts_its_visitors() {
+    for reading in [errors(RequestFault::Status(500), 1, 0), successes(0)] {
+        let mut watch = Watch::default();
+
+        assert_eq!(change(&mut watch, |index| index.is_multiple_of(30).then(|| reading.clone())), Some(302));
+        assert_eq!(change(&mut watch, |_| None), Some(302));
+    }
+}
+
+#[test]
+fn service_that_is_known_for_long_polling_may_hold_all_requests() {
+    let answers = RequestOutcomes { long_requests: 60, ..successes(60) };
+    let reading = |index: usize| Some(if index.is_multiple_of(30) { answers.clone() } else { successes(0) });
+
+    assert_eq!(change(&mut Watch::default(), reading), None);
+}

@@ -1,0 +1,205 @@
+//! Decides whether the requests to a service fail; pure. Times are numbers of readings.
+//!
+//! There are three signs: a share of errors, a replica that fails every request, and requests without any answer. The
+//! node keeps this state, so that a change of the leader loses none.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
+
+use super::INTERVAL;
+
+/// The successes that outweigh an error, so that the score rises above about 5 % of errors. It is also the most that one
+/// reading changes the score, so that a short burst of any size is no failure.
+const ERROR_WEIGHT: u64 = 20;
+const FAILING_SCORE: u64 = 6 * ERROR_WEIGHT;
+/// A replica fails after so many consecutive failures, in so many readings.
+const REPLICA_FAILURES: u32 = 6;
+const REPLICA_READINGS: u32 = 4;
+const UNANSWERED_TIME: u64 = readings(14);
+/// Unanswered requests count as long polling while that is more probable than this.
+const SIGNIFICANCE: f64 = 1e-7;
+/// The share of long requests that any service is assumed to have.
+const LONG_SHARE_MIN: f64 = 0.05;
+/// The number of recent successes from which that share is estimated.
+const SHARE_SAMPLES: u64 = 1000;
+/// The time after which a failure without a further one is forgotten, and the limit for long polling.
+const EXPIRY: u64 = readings(300);
+const UNUSED_TIME: u64 = readings(24 * 3600);
+const COUNTED_READINGS: usize = 30;
+const NAMED_MAX: usize = 8;
+
+const fn readings(seconds: u64) -> u64 {
+    seconds / INTERVAL.as_secs()
+}
+
+/// The recent requests to one service.
+#[derive(Default)]
+pub(super) struct Watch {
+    time: u64,
+    used_at: u64,
+    successes: u64,
+    long_requests: u64,
+    episode: Option<Episode>,
+}
+
+/// The time from a first sign of failure to the recovery.
+#[derive(Default)]
+struct Episode {
+    report: FailingRequests,
+    is_failing: bool,
+    last_sign_at: u64,
+    score: u64,
+    /// The successes and faults of the latest readings.
+    counts: VecDeque<(u64, Vec<(RequestFault, u64)>)>,
+    replicas: BTreeMap<String, Series>,
+    /// The first reading with arrivals since the last answer, and the number of such readings.
+    unanswered: Option<(u64, i32)>,
+    /// The successes since the last sign, and the readings that had any.
+    recovery: (u64, u32),
+}
+
+/// The consecutive failures of a replica, and the number of readings that had any.
+#[derive(Clone, Copy, Default)]
+struct Series {
+    failures: u32,
+    readings: u32,
+}
+
+impl Watch {
+    /// Adds a reading, which is absent without traffic. `now` is in milliseconds since 1970-01-01 UTC.
+    pub fn advance(&mut self, outcomes: Option<RequestOutcomes>, now: i64) {
+        self.time += 1;
+        let time = self.time;
+        self.episode.take_if(|episode| time - episode.last_sign_at > EXPIRY);
+        let Some(outcomes) = outcomes else { return };
+        self.used_at = time;
+        let long_share = self.update_long_share(&outcomes);
+        let episode = self.episode.get_or_insert_with(|| {
+            let first_versions = outcomes.versions.clone();
+            let report = FailingRequests { since: now, first_versions, ..FailingRequests::default() };
+            Episode { report, last_sign_at: time, ..Episode::default() }
+        });
+        episode.add(outcomes, time, long_share);
+        self.episode.take_if(|episode| episode.has_ended());
+    }
+
+    pub fn failing(&self) -> Option<&FailingRequests> {
+        self.episode.as_ref().filter(|episode| episode.is_failing).map(|episode| &episode.report)
+    }
+
+    pub fn is_unused(&self) -> bool {
+        self.time - self.used_at > UNUSED_TIME
+    }
+
+    fn update_long_share(&mut self, outcomes: &RequestOutcomes) -> f64 {
+        self.successes += outcomes.successes;
+        self.long_requests += outcomes.long_requests;
+        if self.successes > SHARE_SAMPLES {
+            self.successes /= 2;
+            self.long_requests /= 2;
+        }
+        (self.long_requests as f64 / self.successes.max(1) as f64).clamp(LONG_SHARE_MIN, 1.0)
+    }
+}
+
+impl Episode {
+    fn add(&mut self, outcomes: RequestOutcomes, time: u64, long_share: f64) {
+        let (weight, successes) = (outcomes.errors() * ERROR_WEIGHT, outcomes.successes);
+        self.score = (self.score + weight)
+            .saturating_sub(successes)
+            .clamp(self.score.saturating_sub(ERROR_WEIGHT), self.score + ERROR_WEIGHT);
+        let has_replica_failed = self.update_replicas(&outcomes);
+        let is_unanswered = self.update_unanswered(&outcomes, time, long_share);
+        if self.counts.len() == COUNTED_READINGS {
+            self.counts.pop_front();
+        }
+        self.counts.push_back((successes, outcomes.faults));
+        // Half the share of errors that begins a failure continues it.
+        if 2 * weight > successes || has_replica_failed || is_unanswered {
+            (self.last_sign_at, self.recovery) = (time, (0, 0));
+            self.is_failing |= self.score >= FAILING_SCORE || has_replica_failed || is_unanswered;
+            self.report.is_unanswered = is_unanswered;
+            self.report.last_versions = outcomes.versions;
+            self.update_report();
+        } else if successes > 0 {
+            self.recovery = (self.recovery.0 + successes, self.recovery.1 + 1);
+        } else if self.unanswered.is_some() && !self.is_failing {
+            self.last_sign_at = time;
+        }
+    }
+
+    /// Returns `true` if a failing replica has failed again.
+    fn update_replicas(&mut self, outcomes: &RequestOutcomes) -> bool {
+        let (previous, mut has_failed) = (std::mem::take(&mut self.replicas), false);
+        for (task, &failures) in &outcomes.consecutive_failures {
+            let before = previous.get(task).copied().filter(|it| it.failures <= failures).unwrap_or_default();
+            let has_grown = failures > before.failures;
+            let series = Series { failures, readings: before.readings + u32::from(has_grown) };
+            has_failed |= has_grown && series.is_failing();
+            self.replicas.insert(task.clone(), series);
+        }
+        has_failed
+    }
+
+    /// Returns `true` if more requests are without an answer than long polling explains.
+    fn update_unanswered(&mut self, outcomes: &RequestOutcomes, time: u64, long_share: f64) -> bool {
+        let has_answer = outcomes.faults.iter().any(|(fault, _)| is_answer(*fault));
+        if outcomes.successes > 0 || outcomes.has_ignored || has_answer {
+            self.unanswered = None;
+        } else if outcomes.has_arrivals {
+            self.unanswered.get_or_insert((time, 0)).1 += 1;
+        }
+        self.unanswered.is_some_and(|(since, arrivals)| {
+            let share = if time - since < EXPIRY { long_share } else { LONG_SHARE_MIN };
+            time - since >= UNANSWERED_TIME && share.powi(arrivals) < SIGNIFICANCE
+        })
+    }
+
+    fn update_report(&mut self) {
+        let mut faults = BTreeMap::<RequestFault, u64>::new();
+        for (fault, count) in self.counts.iter().flat_map(|(_, faults)| faults) {
+            *faults.entry(*fault).or_default() += count;
+        }
+        let errors: u64 = faults.values().sum();
+        self.report.tasks = self.failing_tasks();
+        let report = &mut self.report;
+        report.successes = self.counts.iter().map(|(successes, _)| successes).sum();
+        report.faults = faults.into_iter().collect();
+        report.faults.sort_by_key(|(_, count)| Reverse(*count));
+        report.faults.truncate(NAMED_MAX);
+        let percent_min = if report.is_outage { 40 } else { 70 };
+        report.is_outage = self.is_failing
+            && (report.is_unanswered || 100 * errors > percent_min * (errors + report.successes));
+    }
+
+    fn failing_tasks(&self) -> BTreeSet<String> {
+        let failing = self.replicas.iter().filter(|(_, series)| series.is_failing());
+        failing.map(|(task, _)| task.clone()).take(NAMED_MAX).collect()
+    }
+
+    fn has_ended(&self) -> bool {
+        if !self.is_failing {
+            return self.score == 0 && self.replicas.is_empty() && self.unanswered.is_none();
+        }
+        // The rarer the errors were, the more successes it takes to show that they have ended.
+        let report = &self.report;
+        let errors: u64 = report.faults.iter().map(|(_, count)| count).sum();
+        let needed_max = if report.tasks.is_empty() && !report.is_unanswered { 200 } else { 10 };
+        let needed = (20 * report.successes / errors.max(1)).min(needed_max);
+        let (successes, readings) = self.recovery;
+        successes >= needed && readings >= 3 && self.failing_tasks().is_empty()
+    }
+}
+
+impl Series {
+    fn is_failing(self) -> bool {
+        self.failures >= REPLICA_FAILURES && self.readings >= REPLICA_READINGS
+    }
+}
+
+/// Returns `true` if a replica has reacted to the request.
+fn is_answer(fault: RequestFault) -> bool {
+    !matches!(fault, RequestFault::TimedOut | RequestFault::QueueFull | RequestFault::QueueTimeout)
+}
