@@ -31,6 +31,7 @@ mod cluster;
 mod control;
 mod data_path;
 mod dry_run;
+mod ended_version;
 mod error;
 pub mod find;
 mod format;

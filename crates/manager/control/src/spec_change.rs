@@ -8,7 +8,7 @@ use orchestrator::revision;
 use store::{Change, View};
 
 use crate::service::has_same_tasks;
-use crate::{Control, Error, route_references, scaling};
+use crate::{Control, Error, ended_version, route_references, scaling};
 
 /// The meaning of a write for the requested revision.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,13 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut next = successor(view, service, &spec);
-        let kind = self.write_kind(service, &spec);
+        let stays_ended =
+            !self.proposer.author.is_deployment && ended_version::stays_ended(view, service, &spec)?;
+        let kind = if stays_ended { WriteKind::Tuning } else { self.write_kind(service, &spec) };
+        if stays_ended && service.pending.is_none() {
+            set_running(&mut next, spec);
+            return Ok(self.changes(view, service, next, kind));
+        }
         // A dry run shows the state after the update.
         if let Some(pending) =
             service.pending.as_deref().filter(|_| kind == WriteKind::Tuning && !self.is_dry_run)

@@ -7,6 +7,7 @@ mod attachments;
 mod certificates;
 mod cluster;
 mod data_path;
+mod ended_versions;
 mod failing_updates;
 mod find;
 mod format_versions;

@@ -239,20 +239,3 @@ async fn queued_release_continues_with_the_services_that_a_write_leaves() {
         );
     }
 }
-
-#[tokio::test]
-async fn write_that_starts_a_cancelled_update_warns() {
-    let mut cluster = deployed(&shop("v1", "v1")).await;
-    let id = release(&cluster, &shop("v2", "v2")).await;
-    cluster.run(1).await;
-    cluster.manager.control.cancel_release("shop", id).await.unwrap();
-    cluster.run(20).await;
-    let (control, before) = (&cluster.manager.control, cluster.manager.service("web"));
-    let mut forced = before.requested_spec().clone();
-    forced.task.force_update += 1;
-
-    control.update_service(before.id, before.meta.version, forced).await.unwrap();
-
-    let warning = control::waiting_edit_warning(control, &before, &cluster.manager.service("web")).unwrap();
-    assert!(warning.contains("also starts the update"), "{warning}");
-}
