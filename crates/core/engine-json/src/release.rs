@@ -66,6 +66,9 @@ pub struct Release {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u32>,
     pub failed_service: String,
+    /// The id of the task whose log may explain the failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_task: Option<String>,
     pub reason: String,
     /// What delays the start or the next step, in words that follow "waits for".
     pub waits_for: String,
@@ -166,6 +169,7 @@ impl From<&model::Release> for Release {
             },
             revision: release.number,
             failed_service,
+            failed_task: release.failure.as_ref().and_then(|it| it.task).map(|id| id.to_string()),
             reason,
             waits_for: String::new(),
             rollback_id: release.rollback.map(|id| id.to_string()).unwrap_or_default(),

@@ -97,6 +97,8 @@ impl ReleaseState {
 pub struct ReleaseFailure {
     pub service: String,
     pub reason: String,
+    /// The task whose log may explain it.
+    pub task: Option<crate::TaskId>,
 }
 
 /// The part of a release that concerns one service.

@@ -1,6 +1,6 @@
 //! The state machine of a revision.
 
-use crate::RevisionOutcome;
+use crate::{RevisionOutcome, TaskId};
 
 /// The state of a revision. Only [`RevisionState::after`] changes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub struct Failure {
     pub cause: FailureCause,
     /// For users. It does not name the service.
     pub message: String,
+    /// The task whose log may explain it.
+    pub task: Option<TaskId>,
 }
 
 /// The kind of a [`Failure`].
@@ -61,10 +63,12 @@ impl RevisionState {
     /// and a migration that was applied must not be repeated.
     #[must_use]
     pub fn after(self, event: RevisionEvent) -> Self {
-        if let (Self::Failed(Failure { cause: FailureCause::Tasks, message }), RevisionEvent::JobStopped) =
-            (&self, &event)
+        if let (
+            Self::Failed(failure @ Failure { cause: FailureCause::Tasks, .. }),
+            RevisionEvent::JobStopped,
+        ) = (&self, &event)
         {
-            return Self::Failed(Failure { cause: FailureCause::JobStopped, message: message.clone() });
+            return Self::Failed(Failure { cause: FailureCause::JobStopped, ..failure.clone() });
         }
         if self.is_final() && !(self.is_failure() && event == RevisionEvent::JobCompleted) {
             return self;
@@ -115,7 +119,7 @@ impl From<RevisionOutcome> for RevisionState {
             RevisionOutcome::Pending => Self::RollingOut,
             RevisionOutcome::Succeeded => Self::Succeeded,
             RevisionOutcome::Failed => {
-                Self::Failed(Failure { cause: FailureCause::Unknown, message: String::new() })
+                Self::Failed(Failure { cause: FailureCause::Unknown, message: String::new(), task: None })
             }
             RevisionOutcome::Superseded => Self::Superseded,
         }
@@ -128,7 +132,7 @@ mod tests {
     use super::*;
 
     fn failure(cause: FailureCause) -> Failure {
-        Failure { cause, message: "reason".into() }
+        Failure { cause, message: "reason".into(), task: None }
     }
 
     #[test]

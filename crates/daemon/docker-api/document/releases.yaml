@@ -80,6 +80,7 @@ components:
         State: {type: string, enum: [queued, running, succeeded, failed, cancelled, superseded]}
         Revision: {type: integer, description: 'The revision of the stack, once the release has made one.'}
         FailedService: {type: string}
+        FailedTask: {type: string, description: The ID of the task whose log may explain the failure.}
         Reason: {type: string, description: Why it has failed or was superseded.}
         WaitsFor: {type: string, description: What delays its start or its next step.}
         RollbackID: {type: string, description: The automatic rollback that followed its failure.}

@@ -46,9 +46,11 @@ impl From<&Release> for pb::Release {
             skips_request_check: *skips_request_check,
             accepted_risks: accepted_risks.iter().map(|risk| risk.as_str().to_owned()).collect(),
             state: pb::ReleaseState::from(*state).into(),
-            failure: failure
-                .clone()
-                .map(|ReleaseFailure { service, reason }| pb::ReleaseFailure { service, reason }),
+            failure: failure.clone().map(|ReleaseFailure { service, reason, task }| pb::ReleaseFailure {
+                service,
+                reason,
+                task: task.map(Into::into),
+            }),
             number: *number,
             rollback: rollback.map(Into::into),
             steps: to_messages(steps),
@@ -102,7 +104,11 @@ impl TryFrom<pb::Release> for Release {
             // This version finds no risk that it does not know.
             accepted_risks: accepted_risks.iter().filter_map(|name| name.parse().ok()).collect(),
             state: convert_enum(state, "state")?,
-            failure: failure.map(|pb::ReleaseFailure { service, reason }| ReleaseFailure { service, reason }),
+            failure: failure.map(|pb::ReleaseFailure { service, reason, task }| ReleaseFailure {
+                service,
+                reason,
+                task: task.map(Into::into),
+            }),
             number,
             rollback: rollback.map(Into::into),
             steps: convert_list(steps, "steps")?,

@@ -33,10 +33,11 @@ impl From<pb::RevisionNumbers> for RevisionNumbers {
 
 /// Returns `None` also for a failure without details, which format 4 can store.
 fn failure_message(state: &RevisionState) -> Option<pb::RevisionFailure> {
-    let RevisionState::Failed(Failure { cause, message }) = state else { return None };
+    let RevisionState::Failed(Failure { cause, message, task }) = state else { return None };
     (*state != RevisionState::from(RevisionOutcome::Failed)).then(|| pb::RevisionFailure {
         cause: pb::FailureCause::from(*cause).into(),
         message: message.clone(),
+        task: task.map(Into::into),
     })
 }
 
@@ -104,9 +105,11 @@ impl TryFrom<pb::Revision> for Revision {
             action: convert_enum(action, "action")?,
             restored_stack_number,
             state: match failure {
-                Some(pb::RevisionFailure { cause, message }) => {
-                    RevisionState::Failed(Failure { cause: convert_enum(cause, "failure.cause")?, message })
-                }
+                Some(pb::RevisionFailure { cause, message, task }) => RevisionState::Failed(Failure {
+                    cause: convert_enum(cause, "failure.cause")?,
+                    message,
+                    task: task.map(Into::into),
+                }),
                 None if is_waiting => RevisionState::Waiting,
                 None if is_cancelled => RevisionState::Cancelled,
                 None => convert_enum::<RevisionOutcome>(outcome, "outcome")?.into(),

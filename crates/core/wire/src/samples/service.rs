@@ -240,7 +240,11 @@ pub(super) fn revision() -> BoxedStrategy<Revision> {
     use RevisionAction::{AutomaticRollback, Create, Prune, Remove, Rollback, Update};
     use RevisionState::{Cancelled, Failed, RollingOut, Succeeded, Superseded, Waiting};
     let action = select(vec![Create, Update, Rollback, AutomaticRollback, Remove, Prune]);
-    let paused = Failed(Failure { cause: FailureCause::Paused, message: "reason".into() });
+    let paused = Failed(Failure {
+        cause: FailureCause::Paused,
+        message: "reason".into(),
+        task: Some(model::TaskId::from_bits(7)),
+    });
     let state = select(vec![
         Waiting,
         RollingOut,

@@ -108,11 +108,11 @@ fn state(view: &View, service: &StepResult, now: Timestamp) -> Option<RevisionSt
 
 fn failure(service: &str, state: &RevisionState) -> ReleaseFailure {
     let RevisionState::Failed(failure) = state else { return because(service, "its update was cancelled") };
-    because(service, &failure.message)
+    ReleaseFailure { task: failure.task, ..because(service, &failure.message) }
 }
 
 pub(super) fn because(service: &str, reason: &str) -> ReleaseFailure {
-    ReleaseFailure { service: service.to_owned(), reason: reason.to_owned() }
+    ReleaseFailure { service: service.to_owned(), reason: reason.to_owned(), task: None }
 }
 
 /// Sets the outcome, and discards the remaining steps with their credentials.

@@ -75,3 +75,17 @@ async fn forced_update_repeats_an_abandoned_job_and_a_label_does_not() {
         assert_eq!(cluster.running("migrate"), expected);
     }
 }
+
+#[tokio::test]
+async fn failed_release_refers_to_the_failed_task() {
+    for (migrate, web) in [("bad restart=none", "v2"), ("v1", "bad"), ("v1", "bad on-failure=rollback")] {
+        let mut cluster = deployed(&shop("v1", "v1")).await;
+        let id = release(&cluster, &shop(migrate, web)).await;
+
+        cluster.run(10).await;
+
+        let view = cluster.manager.view();
+        let task = view.release(id).unwrap().failure.as_ref().unwrap().task.unwrap();
+        assert!(view.task(task).unwrap().has_failed(), "{migrate}, {web}");
+    }
+}

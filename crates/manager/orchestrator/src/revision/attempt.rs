@@ -37,7 +37,7 @@ pub fn cancel(view: &View, id: RevisionId, now: Timestamp) -> Vec<Change> {
     if let Some(pending) = &mut next.pending {
         pending.blockers = dependencies::pending_blockers(view, service, pending);
     }
-    let failed = failure::of_update(&next).map(RevisionEvent::Failed);
+    let failed = failure::of_update(view, &next).map(RevisionEvent::Failed);
     let ended = if next.spec.mode.is_job() { RevisionEvent::JobStopped } else { RevisionEvent::Cancelled };
     let state = failed.into_iter().chain([ended]).fold(revision.state.clone(), RevisionState::after);
     match &mut next.pending {
@@ -54,7 +54,7 @@ pub fn cancel(view: &View, id: RevisionId, now: Timestamp) -> Vec<Change> {
 
 fn pause(view: &View, service: &mut Service, now: Timestamp) {
     let status = service.update_status.as_ref();
-    let may_continue = match failure::of_update(service) {
+    let may_continue = match failure::of_update(view, service) {
         Some(failure) => failure.cause == FailureCause::Image,
         None => rollout::has_unfinished_update(view, service),
     };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    BlockReason, Blocker, Condition, Failure, FailureCause, Mode, Service, Task, TaskState, Timestamp,
-    UpdateState,
+    BlockReason, Blocker, Condition, Failure, FailureCause, Mode, Service, Task, TaskId, TaskState,
+    Timestamp, UpdateState,
 };
 use store::View;
 
@@ -20,14 +20,28 @@ pub(crate) const FAILURES_MAX: u32 = 5;
 const UPTIME_MIN: Duration = Duration::from_secs(5);
 
 /// Returns the failure that the status of an update shows.
-pub(super) fn of_update(service: &Service) -> Option<Failure> {
+pub(super) fn of_update(view: &View, service: &Service) -> Option<Failure> {
     if let Some(pending) = &service.pending {
         return of_blockers(&pending.blockers).filter(|_| pending.has_ended());
     }
     let status = service.update_status.as_ref()?;
     let lacks_image = status.state == UpdateState::Completed && status.image_error.is_some();
     let cause = if lacks_image { FailureCause::Image } else { FailureCause::Paused };
-    (lacks_image || status.state.is_paused()).then(|| Failure { cause, message: status.message.clone() })
+    (lacks_image || status.state.is_paused()).then(|| Failure {
+        cause,
+        message: status.message.clone(),
+        task: task_of_update(view, service),
+    })
+}
+
+/// Returns the last task of an update that has ended unrequested, or else one that does not listen.
+pub(super) fn task_of_update(view: &View, service: &Service) -> Option<TaskId> {
+    let started_at = service.update_status.as_ref()?.started_at;
+    view.tasks_of_service(service.id)
+        .filter(|task| task.spec_version == service.spec_version && Some(task.meta.created_at) >= started_at)
+        .filter(|task| task.has_ended_unexpectedly() || task.is_awaiting_ports())
+        .max_by_key(|task| (task.has_ended_unexpectedly(), task.status.at, task.id))
+        .map(|task| task.id)
 }
 
 /// Returns the failure of a dependency for which a service waits, even if that may pass.
@@ -44,7 +58,11 @@ pub(super) fn of_dependencies(view: &View, service: &Service, now: Timestamp) ->
 fn of_blockers(blockers: &[Blocker]) -> Option<Failure> {
     let mut failed = blockers.iter().filter(|blocker| blocker.reason.is_failure()).peekable();
     failed.peek()?;
-    Some(Failure { cause: FailureCause::Dependency, message: format!("it {}", Blocker::describe(failed)) })
+    Some(Failure {
+        cause: FailureCause::Dependency,
+        message: format!("it {}", Blocker::describe(failed)),
+        task: None,
+    })
 }
 
 /// Returns the failure of a slot that is given up, or has kept failing after `since`.
@@ -61,12 +79,16 @@ pub(super) fn of_tasks(
         return None;
     }
     if lacks_nodes(view, service) {
-        return Some(Failure { cause: FailureCause::Tasks, message: "no node is eligible".into() });
+        return Some(Failure {
+            cause: FailureCause::Tasks,
+            message: "no node is eligible".into(),
+            task: None,
+        });
     }
     let slots = Slots::of(view, service, scope);
     // Only a release needs an outcome before the restart policy of a job gives up.
     let keeps_policy = service.spec.mode.is_job() && !is_in_release(view, service);
-    let message = slots.iter().find_map(|(_, slot)| {
+    let (message, task) = slots.iter().find_map(|(_, slot)| {
         given_up(view, service, slot).or_else(|| crash_loop(service, slot, since).filter(|_| !keeps_policy))
     })?;
     // Format 4 stores no cause, so that the failure would stop the other slots.
@@ -81,25 +103,26 @@ pub(super) fn of_tasks(
     } else {
         FailureCause::Tasks
     };
-    Some(Failure { cause, message })
+    Some(Failure { cause, message, task: Some(task) })
 }
 
 fn is_in_release(view: &View, service: &Service) -> bool {
     view.unfinished_releases().flat_map(|it| &it.services).any(|it| it.revision.service == service.id)
 }
 
-fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<String> {
+fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<(String, TaskId)> {
     let task = slot.newest().filter(|_| dependencies::is_given_up(view, service, slot))?;
     if task.has_failed() {
         let error = describe_error(task);
-        return Some(match task.restarts.consecutive.saturating_add(1) {
+        let message = match task.restarts.consecutive.saturating_add(1) {
             1 => format!("its task failed and is not retried ({error})"),
             count => format!("its tasks failed {count} times in a row ({error})"),
-        });
+        };
+        return Some((message, task.id));
     }
     let mode = &service.spec.mode;
     (mode.is_job() || mode.has_slots() && task.status.state.is_unrequested_end())
-        .then(|| "its task was stopped or lost with its node, and is not retried".to_owned())
+        .then(|| ("its task was stopped or lost with its node, and is not retried".to_owned(), task.id))
 }
 
 /// Names the task too, since only its id leads to its log after the next run of a job.
@@ -107,7 +130,7 @@ fn describe_error(task: &Task) -> String {
     format!("{}, in task {}", task.status.err, task.id)
 }
 
-fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<String> {
+fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<(String, TaskId)> {
     let mut tasks = slot.newest_of(service.spec_version);
     let (retry, ended) = (tasks.next()?, tasks.next()?);
     let is_job = service.spec.mode.is_job();
@@ -121,12 +144,15 @@ fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<String
         return None;
     }
     if ended.has_failed() {
-        return Some(format!("its tasks failed {count} times in a row ({})", describe_error(ended)));
+        return Some((
+            format!("its tasks failed {count} times in a row ({})", describe_error(ended)),
+            ended.id,
+        ));
     }
     let is_restarted_by_default =
         !is_job && service.spec.task.restart.is_none() && ended.status.state == TaskState::Complete;
     (is_restarted_by_default && ended.final_uptime() < UPTIME_MIN)
-        .then(|| format!("its tasks exited with 0 and were restarted {count} times"))
+        .then(|| (format!("its tasks exited with 0 and were restarted {count} times"), ended.id))
 }
 
 /// Returns the failure of a revision that is replaced after one of its tasks has failed.
@@ -137,6 +163,7 @@ pub(super) fn of_any_task(view: &View, service: &Service) -> Option<Failure> {
     Some(Failure {
         cause: FailureCause::Tasks,
         message: format!("its task failed ({})", describe_error(task)),
+        task: Some(task.id),
     })
 }
 

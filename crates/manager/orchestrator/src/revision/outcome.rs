@@ -24,7 +24,7 @@ pub(super) fn next_state(
     let has_succeeded = || succeeds_at(view, service, now).is_some_and(|time| time <= now);
     let event = if state.is_final() {
         (is_job && state.is_failure() && has_succeeded()).then_some(RevisionEvent::JobCompleted)
-    } else if let Some(failure) = failure::of_update(service) {
+    } else if let Some(failure) = failure::of_update(view, service) {
         Some(RevisionEvent::Failed(failure))
     } else if has_succeeded() {
         Some(RevisionEvent::Succeeded)

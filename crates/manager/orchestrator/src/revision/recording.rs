@@ -78,7 +78,8 @@ pub(crate) fn record_automatic_rollback(
         // The rollbacks of one deployment share a revision of the stack.
         let deployment = format!("rollback of {}", latest.stack_number);
         let author = &Author { deployment, is_deployment: true, ..Author::default() };
-        let failure = Failure { cause: FailureCause::RolledBack, message: message.to_owned() };
+        let task = failure::task_of_update(&view, failed);
+        let failure = Failure { cause: FailureCause::RolledBack, message: message.to_owned(), task };
         let state = latest.state.clone().after(RevisionEvent::Failed(failure));
         let ended = Revision { state, ..Revision::clone(latest) };
         references::refer_to(service, latest.id.number + 1);

@@ -87,7 +87,7 @@ async fn revision_of_another_command_is_named_with_its_reason() {
 async fn log_of_a_deleted_task_is_read_from_the_archive() {
     let (id, mut failed) = (model::TaskId::from_bits(7).to_string(), release("failed"));
     failed["FailedService"] = json!("shop_migrate");
-    failed["Reason"] = json!(format!("its task failed (exit 1, in task {id})"));
+    failed["FailedTask"] = json!(id);
     let mut all = manager_with(&failed);
     all.insert(
         format!("GET /tasks/{id}"),

@@ -14,7 +14,7 @@ pub(super) async fn print_output(context: &mut Context, release: &Release) {
         Some(service) => poll::tasks(context, poll::service_filter(service)).await.unwrap_or_default(),
         None => Vec::new(),
     };
-    let id = named_task(release);
+    let id = release.failed_task.as_deref();
     let named = tasks.iter().find(|task| Some(task.id.as_str()) == id);
     // The history of a replica has later tasks with the same failure.
     let has_history = service.as_ref().is_some_and(|it| it.job_status.is_none());
@@ -27,12 +27,6 @@ pub(super) async fn print_output(context: &mut Context, release: &Release) {
     } else if let Some(id) = id {
         last_output::print_archived(context, &release.failed_service, id).await;
     }
-}
-
-/// Returns the id of the task that the reason names last.
-fn named_task(release: &Release) -> Option<&str> {
-    let mut words = release.reason.rsplit("task ").filter_map(|rest| rest.split([' ', ')', ':', ',']).next());
-    words.find(|word| word.parse::<model::TaskId>().is_ok())
 }
 
 /// Returns the stored service and reason, each after a colon.
@@ -59,7 +53,7 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
     };
     let summary = crate::service::converge::with_reason(&subject, &reason);
     // The log of a job has only its latest run.
-    let task = named_task(release).filter(|_| service.job_status.is_some());
+    let task = release.failed_task.as_deref().filter(|_| service.job_status.is_some());
     let logs = format!("`drover service logs {}`", task.unwrap_or(name));
     if is_rolled_back {
         return format!("{summary}; see {logs}");
