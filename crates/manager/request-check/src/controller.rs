@@ -61,12 +61,12 @@ impl Controller<'_> {
                 })
                 .collect();
             let is_idle = observed.is_empty();
-            observed.retain(|(_, verdict)| turn == 0 || verdict.state.is_pending());
+            observed.retain(|(_, verdict)| is_polled(verdict, turn));
             if !observed.is_empty() {
                 let reports = self.poll(&view, &observed).await;
                 join_all(observed.iter().map(|it| self.store(&view, it, &reports))).await;
             }
-            let interval = INTERVAL.max(INTERVAL_PER_NODE * view.nodes().count() as u32);
+            let interval = interval(view.nodes().count());
             drop(view);
             tokio::time::sleep(interval).await;
             if is_idle {
@@ -83,13 +83,12 @@ impl Controller<'_> {
         let nodes: Vec<_> =
             view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| node.id).collect();
         self.poll_count += 1;
-        let prober = nodes.get(self.poll_count % nodes.len().max(1)).copied();
         let probing = ResponseQuery { services: observed.iter().map(query).collect() };
         let mut plain = probing.clone();
         plain.services.values_mut().for_each(|service| service.probes.clear());
         let (proposer, client, mut calls) = (self.proposer, self.client, Vec::new());
-        for &node in &nodes {
-            let query = if Some(node) == prober { &probing } else { &plain };
+        for (index, &node) in nodes.iter().enumerate() {
+            let query = if index == self.poll_count % nodes.len() { &probing } else { &plain };
             calls.push(async move {
                 let result = client.responses(node, query).await;
                 let report = result.inspect_err(
@@ -118,6 +117,14 @@ impl Controller<'_> {
     }
 }
 
+fn interval(node_count: usize) -> Duration {
+    INTERVAL.max(INTERVAL_PER_NODE * node_count as u32)
+}
+
+fn is_polled(verdict: &Verdict, turn: usize) -> bool {
+    turn == 0 || verdict.state.is_pending()
+}
+
 fn query((service, verdict): &Observed) -> (String, ServiceResponseQuery) {
     let is_probed = verdict.state.is_pending() || verdict.is_failing;
     let probes = if is_probed { service.spec.labels.extensions().update_probes.clone() } else { Vec::new() };
@@ -125,4 +132,32 @@ fn query((service, verdict): &Observed) -> (String, ServiceResponseQuery) {
         service.id.to_string(),
         ServiceResponseQuery { versions: vec![verdict.baseline.0, verdict.version.0], probes },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use model::VerdictState::{Collecting, Due, Worse};
+
+    use super::*;
+
+    #[test]
+    fn path_is_probed_at_most_five_times_per_second_and_after_the_result_only_while_requests_fail() {
+        let view = testkit::notation::parse("web drover.balance_requests=80 drover.update.probes=/");
+        let service = view.service_by_name("web").unwrap();
+        for (node_count, state, is_failing, per_minute) in [
+            (1, Collecting, false, 300),
+            (40, Due, true, 300),
+            (200, Collecting, false, 60),
+            (3, Worse, true, 20),
+            (3, Worse, false, 0),
+        ] {
+            let observed = (Arc::clone(service), Verdict { state, is_failing, ..Verdict::default() });
+            let turns =
+                (0..POLLS_PER_OBSERVATION).cycle().take(60_000 / interval(node_count).as_millis() as usize);
+
+            let polls = turns.filter(|turn| is_polled(&observed.1, *turn)).count();
+
+            assert_eq!(polls * query(&observed).1.probes.len(), per_minute, "{node_count} {state:?}");
+        }
+    }
 }
