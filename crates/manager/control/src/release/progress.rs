@@ -238,7 +238,11 @@ impl Transaction {
 
     /// Ensures that nothing further of a release starts.
     pub(super) fn cancel_revisions(&mut self, release: &Release) -> Result<(), Error> {
-        own_revisions(&self.view, release).into_iter().try_for_each(|id| self.cancel(id))
+        // In a later view, a cancelled dependency would fail the updates that wait for it.
+        let (view, now) = (self.view.clone(), self.now);
+        own_revisions(&view, release)
+            .into_iter()
+            .try_for_each(|id| self.apply(revision::cancel(&view, id, now)))
     }
 
     fn cancel(&mut self, id: RevisionId) -> Result<(), Error> {
