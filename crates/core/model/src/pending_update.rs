@@ -132,6 +132,10 @@ impl PendingUpdate {
     /// Returns the status, in the states that Docker's clients know.
     pub fn status(&self) -> UpdateStatus {
         let (state, message) = match self.has_failed() {
+            true if self.blockers.iter().any(|blocker| blocker.reason == BlockReason::NotDeployed) => {
+                let reason = "its deployment stopped before it had written all dependencies";
+                (UpdateState::Paused, format!("update paused: {reason}"))
+            }
             true => {
                 (UpdateState::Paused, format!("update paused: it {}", Blocker::describe(self.failures())))
             }

@@ -320,6 +320,9 @@ async fn handle_request(mut request: Request, client: &Client, api: &Api) -> Res
         Ok(()) => {
             let media_type = event_format::negotiate(&request);
             let step = Step::of(&request).zip(request.extensions().get::<StackDeploy>().cloned());
+            if let Some((step, stack_deploy)) = &step {
+                stack_deploy.begin(step);
+            }
             let response = api.route(request, client).await;
             let status = response.status();
             if let Some((step, stack_deploy)) = step {

@@ -3,6 +3,9 @@
 //! On one connection, that client lists the networks of the stack, then its services, and writes each service of its
 //! files once. Afterwards it disconnects, or inspects the services to wait for them. Other commands, and tools that show
 //! a stack, do not send both lists in this order.
+//!
+//! Its files need not have all services. It was interrupted if it disconnects between the lookup of an image and the
+//! response to the write of that service, which is nearly all of its time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -20,6 +23,7 @@ use crate::request::Query;
 pub(crate) enum Step {
     ListNetworks { stack: String },
     ListServices { stack: String },
+    ResolveImage,
     WriteService,
     InspectService,
 }
@@ -37,6 +41,7 @@ impl Step {
             (&Method::GET, "/services") => Some(Self::ListServices { stack: stack()? }),
             (&Method::GET, path) if path.starts_with("/services/") => Some(Self::InspectService),
             (&Method::POST, path) if path.starts_with("/services/") => Some(Self::WriteService),
+            (&Method::GET, path) if path.starts_with("/distribution/") => Some(Self::ResolveImage),
             _ => None,
         }
     }
@@ -51,14 +56,32 @@ struct State {
     /// The stack whose networks the last step has listed.
     listed_stack: Option<String>,
     writes: Option<StackWrites>,
+    /// Set from the first request for a service until the response to its write.
+    is_writing: bool,
     last_step_at: Option<Instant>,
 }
 
 impl State {
+    fn begin(&mut self, step: &Step) {
+        self.is_writing = matches!(step, Step::ResolveImage | Step::WriteService);
+    }
+
+    /// Returns the deployment that the end of the connection ends. A write that is still in progress remains part of it.
+    fn close(&self) -> Option<(StackWrites, WriteProgress)> {
+        Some((
+            self.writes.clone()?,
+            if self.is_writing { WriteProgress::Failed } else { WriteProgress::Ended },
+        ))
+    }
+
     /// Returns the deployment that an answered request has advanced or ended.
     fn advance(&mut self, step: Step, status: StatusCode) -> Option<(StackWrites, WriteProgress)> {
         let (listed_stack, writes) = (self.listed_stack.take(), self.writes.take());
         match step {
+            Step::ResolveImage => {
+                self.writes = writes;
+                return None;
+            }
             Step::WriteService if status.is_success() => {
                 self.writes.clone_from(&writes);
                 return Some((writes?, WriteProgress::Continues));
@@ -80,19 +103,25 @@ impl StackDeploy {
         self.lock().writes.as_mut().and_then(|writes| writes.add(&control, spec)).unwrap_or(control)
     }
 
+    /// Follows a request before it is handled.
+    pub fn begin(&self, step: &Step) {
+        self.lock().begin(step);
+    }
+
     /// Follows a request before its response is sent.
     pub async fn advance(&self, step: Step, status: StatusCode, backend: &dyn Backend) {
         let advanced = self.lock().advance(step, status);
         if let Some((writes, progress)) = advanced {
             Box::pin(end_holds(backend, writes, progress)).await;
+            self.lock().is_writing = false;
         }
     }
 
     /// Ends the deployment of a connection that was closed.
     pub async fn end(&self, backend: &dyn Backend) {
-        let writes = self.lock().writes.take();
-        if let Some(writes) = writes {
-            Box::pin(end_holds(backend, writes, WriteProgress::Ended)).await;
+        let closed = self.lock().close();
+        if let Some((writes, progress)) = closed {
+            Box::pin(end_holds(backend, writes, progress)).await;
         }
     }
 
@@ -118,6 +147,22 @@ mod tests {
     use WriteProgress::{Continues, Ended, Failed};
 
     use super::*;
+
+    #[test]
+    fn client_that_disconnects_before_the_response_to_a_write_was_interrupted() {
+        let mut state = State { writes: Some(StackWrites::new("a".into())), ..State::default() };
+        assert_eq!(state.close().unwrap().1, Ended);
+
+        state.begin(&Step::ResolveImage);
+        assert!(state.advance(Step::ResolveImage, StatusCode::NOT_FOUND).is_none());
+        assert_eq!(state.close().unwrap().1, Failed);
+
+        state.begin(&Step::WriteService);
+        assert_eq!(state.close().unwrap().1, Failed);
+
+        state.begin(&Step::InspectService);
+        assert_eq!(state.close().unwrap().1, Ended);
+    }
 
     #[test]
     fn only_writes_after_both_lists_of_a_stack_are_a_deployment() {

@@ -25,12 +25,12 @@ pub enum WriteProgress {
     Continues,
     /// It writes nothing else. Its files need not have all services of the stack.
     Ended,
-    /// It gives up, since a write was refused.
+    /// It was interrupted, or gives up since a write was refused.
     Failed,
 }
 
 impl StackWrites {
-    /// The longest wait for the client, which ends a hold even if the manager of that client has failed.
+    /// The longest wait for the client, which cancels a held spec even if the manager of that client has failed.
     pub const TIMEOUT: Duration = Duration::from_secs(300);
 
     /// Creates the progress before the first write.

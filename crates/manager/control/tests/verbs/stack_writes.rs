@@ -41,10 +41,10 @@ async fn updates_and_first_starts_wait_for_their_migration_in_any_order_of_write
 }
 
 #[tokio::test]
-async fn hold_ends_with_its_client_or_its_timeout_and_a_refused_write_cancels_it() {
+async fn held_update_starts_only_if_its_client_ends_normally_and_in_time() {
     for (progress, expected) in [
         (WriteProgress::Ended, ["v2 v2", "v2 v2"]),
-        (WriteProgress::Continues, ["v1 v1", "v2 v2"]),
+        (WriteProgress::Continues, ["v1 v1", "v1 v1"]),
         (WriteProgress::Failed, ["v1 v1", "v1 v1"]),
     ] {
         let mut cluster = PlannedCluster::with(&[&migrate("v1"), &web("v1")]).await;
@@ -59,6 +59,14 @@ async fn hold_ends_with_its_client_or_its_timeout_and_a_refused_write_cancels_it
             assert_eq!(cluster.running("web"), expected, "{progress:?}");
         }
         assert_eq!(cluster.manager.service("web").hold, None);
+        assert_eq!(
+            cluster.status("web").contains("its deployment stopped"),
+            progress != WriteProgress::Ended
+        );
+
+        deploy(&mut cluster, &[&web("v2 x2"), &migrate("v2")]).await;
+        cluster.run(30).await;
+        assert_eq!(cluster.running("web"), "v2 v2", "{progress:?}");
     }
 }
 

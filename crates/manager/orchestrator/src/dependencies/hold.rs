@@ -6,11 +6,13 @@
 use std::collections::BTreeSet;
 
 use model::{
-    BlockReason, Blocker, Condition, DeploymentHold, Service, ServiceId, ServiceSpec, TaskState, Timestamp,
+    BlockReason, Blocker, Condition, DeploymentHold, RevisionState, Service, ServiceId, ServiceSpec,
+    TaskState, Timestamp,
 };
 use store::{Draft, ServiceExtent, Touched, View};
 
 use super::graph::{self, Edge};
+use crate::revision;
 
 /// Returns the names of the direct and indirect dependencies that a deployment of the service's stack may write.
 pub fn dependencies_in_stack<'a>(view: &'a View, id: ServiceId, spec: &'a ServiceSpec) -> BTreeSet<&'a str> {
@@ -51,12 +53,24 @@ fn is_running_migration(view: &View, job: &Service) -> bool {
             .is_some_and(|stack| view.services_of_stack(stack).any(|it| it.active_specs().any(awaits_job)))
 }
 
-/// Ends the hold of a service if it has expired, or has nothing to wait for.
+/// Cancels a spec whose client has neither written its dependencies nor ended in time. It may have had a migration.
+fn cancel_expired(draft: &mut Draft, id: ServiceId, now: Timestamp) {
+    let view = draft.view();
+    let Some(service) = view.service(id) else { return };
+    if service.hold.as_ref().and_then(|hold| hold.until).is_some_and(|until| until <= now) {
+        let changes = revision::cancel(view, revision::requested(view, service), now);
+        revision::apply(draft, changes);
+    }
+}
+
+/// Ends the hold of a service if it has expired, was cancelled, or has nothing to wait for.
 pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
+    cancel_expired(draft, id, now);
     let view = draft.view();
     let Some(service) = view.service(id) else { return };
     let Some(DeploymentHold { deployment, until }) = service.hold.as_deref() else { return };
-    let until = until.filter(|until| now < *until);
+    let is_cancelled = view.latest_revision(id).is_some_and(|it| it.state == RevisionState::Cancelled);
+    let until = until.filter(|until| now < *until && !is_cancelled);
     let mut next = Service::clone(service);
     next.hold = Some(Box::new(DeploymentHold { deployment: deployment.clone(), until }));
     let mut blockers = hold_blockers(view, &next, next.requested_spec());

@@ -91,7 +91,7 @@ pub(crate) fn record_automatic_rollback(
     }
 }
 
-pub(super) fn apply(draft: &mut Draft, changes: impl IntoIterator<Item = Change>) {
+pub(crate) fn apply(draft: &mut Draft, changes: impl IntoIterator<Item = Change>) {
     for change in changes {
         match change {
             Change::Put(object) => draft.put(object),
