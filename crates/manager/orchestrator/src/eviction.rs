@@ -68,6 +68,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if service_plan.evictions.is_empty() {
         return;
     }
+    leave_to_update(service_plan);
     shut_down_redundant(service_plan);
     move_new_tasks(service_plan);
     let protected = service_plan.protected_version();
@@ -128,8 +129,18 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     graceful_drain::stop_replaced(service_plan);
 }
 
+/// Drops the evictions of tasks that an update replaces instead.
+fn leave_to_update(service_plan: &mut ServicePlan<'_, '_>) {
+    let mut left = BTreeSet::new();
+    for (_, slot) in service_plan.slots.iter() {
+        let tasks = slot.desired_tasks().filter(|task| rollout::is_left_to_update(service_plan, slot, task));
+        left.extend(tasks.map(|task| task.id));
+    }
+    service_plan.evictions.retain(|id, _| !left.contains(id));
+}
+
 /// Returns `true` if the replacements beside a task have used up their attempts since its node was last changed.
-fn is_move_given_up(view: &View, slot: &Slot, task: &Task) -> bool {
+pub(crate) fn is_move_given_up(view: &View, slot: &Slot, task: &Task) -> bool {
     let changed_at = task.node.and_then(|node| view.node(node)).map(|node| node.meta.updated_at);
     slot.newest().is_some_and(|last| {
         last.has_ended_by_itself()

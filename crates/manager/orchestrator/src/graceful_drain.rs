@@ -52,7 +52,9 @@ pub(crate) fn stop_replaced(service_plan: &mut ServicePlan<'_, '_>) {
             Some(_) if env.is_stale(new, trusted_at) => now.plus(POLL_INTERVAL),
             Some(_) => trusted_at,
         };
-        let old = slot.desired_tasks().filter(|old| is_draining(view, old));
+        let old = slot
+            .desired_tasks()
+            .filter(|old| is_draining(view, old) && !rollout::is_left_to_update(service_plan, slot, old));
         stops.extend(old.map(|old| (Arc::clone(old), time, new.node.is_some())));
     }
     for (old, time, is_replaced) in stops {

@@ -7,6 +7,7 @@ mod failure_check;
 mod image;
 mod overlap;
 mod progress;
+mod stuck_drain;
 mod verdict;
 mod version;
 mod waiting_slots;
@@ -31,6 +32,7 @@ pub(crate) use overlap::Replacement;
 use progress::UpdateProgress;
 pub use progress::running_since;
 pub(crate) use progress::{monitor, monitor_end};
+pub(crate) use stuck_drain::is_left_to_update;
 pub(crate) use verdict::has_request_check;
 pub use verdict::{enforces_verdict, needs_verdict};
 pub use version::{has_unfinished_update, start_version};
@@ -85,10 +87,14 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
 fn advance_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: UpdateOrder) {
     let old = || service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
     let is_protected = service_plan.protected_version().is_some();
+    let is_moving = |old: &Arc<Task>| {
+        service_plan.evictions.contains_key(&old.id)
+            && !service_plan.slots.get(key).is_some_and(|slot| stuck_drain::is_stuck(service_plan, slot, old))
+    };
     if old()
         .next()
         .is_some_and(|old| graceful_drain::is_held(service_plan.view(), &service_plan.service, old))
-        || is_protected && old().any(|old| service_plan.evictions.contains_key(&old.id))
+        || is_protected && old().any(is_moving)
     {
         return;
     }

@@ -196,3 +196,33 @@ fn good_version_stays_until_the_new_one_has_passed() {
 
     result.unwrap();
 }
+
+#[test]
+fn update_replaces_replicas_for_which_a_drain_finds_no_node() {
+    for (verdict, expected) in [(VerdictState::Passed, NEW), (VerdictState::Worse, GOOD)] {
+        let cluster = &mut start_update(2, "");
+        let id = TaskTemplateId { service: web(cluster).id, version: GOOD };
+        let mut template = TaskTemplate::clone(cluster.view.template(id).unwrap());
+        template.task.placement.get_or_insert_default().constraints.push("node.hostname==a".into());
+        cluster.edit(|draft| draft.put(template));
+        apply_event(cluster, "node a drain");
+        plan(cluster);
+        apply(cluster, Event::Judge(VerdictState::Collecting));
+
+        (0..40).for_each(|_| tick(cluster));
+        assert_eq!(slots_with(cluster, NEW), [1, 2].into());
+
+        let mut service = web(cluster);
+        let due = *service.current_verdict().unwrap();
+        service.request_check.record(Verdict { state: verdict, fails_update: expected == GOOD, ..due });
+        cluster.edit(|draft| draft.put(service));
+        for _ in 0..5 {
+            cluster.advance_clock(Duration::from_secs(3));
+            let plan = cluster.plan_stages(STAGES, &Touched::Everything);
+            cluster.apply(&plan);
+        }
+        let on_drained =
+            cluster.view.tasks().any(|it| it.spec_version == GOOD && it.is_live() && it.is_ready());
+        assert_eq!((due.state, on_drained), (VerdictState::Due, expected == GOOD));
+    }
+}

@@ -61,7 +61,9 @@ pub(super) fn remaining(
     replacement: Replacement<'_>,
 ) -> Overlap {
     let (Replacement { old, new }, now) = (replacement, service_plan.env.now);
-    if graceful_drain::starts_first(service_plan.view(), old) {
+    if graceful_drain::starts_first(service_plan.view(), old)
+        && !super::is_left_to_update(service_plan, slot, old)
+    {
         // The drain stops it.
         return Overlap::Open;
     }
