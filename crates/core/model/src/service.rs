@@ -27,8 +27,8 @@ pub struct Service {
     pub spec_version: SpecVersion,
     /// The spec before the last update, for a rollback. Written as `spec`.
     pub previous: Option<Box<(ServiceSpec, SpecVersion)>>,
-    /// The spec before an update that was resumed or superseded. It is the target of automatic rollbacks until an update
-    /// completes, since `previous` may never have worked. Written as `spec`.
+    /// The spec before a series of updates of which none has completed, from the second one on. Automatic rollbacks return
+    /// to it, since `previous` may never have worked. Written as `spec`.
     pub fallback: Option<Box<(ServiceSpec, SpecVersion)>>,
     /// The update that waits for dependencies. Written by: `control`; `orchestrator` keeps its blockers current, and
     /// moves it to `spec`.
@@ -75,6 +75,11 @@ impl Service {
     pub fn replace_spec(&mut self, spec: ServiceSpec) {
         self.previous = Some(Box::new((std::mem::replace(&mut self.spec, spec), self.spec_version)));
         self.revisions.previous = self.revisions.active;
+    }
+
+    /// Returns `true` if the spec was written during an unfinished update, and no update has completed since.
+    pub fn follows_unfinished_update(&self) -> bool {
+        self.fallback.is_some()
     }
 
     /// Keeps the present target of automatic rollbacks, even if the previous spec changes.

@@ -213,7 +213,7 @@ pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
     if service_plan.service.update_status.is_some() {
         return image::has_arrived_late(service_plan);
     }
-    service_plan.service.fallback.is_some()
+    service_plan.service.follows_unfinished_update()
         || slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service))
 }
 
@@ -337,7 +337,7 @@ fn stop_for_replacement(
 
 /// Completes the update once the last tasks have passed the monitoring period.
 fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progress: &UpdateProgress) {
-    let is_resumed = progress.updated == 0 && service_plan.service.fallback.is_some();
+    let is_resumed = progress.updated == 0 && service_plan.service.follows_unfinished_update();
     if is_resumed && is_unproven(service_plan, config) && monitor_earlier_tasks(service_plan, config) {
         return;
     }

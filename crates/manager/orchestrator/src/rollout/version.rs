@@ -30,6 +30,8 @@ pub fn start_version(
 }
 
 /// Returns `true` if an update is running, paused, or about to be started.
+///
+/// This concerns tasks, not the outcome of a revision: a forced update has no revision, and a paused one has a final state.
 pub fn has_unfinished_update(view: &View, service: &Service) -> bool {
     if let Some(status) = &service.update_status {
         return matches!(status.state, UpdateState::Updating | UpdateState::Paused);
@@ -37,7 +39,7 @@ pub fn has_unfinished_update(view: &View, service: &Service) -> bool {
     let is_newer = service.previous.as_ref().is_some_and(|previous| previous.1 < service.spec_version);
     let is_updated =
         |task: &Task| task.spec_version == service.spec_version && task.status.state == TaskState::Running;
-    service.fallback.is_some()
+    service.follows_unfinished_update()
         || is_newer
             && !service.spec.mode.is_job()
             && view.tasks_of_service(service.id).any(|task| task.is_live() && !is_updated(task))
