@@ -136,7 +136,7 @@ pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use registry_login::{RegistryLogin, choose_credentials};
 pub use release::{
     Release, ReleaseFailure, ReleaseFailureAction, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep,
-    StepAction, StepResult,
+    SpecPart, StepAction, StepResult, Takeover,
 };
 pub use request_check::{RequestCheck, RequestCounts, Verdict, VerdictState};
 pub use resources::{GenericResource, Limits, Reservations, ReservedResources, Resources, SwapLimit};

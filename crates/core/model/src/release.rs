@@ -1,6 +1,6 @@
 //! Releases: the changes of a stack that are committed together, and have one outcome.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Meta, RegistryAuth, ReleaseId, RevisionId, Risk, ServiceSpec};
 
@@ -33,6 +33,10 @@ pub struct Release {
     pub steps: Vec<ReleaseStep>,
     /// The results of the other steps.
     pub services: Vec<StepResult>,
+    /// The services that later writes have taken over, by name. The release neither writes, cancels nor restores them.
+    pub takeovers: BTreeMap<String, Takeover>,
+    /// What later writes have changed in its other services, by name. An automatic rollback keeps it.
+    pub edits: BTreeSet<(String, SpecPart)>,
 }
 
 /// The origin of a release. `to` is the restored revision of the stack.
@@ -168,5 +172,54 @@ impl StepAction {
     /// Returns `true` if the service has got a spec.
     pub fn writes_spec(self) -> bool {
         matches!(self, Self::Create | Self::Update)
+    }
+}
+
+/// What a release has lost to the write that has taken a service over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Takeover {
+    /// Its step had succeeded, or would have changed nothing.
+    Lossless,
+    Changed,
+    Removed,
+    /// It has also lost its remaining steps.
+    MigrationChanged,
+    /// It has also lost its remaining steps, and fails.
+    MigrationRemoved,
+}
+
+/// A part of a spec that can change without a new version of the tasks, other than their number.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SpecPart {
+    Label(String),
+    Placement,
+    UpdateConfig,
+    RollbackConfig,
+}
+
+impl SpecPart {
+    /// Returns the parts in which two specs differ.
+    pub fn between(one: &ServiceSpec, other: &ServiceSpec) -> BTreeSet<Self> {
+        let names = one.labels.keys().chain(other.labels.keys());
+        let labels = names.filter(|name| one.labels.get(*name) != other.labels.get(*name));
+        let settings = [
+            (one.task.placement != other.task.placement).then_some(Self::Placement),
+            (one.update != other.update).then_some(Self::UpdateConfig),
+            (one.rollback != other.rollback).then_some(Self::RollbackConfig),
+        ];
+        labels.cloned().map(Self::Label).chain(settings.into_iter().flatten()).collect()
+    }
+
+    /// Makes this part of a spec equal to that of another one.
+    pub fn copy(&self, from: &ServiceSpec, to: &mut ServiceSpec) {
+        match self {
+            Self::Label(name) => to.labels.edit(|labels| {
+                labels.remove(name);
+                labels.extend(from.labels.get(name).map(|text| (name.clone(), text.clone())));
+            }),
+            Self::Placement => to.task.placement.clone_from(&from.task.placement),
+            Self::UpdateConfig => to.update.clone_from(&from.update),
+            Self::RollbackConfig => to.rollback.clone_from(&from.rollback),
+        }
     }
 }

@@ -29,7 +29,7 @@ impl AuthorizedProposer {
             self.authorize_changes(view, &changes)?;
             changes.extend(crate::record_paths(view, &changes));
             let mut changes = self.with_revisions(view, changes);
-            crate::release::adjust_releases(view, &self.author, &mut changes);
+            changes.extend(crate::release::adjusted_releases(view, &self.author, None, &changes));
             Ok(changes)
         };
         self.inner.update(decide).await

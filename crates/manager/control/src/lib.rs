@@ -71,6 +71,7 @@ mod stack_record;
 mod stack_writes;
 mod traefik;
 mod traefik_warning;
+mod trial_order;
 mod unsupported;
 mod upgrade_lock;
 mod used_images;

@@ -3,8 +3,10 @@
 //! All three decide with the same functions on a [`Transaction`], without I/O. A release that has to wait for nothing
 //! therefore writes its services in the entry that creates it.
 
+mod automatic_rollback;
+mod edit;
+mod later_write;
 mod order;
-mod other_writes;
 mod outcome;
 mod progress;
 mod queue;
@@ -24,11 +26,10 @@ use orchestrator::revision::Rollback;
 use store::{Change, View};
 
 use crate::{Control, Error, ErrorKind, RiskFacts};
-pub(crate) use other_writes::{adjust_releases, supersede_steps};
+pub(crate) use later_write::adjusted_releases;
 pub use queue::release_wait_reason;
 pub use request::ReleaseRequest;
 use transaction::Transaction;
-pub(crate) use tuning::tune_remaining_steps;
 
 /// The longest time between two rounds, which limits the delay of timeouts and of a new leader.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -144,7 +145,7 @@ impl Control {
         let mut result = Ok(());
         for stack in stacks {
             let mut decide = |transaction: &mut Transaction| {
-                if other_writes::is_being_removed(&transaction.view, stack, transaction.now) {
+                if queue::is_being_removed(&transaction.view, stack, transaction.now) {
                     return Ok(());
                 }
                 transaction.advance(stack)

@@ -18,7 +18,7 @@ use store::View;
 
 pub use deployment::deployment_report;
 pub(crate) use enforcement::with_acceptance;
-pub(crate) use rollback::is_restriction;
+pub(crate) use rollback::{is_restriction, opened_routes};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

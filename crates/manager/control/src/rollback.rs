@@ -6,8 +6,9 @@ use std::time::Duration;
 use authorization::Operation;
 use model::{FormatVersion, Release, Revision, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
-use store::{Change, Object, View};
+use store::{Change, View};
 
+use crate::trial_order::{apply_trial, order_by_trial, written_services};
 use crate::{Control, Error, ErrorKind, find, registry_auth, version_check};
 
 /// The time for the leader to release a port that moves to another service.
@@ -134,37 +135,21 @@ impl Control {
         Ok(None)
     }
 
-    /// Tries the steps on a copy of the state. A refused one is tried again after the others, which may release its port
-    /// or route.
-    fn order_steps(&self, mut view: View, mut remaining: Vec<Step>) -> Result<Vec<Step>, Error> {
-        let mut ordered = Vec::new();
-        loop {
-            let (count, mut refusal) = (ordered.len(), None);
-            for step in std::mem::take(&mut remaining) {
-                match self.try_step(&mut view, &step.action) {
-                    Ok(()) => ordered.push(step),
-                    Err(Error { kind, message }) => {
-                        let subject = format!("service {}: ", step.name);
-                        let reason = message.strip_prefix(&subject).unwrap_or(&message);
-                        refusal.get_or_insert(Error::new(kind, format!("{subject}{reason}")));
-                        remaining.push(step);
-                    }
-                }
-            }
-            match refusal {
-                None => return Ok(ordered),
-                Some(error) if ordered.len() == count => return Err(error),
-                Some(_) => {}
-            }
-        }
+    fn order_steps(&self, mut view: View, steps: Vec<Step>) -> Result<Vec<Step>, Error> {
+        let attempt = |step: &Step| {
+            self.try_step(&mut view, &step.action).map_err(|Error { kind, message }| {
+                let subject = format!("service {}: ", step.name);
+                let reason = message.strip_prefix(&subject).unwrap_or(&message);
+                Error::new(kind, format!("{subject}{reason}"))
+            })
+        };
+        order_by_trial(steps, |_, _| false, attempt)
     }
 
     fn try_step(&self, view: &mut View, action: &Action) -> Result<(), Error> {
-        let mut changes = self.step_changes(view, action)?;
+        let changes = self.step_changes(view, action)?;
         self.proposer.authorize_changes(view, &changes)?;
-        // The leader would release the ports of the former spec.
-        written_services(&mut changes).for_each(|service| service.endpoint.ports.clear());
-        Ok(view.apply(view.index() + 1, self.proposer.now(), changes)?)
+        apply_trial(view, self.proposer.now(), changes)
     }
 
     fn step_changes(&self, view: &View, action: &Action) -> Result<Vec<Change>, Error> {
@@ -212,12 +197,6 @@ impl Control {
         };
         let _ = tokio::time::timeout(PORT_TIMEOUT, self.proposer.views().wait_for(are_free)).await;
     }
-}
-
-fn written_services(changes: &mut [Change]) -> impl Iterator<Item = &mut model::Service> {
-    changes.iter_mut().filter_map(|change| {
-        if let Change::Put(Object::Service(service)) = change { Some(Arc::make_mut(service)) } else { None }
-    })
 }
 
 impl From<RollbackError> for Error {

@@ -51,12 +51,7 @@ impl Control {
         let _routes = self.lock_routes(&spec, current.as_ref().map(|service| &service.spec)).await;
         let updated = self.proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
-            let mut changes = self.update_changes(view, service, version, spec.clone())?;
-            changes.extend(crate::release::tune_remaining_steps(view, service, &changes));
-            // A deployment also states the services that it leaves unchanged.
-            if self.stack_writes.is_some() {
-                crate::release::supersede_steps(view, &spec, &mut changes);
-            }
+            let changes = self.update_changes(view, service, version, spec.clone())?;
             Ok::<_, Error>(self.mark_skipped_checks(view, changes))
         });
         updated.await.map(|_| ())

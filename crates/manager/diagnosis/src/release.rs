@@ -88,6 +88,8 @@ mod tests {
             kind: ReleaseKind::Deploy,
             failure_action: ReleaseFailureAction::Pause,
             skips_request_check: false,
+            takeovers: Default::default(),
+            edits: Default::default(),
             accepted_risks: Default::default(),
             state,
             failure: None,

@@ -9,7 +9,7 @@ use format::escape;
 use super::objects::{self, CreatedIds, KnownObjects};
 use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange};
 use super::prune::{self, WaitPolicy};
-use super::wait::{self, Goal, ReleaseWait};
+use super::wait::{self, AwaitedStage, ReleaseWait};
 use super::{format4, progress, release};
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
@@ -176,10 +176,10 @@ async fn follow(
     }
     let is_detached = arguments.detach.unwrap_or(!context.console.is_terminal());
     if !is_detached {
-        wait.run(context, release.clone(), Goal::Ended).await?;
+        wait.run(context, release.clone(), AwaitedStage::Ended).await?;
     } else if arguments.detach.is_none() && !plan.removed.is_empty() && !release::is_written(&release) {
         // Scripts rely on pruned services being gone when the command ends.
-        wait.run(context, release.clone(), Goal::Written).await?;
+        wait.run(context, release.clone(), AwaitedStage::Written).await?;
     } else if release.state == ReleaseState::Failed {
         let warning =
             format!("WARNING: the release has failed: {}: {}", release.failed_service, release.reason);

@@ -62,7 +62,7 @@ fn later_revision_warnings(revisions: &[Revision], releases: &[Release]) -> Vec<
 pub(super) async fn until_ended(context: &mut Context, stack: &str, id: &str, is_quiet: bool) -> Result<()> {
     until_interrupted(context, &resume_command(stack, id), tokio::signal::ctrl_c(), async |context| {
         let release = release::fetch(context, stack, id).await?;
-        ReleaseWait::new(stack, None, is_quiet).run(context, release, Goal::Ended).await
+        ReleaseWait::new(stack, None, is_quiet).run(context, release, AwaitedStage::Ended).await
     })
     .await
 }
@@ -73,7 +73,7 @@ pub(super) fn resume_command(stack: &str, id: &str) -> String {
 
 /// The state of a release for which a command waits.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Goal {
+pub(super) enum AwaitedStage {
     Written,
     Ended,
 }
@@ -148,13 +148,18 @@ impl<'a> ReleaseWait<'a> {
         Ok(())
     }
 
-    /// Displays the progress until the goal is reached. Fails if the release ends without a success.
-    pub(super) async fn run(&mut self, context: &mut Context, release: Release, goal: Goal) -> Result<()> {
-        let release = self.follow(context, release, goal).await?;
+    /// Displays the progress until the stage is reached. Fails if the release ends without a success.
+    pub(super) async fn run(
+        &mut self,
+        context: &mut Context,
+        release: Release,
+        stage: AwaitedStage,
+    ) -> Result<()> {
+        let release = self.follow(context, release, stage).await?;
         self.print_verdicts(context, &release).await;
         let (stack, name) = (self.stack, release::name(&release));
         match release.state {
-            ReleaseState::Succeeded if goal == Goal::Ended => {
+            ReleaseState::Succeeded if stage == AwaitedStage::Ended => {
                 self.until_replicas_run(context, &release).await
             }
             ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(()),
@@ -182,11 +187,16 @@ impl<'a> ReleaseWait<'a> {
         }
     }
 
-    async fn follow(&mut self, context: &mut Context, mut release: Release, goal: Goal) -> Result<Release> {
+    async fn follow(
+        &mut self,
+        context: &mut Context,
+        mut release: Release,
+        stage: AwaitedStage,
+    ) -> Result<Release> {
         loop {
             self.report_writes(context, &release).await?;
             self.await_unfinished(context).await?;
-            if release.state.has_ended() || goal == Goal::Written && release::is_written(&release) {
+            if release.state.has_ended() || stage == AwaitedStage::Written && release::is_written(&release) {
                 return Ok(release);
             }
             if !self.awaited.0.is_empty() {
@@ -267,7 +277,8 @@ impl<'a> ReleaseWait<'a> {
         context.console.write_line(&format!(
             "The release has failed: rolling back stack {stack} to revision {target}"
         ))?;
-        let rollback = Self::new(stack, None, self.is_quiet).follow(context, rollback, Goal::Ended).await?;
+        let rollback =
+            Self::new(stack, None, self.is_quiet).follow(context, rollback, AwaitedStage::Ended).await?;
         Ok(if rollback.state == ReleaseState::Succeeded {
             format!("{message}\nstack {stack} was rolled back to revision {target}")
         } else {

@@ -45,6 +45,7 @@ enums! {
     PublishMode { Ingress, Host }
     ReleaseFailureAction { Pause, Rollback }
     ReleaseState { Queued, Running, Succeeded, Failed, Cancelled, Superseded }
+    Takeover { Lossless, Changed, Removed, MigrationChanged, MigrationRemoved }
     StepAction { Create, Update, Keep, Remove, Cancel }
     RestartCondition { None, OnFailure, Any }
     RevisionAction { Create, Update, Rollback, AutomaticRollback, Remove, Prune }

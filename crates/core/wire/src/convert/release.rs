@@ -1,6 +1,8 @@
 //! Conversion of releases.
 
-use model::{Release, ReleaseFailure, ReleaseKind, ReleaseOperation, ReleaseStep, StepResult};
+use model::{
+    Release, ReleaseFailure, ReleaseKind, ReleaseOperation, ReleaseStep, SpecPart, StepResult, Takeover,
+};
 
 use crate::field::{
     convert_enum, convert_list, convert_optional, convert_required, to_messages, to_optional_message,
@@ -28,6 +30,8 @@ impl From<&Release> for pb::Release {
             rollback,
             steps,
             services,
+            takeovers,
+            edits,
         } = release;
         Self {
             id: Some((*id).into()),
@@ -55,6 +59,14 @@ impl From<&Release> for pb::Release {
             rollback: rollback.map(Into::into),
             steps: to_messages(steps),
             services: to_messages(services),
+            takeovers: takeovers
+                .iter()
+                .map(|(service, kind)| pb::ServiceTakeover {
+                    service: service.clone(),
+                    kind: pb::Takeover::from(*kind).into(),
+                })
+                .collect(),
+            edits: edits.iter().map(|(service, part)| edit_message(service, part)).collect(),
         }
     }
 }
@@ -83,6 +95,8 @@ impl TryFrom<pb::Release> for Release {
             rollback,
             steps,
             services,
+            takeovers,
+            edits,
         } = release;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -113,6 +127,8 @@ impl TryFrom<pb::Release> for Release {
             rollback: rollback.map(Into::into),
             steps: convert_list(steps, "steps")?,
             services: convert_list(services, "services")?,
+            takeovers: takeovers.into_iter().map(convert_takeover).collect::<Result<_, _>>()?,
+            edits: edits.into_iter().map(convert_edit).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -177,4 +193,35 @@ impl TryFrom<pb::StepResult> for StepResult {
             revision: convert_required(revision, "revision")?,
         })
     }
+}
+
+fn convert_takeover(
+    pb::ServiceTakeover { service, kind }: pb::ServiceTakeover,
+) -> Result<(String, Takeover), Error> {
+    Ok((service, convert_enum(kind, "takeovers")?))
+}
+
+fn edit_message(service: &str, part: &SpecPart) -> pb::ServiceEdit {
+    let (part, label) = match part {
+        SpecPart::Label(name) => (pb::SpecPart::Label, name.as_str()),
+        SpecPart::Placement => (pb::SpecPart::Placement, ""),
+        SpecPart::UpdateConfig => (pb::SpecPart::UpdateConfig, ""),
+        SpecPart::RollbackConfig => (pb::SpecPart::RollbackConfig, ""),
+    };
+    pb::ServiceEdit { service: service.to_owned(), part: part.into(), label: label.to_owned() }
+}
+
+fn convert_edit(
+    pb::ServiceEdit { service, part, label }: pb::ServiceEdit,
+) -> Result<(String, SpecPart), Error> {
+    let part = match pb::SpecPart::try_from(part) {
+        Ok(pb::SpecPart::Label) => SpecPart::Label(label),
+        Ok(pb::SpecPart::Placement) => SpecPart::Placement,
+        Ok(pb::SpecPart::UpdateConfig) => SpecPart::UpdateConfig,
+        Ok(pb::SpecPart::RollbackConfig) => SpecPart::RollbackConfig,
+        Ok(pb::SpecPart::Unspecified) | Err(_) => {
+            return Err(Error::field("edits", format!("the value {part} is unknown")));
+        }
+    };
+    Ok((service, part))
 }

@@ -8,6 +8,7 @@ use store::{Change, View};
 use super::queue::{dependencies, is_unscheduled_job};
 use super::step::{self, Refusal};
 use super::transaction::Transaction;
+use crate::trial_order::order_by_trial;
 
 impl Transaction {
     /// Returns the steps in an order in which each is accepted.
@@ -65,43 +66,32 @@ impl Transaction {
     }
 
     /// Keeps the given order, except that a step follows those of its dependencies, since an update waits only for the
-    /// changes that it sees. A refused step is tried again after the others, which may release its port or route.
+    /// changes that it sees.
     fn try_phase(
         &self,
         view: &mut View,
         release: &Release,
-        mut remaining: Vec<&ReleaseStep>,
+        remaining: Vec<&ReleaseStep>,
     ) -> Result<Vec<ReleaseStep>, Refusal> {
         // Rollbacks do not wait, and first starts also wait for services that do not exist yet.
         let has_updates = release.kind == ReleaseKind::Deploy
             && remaining.iter().any(|step| {
                 step::current(view, &release.stack, step).is_some() && step::is_change(view, release, step)
             });
-        let mut unwritten: BTreeSet<&str> =
+        let awaited: BTreeSet<&str> =
             remaining.iter().copied().filter(|_| has_updates).map(|step| step.name.as_str()).collect();
-        let (mut ordered, mut breaks_cycle) = (Vec::new(), false);
-        while !remaining.is_empty() {
-            let (count, mut refusal) = (ordered.len(), None);
-            for step in std::mem::take(&mut remaining) {
-                if !breaks_cycle
-                    && step.spec().into_iter().flat_map(dependencies).any(|name| unwritten.contains(name))
-                {
-                    remaining.push(step);
-                } else if let Err(error) = self.try_step(view, release, step) {
-                    refusal.get_or_insert(Refusal { service: step.name.clone(), error });
-                    remaining.push(step);
-                } else {
-                    unwritten.remove(step.name.as_str());
-                    ordered.push(ReleaseStep { awaits_migrations: false, ..step.clone() });
-                    breaks_cycle = false;
-                }
-            }
-            if let Some(refusal) = refusal.filter(|_| breaks_cycle) {
-                return Err(refusal);
-            }
-            breaks_cycle = ordered.len() == count;
-        }
-        Ok(ordered)
+        let ordered = order_by_trial(
+            remaining,
+            |step, accepted| {
+                let mut names = step.spec().into_iter().flat_map(dependencies);
+                names.any(|name| awaited.contains(name) && accepted.iter().all(|it| it.name != name))
+            },
+            |step| {
+                self.try_step(view, release, step)
+                    .map_err(|error| Refusal { service: step.name.clone(), error })
+            },
+        )?;
+        Ok(ordered.into_iter().map(|step| ReleaseStep { awaits_migrations: false, ..step.clone() }).collect())
     }
 }
 

@@ -1,17 +1,17 @@
-//! The outcome of a release, which follows from the states of its revisions.
+//! The outcome of a release, which follows from the states of its revisions and from its takeovers.
 
 use authorization::Principal;
 use model::{
     FailureCause, Release, ReleaseFailure, ReleaseKind, ReleaseState, RevisionState, StepAction, StepResult,
-    Timestamp,
+    Takeover, Timestamp,
 };
 use orchestrator::revision;
 use store::View;
 
 use super::queue;
 
-pub(super) const CHANGED: &str = "another command has changed the service";
-pub(super) const REMOVED: &str = "the service was removed";
+const CHANGED: &str = "another command has changed the service";
+const REMOVED: &str = "the service was removed";
 
 /// Returns the outcome of a running release with its reason, once it has one.
 pub(super) fn decide(
@@ -40,7 +40,7 @@ fn of_revisions(
     now: Timestamp,
 ) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
     let states: Vec<(&StepResult, RevisionState)> =
-        release.services.iter().filter_map(|it| Some((it, state(view, it, now)?))).collect();
+        release.services.iter().filter_map(|it| Some((it, state(view, release, it, now)?))).collect();
     let written =
         || states.iter().filter(|(service, _)| service.action.writes_spec()).map(|(_, state)| state);
     // The failure of an unchanged service must not cancel the changes of the others.
@@ -65,8 +65,8 @@ fn of_revisions(
             return Some((ReleaseState::Failed, Some(failure)));
         }
     }
-    if let Some(job) = removed_migration(view, release) {
-        return Some((ReleaseState::Failed, Some(because(&job.name, REMOVED))));
+    if let Some((job, _)) = release.takeovers.iter().find(|(_, it)| **it == Takeover::MigrationRemoved) {
+        return Some((ReleaseState::Failed, Some(because(job, REMOVED))));
     }
     if let Some(job) = queue::awaited_migration(view, release, now) {
         let state = queue::state_of(view, job, now).filter(RevisionState::is_failure)?;
@@ -75,35 +75,33 @@ fn of_revisions(
     if !is_written || states.iter().any(|(_, state)| !state.is_final()) {
         return None;
     }
-    Some(match states.iter().find(|(_, state)| *state == RevisionState::Superseded) {
-        Some((service, _)) => (
-            ReleaseState::Superseded,
-            Some(because(&service.name, view.service(service.revision.service).map_or(REMOVED, |_| CHANGED))),
-        ),
-        // Another command has superseded one of its steps.
-        None if release.failure.is_some() => (ReleaseState::Superseded, release.failure.clone()),
-        None => (ReleaseState::Succeeded, None),
-    })
+    let lost = release.takeovers.iter().find_map(|(name, takeover)| loss(name, *takeover)).or_else(|| {
+        // A revision that is no longer stored is no success.
+        let (service, _) = states.iter().find(|(_, state)| *state == RevisionState::Superseded)?;
+        Some(because(&service.name, CHANGED))
+    });
+    Some((if lost.is_some() { ReleaseState::Superseded } else { ReleaseState::Succeeded }, lost))
 }
 
-/// Returns a job that the release needs, and that another command has removed before its success.
-fn removed_migration<'a>(view: &View, release: &'a Release) -> Option<&'a StepResult> {
-    release.services.iter().find(|job| {
-        job.action != StepAction::Remove
-            && view.service(job.revision.service).is_none()
-            && view.revision(job.revision).is_some_and(|it| it.state != RevisionState::Succeeded)
-            && queue::needs_completion(view, release, &job.name)
-    })
-}
-
-fn state(view: &View, service: &StepResult, now: Timestamp) -> Option<RevisionState> {
-    match service.action {
-        StepAction::Create | StepAction::Update => {
-            Some(revision::state(view, service.revision, now).unwrap_or(RevisionState::Superseded))
-        }
-        StepAction::Keep => revision::state(view, service.revision, now),
-        StepAction::Remove | StepAction::Cancel => None,
+/// Returns the reason why a release cannot succeed after a takeover.
+pub(super) fn loss(service: &str, takeover: Takeover) -> Option<ReleaseFailure> {
+    match takeover {
+        Takeover::Lossless => None,
+        Takeover::Changed | Takeover::MigrationChanged => Some(because(service, CHANGED)),
+        Takeover::Removed | Takeover::MigrationRemoved => Some(because(service, REMOVED)),
     }
+}
+
+fn state(view: &View, release: &Release, service: &StepResult, now: Timestamp) -> Option<RevisionState> {
+    let state = match service.action {
+        StepAction::Create | StepAction::Update => {
+            revision::state(view, service.revision, now).unwrap_or(RevisionState::Superseded)
+        }
+        StepAction::Keep => revision::state(view, service.revision, now)?,
+        StepAction::Remove | StepAction::Cancel => return None,
+    };
+    // A failure before a takeover still counts.
+    (state.is_failure() || !release.takeovers.contains_key(&service.name)).then_some(state)
 }
 
 fn failure(service: &str, state: &RevisionState) -> ReleaseFailure {

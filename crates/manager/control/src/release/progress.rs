@@ -13,7 +13,7 @@ use store::{Change, View};
 
 use super::step::{self, Refusal};
 use super::transaction::Transaction;
-use super::{ReleaseRequest, other_writes, outcome, queue};
+use super::{ReleaseRequest, automatic_rollback, later_write, outcome, queue};
 use crate::{Error, ErrorKind, RiskFacts};
 
 const QUEUED_MAX: usize = 16;
@@ -120,31 +120,10 @@ impl Transaction {
         self.put(release)
     }
 
-    /// Takes the services of the successor over from the running releases, and ends those that cannot continue.
-    /// The rollback of a user ends all, also the queued ones.
+    /// Ends the releases that a successor replaces as a whole, and takes its services out of the steps of the others.
     fn supersede(&mut self, successor: &Release) -> Result<(), Error> {
         let view = self.view.clone();
-        let changed = successor.steps.iter().filter(|step| step::is_change(&view, successor, step));
-        let changed: BTreeSet<&String> = changed.map(|step| &step.name).collect();
-        let ends_all = matches!(successor.kind, ReleaseKind::Rollback { .. });
-        for other in view.releases_of_stack(&successor.stack).filter(|it| !it.state.has_ended()) {
-            let mut names =
-                other.services.iter().map(|it| &it.name).chain(other.steps.iter().map(|it| &it.name));
-            // A remaining step could also undo what the successor keeps.
-            let overlaps = other.state == ReleaseState::Running
-                && (names.any(|name| changed.contains(name))
-                    || other
-                        .steps
-                        .iter()
-                        .any(|step| successor.steps.iter().any(|own| own.name == step.name))
-                    || (is_observer(other) && is_observer_replaced(&view, other)));
-            if !ends_all && !overlaps {
-                continue;
-            }
-            if !ends_all && let Some(rest) = remainder(&view, other, successor, &changed) {
-                self.put(rest)?;
-                continue;
-            }
+        for other in view.releases_of_stack(&successor.stack).filter(|it| is_replaced(&view, it, successor)) {
             for id in own_revisions(&view, other) {
                 let Some(service) = view.service(id.service) else { continue };
                 let is_repeated = || successor.steps.iter().any(|step| step.name == service.spec.name);
@@ -161,7 +140,8 @@ impl Transaction {
             outcome::end(&mut other, ReleaseState::Superseded, Some(outcome::because("", &reason)));
             self.put(other)?;
         }
-        Ok(())
+        let changes = later_write::adjusted_for_start(&self.view, successor);
+        self.apply(changes)
     }
 
     /// Executes steps until one has to wait.
@@ -231,8 +211,7 @@ impl Transaction {
             return None;
         }
         let mut rollback = Rollback::automatic(&self.view, &release.stack, failed, self.now)?;
-        let names = other_writes::services_to_restore(&self.view, release, rollback.to);
-        rollback.steps.retain(|step| names.contains(&step.name.as_str()));
+        automatic_rollback::limit(&self.view, release, &mut rollback);
         (!rollback.steps.is_empty()).then_some(rollback)
     }
 
@@ -270,33 +249,33 @@ impl Transaction {
     }
 }
 
-/// Returns a running release as it continues beside a successor, unless that takes over all its changes, or replaces
-/// its unfinished migration.
-fn remainder(
-    view: &View,
-    release: &Release,
-    successor: &Release,
-    changed: &BTreeSet<&String>,
-) -> Option<Release> {
-    let revisions = own_revisions(view, release);
-    let own = || release.services.iter().filter(|it| revisions.contains(&it.revision));
-    let mut names = own().map(|it| &it.name).chain(release.steps.iter().map(|it| &it.name));
-    let loses_migration = release.services.iter().any(|job| {
-        changed.contains(&job.name)
-            && view.revision(job.revision).is_some_and(|it| it.state != RevisionState::Succeeded)
+/// Returns `true` if a successor conflicts with a running release and has all its changed services, or replaces its
+/// unfinished migration. The rollback of a user replaces all releases, also the queued ones.
+fn is_replaced(view: &View, release: &Release, successor: &Release) -> bool {
+    if matches!(successor.kind, ReleaseKind::Rollback { .. }) {
+        return !release.state.has_ended();
+    }
+    if release.state != ReleaseState::Running {
+        return false;
+    }
+    let steps: BTreeMap<&String, _> = successor.steps.iter().map(|it| (&it.name, it)).collect();
+    let changed = || {
+        release
+            .services
+            .iter()
+            .filter(|result| steps.get(&result.name).is_some_and(|it| step::is_change(view, successor, it)))
+    };
+    let loses_migration = changed().any(|job| {
+        view.revision(job.revision).is_some_and(|it| it.state != RevisionState::Succeeded)
             && queue::needs_completion(view, release, &job.name)
     });
-    if loses_migration || names.all(|name| successor.steps.iter().any(|step| step.name == *name)) {
-        return None;
-    }
-    let mut rest = release.clone();
-    for step in &successor.steps {
-        other_writes::supersede_step(view, &mut rest, &step.name, outcome::CHANGED);
-    }
-    if let Some(lost) = own().find(|it| changed.contains(&it.name)) {
-        rest.failure = Some(outcome::because(&lost.name, outcome::CHANGED));
-    }
-    Some(rest)
+    let conflicts = changed().next().is_some()
+        || release.steps.iter().any(|it| steps.contains_key(&it.name))
+        || (is_observer(release) && is_observer_replaced(view, release));
+    let revisions = own_revisions(view, release);
+    let own = release.services.iter().filter(|it| revisions.contains(&it.revision));
+    let mut names = own.map(|it| &it.name).chain(release.steps.iter().map(|it| &it.name));
+    loses_migration || (conflicts && names.all(|name| steps.contains_key(name)))
 }
 
 /// Returns `false` if the latest release of a user, which `stack wait` reports, has not succeeded.
@@ -323,16 +302,17 @@ fn is_observer_replaced(view: &View, observer: &Release) -> bool {
     view.releases_of_stack(&observer.stack).filter(|it| it.sequence > observer.sequence).count() >= QUEUED_MAX
 }
 
-/// Returns the revisions that a release has written, or has taken over from a superseded one.
+/// Returns the revisions that a release has written or has inherited from a superseded one, unless they were taken over.
 fn own_revisions(view: &View, release: &Release) -> Vec<RevisionId> {
     let superseded = view.releases_of_stack(&release.stack).filter(|it| it.state == ReleaseState::Superseded);
     let written = superseded.flat_map(|it| &it.services).filter(|it| it.action.writes_spec());
     let written: BTreeSet<RevisionId> = written.map(|it| it.revision).collect();
-    let is_taken_over = |it: &StepResult| it.action == StepAction::Keep && written.contains(&it.revision);
+    let is_inherited = |it: &StepResult| it.action == StepAction::Keep && written.contains(&it.revision);
     release
         .services
         .iter()
-        .filter(|it| it.action.writes_spec() || is_taken_over(it))
+        .filter(|it| it.action.writes_spec() || is_inherited(it))
+        .filter(|it| !release.takeovers.contains_key(&it.name))
         .map(|it| it.revision)
         .collect()
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Condition, Release, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, RevisionState, Service,
-    ServiceSpec, TaskState, Timestamp,
+    Condition, Release, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, RevisionAction,
+    RevisionState, Service, ServiceSpec, TaskState, Timestamp,
 };
 use orchestrator::revision;
 use store::View;
@@ -17,6 +17,14 @@ use super::step;
 const PLANNING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time without a change of a task, beyond `monitor` and `delay`, after which a queued release supersedes a running one.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest expected pause between two removals of `docker stack rm`.
+const REMOVAL_PAUSE_MAX: Duration = Duration::from_secs(3);
+
+/// Returns `true` while a removal may be one of a series, during which no step or rollback may create a service.
+pub(super) fn is_being_removed(view: &View, stack: &str, now: Timestamp) -> bool {
+    view.removals_of_stack(stack)
+        .any(|it| it.action == RevisionAction::Remove && now < it.at.plus(REMOVAL_PAUSE_MAX))
+}
 
 /// Returns what delays the start or the next step of a release, in words that follow "waits for".
 pub fn release_wait_reason(view: &View, release: &Release, now: Timestamp) -> Option<String> {
@@ -158,7 +166,7 @@ pub(super) fn may_get_resources(view: &View, release: &Release, now: Timestamp) 
 
 /// Returns the services of the executed steps.
 fn services_of<'a>(view: &'a View, release: &'a Release) -> impl Iterator<Item = &'a Arc<Service>> {
-    release.services.iter().filter_map(|released| view.service(released.revision.service))
+    release.services.iter().filter_map(|result| view.service(result.revision.service))
 }
 
 pub(super) fn state_of(view: &View, service: &Service, now: Timestamp) -> Option<RevisionState> {

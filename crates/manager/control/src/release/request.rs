@@ -116,6 +116,8 @@ impl Control {
             rollback: None,
             steps,
             services: Vec::new(),
+            takeovers: BTreeMap::new(),
+            edits: BTreeSet::new(),
         }
     }
 }

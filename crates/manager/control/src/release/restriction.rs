@@ -22,10 +22,10 @@ impl Transaction {
         let remaining =
             release.steps.iter().filter_map(|it| step::current(&view, &release.stack, it).zip(it.spec()));
         for (service, wanted) in written.chain(remaining).filter(|(it, _)| !it.spec.mode.is_job()) {
-            let addition = Addition { view: &self.view, release, service, wanted };
-            let mut changes = Vec::from_iter(addition.service_change());
+            let added = AddedRestrictions { view: &self.view, release, service, wanted };
+            let mut changes = Vec::from_iter(added.service_change());
             if self.control_of(release).proposer.authorize_changes(&self.view, &changes).is_ok() {
-                changes.extend(addition.step_changes());
+                changes.extend(added.step_changes());
                 self.apply(changes)?;
             }
         }
@@ -34,14 +34,14 @@ impl Transaction {
 }
 
 /// The restrictions of one service.
-struct Addition<'a> {
+struct AddedRestrictions<'a> {
     view: &'a View,
     release: &'a Release,
     service: &'a Service,
     wanted: &'a ServiceSpec,
 }
 
-impl Addition<'_> {
+impl AddedRestrictions<'_> {
     /// Returns a write that makes no revision: the restrictions belong to that of the release.
     fn service_change(&self) -> Option<Change> {
         let mut next = self.service.clone();

@@ -7,9 +7,11 @@ use model::{
     StepAction, StepResult,
 };
 use orchestrator::revision;
-use store::{Change, Object, View};
+use store::{Change, View};
 
+use super::adjusted_releases;
 use super::transaction::Transaction;
+use crate::trial_order::{apply_trial, written_services};
 use crate::{Control, Error};
 
 /// The refusal of a release.
@@ -81,6 +83,7 @@ impl Transaction {
         let (action, mut changes) = control.release_step_changes(&self.view, release, step, id)?;
         changes.extend(crate::record_paths(&self.view, &changes));
         revision::record(&self.view, &control.proposer.author, self.now, &mut changes);
+        changes.extend(adjusted_releases(&self.view, &control.proposer.author, Some(release.id), &changes));
         self.apply(changes)?;
         let step = release.steps.remove(0);
         let after = current(&self.view, &release.stack, &step).map(|it| revision::requested(&self.view, it));
@@ -109,10 +112,8 @@ impl Transaction {
         for service in written_services(&mut changes) {
             // A dry run accepts missing certificates.
             control.check_routes(view, &service.spec, view.service(service.id).map(Arc::as_ref))?;
-            // The leader would release the ports of the former spec.
-            service.endpoint.ports.clear();
         }
-        Ok(view.apply(view.index() + 1, self.now, changes)?)
+        apply_trial(view, self.now, changes)
     }
 
     fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {
@@ -168,10 +169,4 @@ impl Control {
         self.proposer.authorize_changes(view, &changes)?;
         Ok((action, changes))
     }
-}
-
-fn written_services(changes: &mut [Change]) -> impl Iterator<Item = &mut Service> {
-    changes.iter_mut().filter_map(|change| {
-        if let Change::Put(Object::Service(service)) = change { Some(Arc::make_mut(service)) } else { None }
-    })
 }

@@ -46,7 +46,7 @@ fn has_succeeded_with(view: &View, secret: SecretId) -> bool {
     successes.flat_map(|it| &it.spec.task.container.secrets).any(|it| it.id == secret)
 }
 
-fn opened_routes(present: &ServiceSpec, restored: &ServiceSpec) -> Vec<String> {
+pub(crate) fn opened_routes(present: &ServiceSpec, restored: &ServiceSpec) -> Vec<String> {
     // A spec from a client has no format yet.
     let mut restored = restored.clone();
     restored.endpoint.route_format = restored.endpoint.route_format.or(present.endpoint.route_format);

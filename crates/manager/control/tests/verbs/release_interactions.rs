@@ -2,8 +2,8 @@
 
 use control::{ReleaseRequest, Rotation, StackWrites};
 use model::ReleaseFailureAction::{Pause, Rollback};
-use model::ReleaseState::{Failed, Succeeded, Superseded};
-use model::{ReleaseId, TaskState};
+use model::ReleaseState::{Failed, Queued, Running, Succeeded, Superseded};
+use model::{ReleaseId, Takeover, TaskState};
 
 use crate::planned_cluster::{PlannedCluster, write};
 use crate::releases::{deployed, release, request, shop, states};
@@ -238,4 +238,109 @@ async fn queued_release_continues_with_the_services_that_a_write_leaves() {
             words.contains("note")
         );
     }
+}
+
+#[tokio::test]
+async fn edit_is_merged_into_a_queued_step_unless_that_becomes_invalid() {
+    for (words, takeover, outcome, running) in [
+        ("api image=v1 cpu=1", None, Succeeded, "v3"),
+        ("api image=v1 cpu=1 drover.autoscale=1..4", Some(Takeover::Changed), Superseded, "v1"),
+    ] {
+        let mut cluster = deployed("api image=v1 cpu=1 | migrate job image=v1").await;
+        release(&cluster, "migrate job image=v2").await;
+        let id = release(&cluster, "api image=v3 x2 | migrate job image=v3").await;
+
+        cluster.update(words).await;
+
+        let queued = cluster.manager.view().release(id).cloned().unwrap();
+        assert_eq!((queued.takeovers.get("api").copied(), &queued.failure), (takeover, &None), "{words}");
+        cluster.run(50).await;
+        assert_eq!((states(&cluster, [id]), &*cluster.running("api")), ([outcome], running), "{words}");
+    }
+}
+
+#[tokio::test]
+async fn report_of_risks_leaves_a_queued_release_unchanged() {
+    let cluster = deployed(&shop("v1", "v1")).await;
+    release(&cluster, &shop("v2", "v2")).await;
+    let id = release(&cluster, &shop("v3", "v3 x2")).await;
+    let before = cluster.manager.view();
+
+    cluster.manager.control.report_risks("web", &[], &[]).await.unwrap();
+
+    assert_eq!(cluster.manager.view().release(id), before.release(id));
+}
+
+#[tokio::test]
+async fn automatic_rollback_keeps_the_later_edits_of_every_writer() {
+    for writer in ["update", "docker", "release"] {
+        let mut cluster = deployed("db image=v1 | web image=v1").await;
+        let id = release_with_rollback(&cluster, "db image=v2 drover.drain.timeout=7s | web image=bad").await;
+        cluster.run(1).await;
+        let (mut control, db) = (cluster.manager.control.clone(), cluster.manager.service("db"));
+        let mut edited = db.spec.clone();
+        edited.labels.insert("example.note".into(), "x".into());
+        edited.update = spec("db parallel=2").update;
+
+        if writer == "docker" {
+            control = StackWrites::new("shop".into()).add(&control, &edited).unwrap();
+        }
+        if writer == "release" {
+            let steps = vec![model::ReleaseStep::put(edited.clone())];
+            control.create_release(ReleaseRequest { steps, ..request("db") }).await.unwrap();
+        } else {
+            control.update_service(db.id, db.meta.version, edited.clone()).await.unwrap();
+        }
+        cluster.run(60).await;
+
+        assert_eq!((states(&cluster, [id]), &*cluster.running("db")), ([Failed], "v1"), "{writer}");
+        let db = cluster.manager.service("db");
+        let labels =
+            ["example.note", label::DRAIN_TIMEOUT.name].map(|name| db.spec.labels.contains_key(name));
+        assert_eq!((labels, &db.spec.update), ([true, false], &edited.update), "{writer}");
+    }
+}
+
+#[tokio::test]
+async fn automatic_rollback_opens_no_route() {
+    let web = |words: &str| format!("{words} drover.route=http://a.test");
+    for (migrate, image, name) in [
+        ("bad restart=none", "v2", "drover.route.allow"),
+        ("v1", "bad", "drover.route.allow"),
+        ("v1", "bad drover.routes.admin=http://a.test/admin", "drover.routes.admin.allow"),
+    ] {
+        let mut cluster = deployed(&shop("v1", &web("v1"))).await;
+
+        let id = release_with_rollback(&cluster, &shop(migrate, &web(&format!("{image} {name}=::1")))).await;
+        cluster.run(60).await;
+
+        let rollback = cluster.manager.view().release(id).unwrap().rollback.unwrap();
+        assert_eq!((states(&cluster, [rollback]), &*cluster.running("web")), ([Succeeded], "v1"), "{image}");
+        assert!(cluster.manager.service("web").spec.labels.contains_key(name), "{image}");
+    }
+}
+
+#[tokio::test]
+async fn queued_release_starts_after_a_minute_without_progress() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    let ids = [release(&cluster, &shop("v2", "unhealthy")).await, release(&cluster, "other").await];
+
+    cluster.run(55).await;
+    assert_eq!(states(&cluster, ids), [Running, Queued]);
+    cluster.run(40).await;
+
+    assert_eq!(states(&cluster, ids), [Running, Succeeded]);
+}
+
+#[tokio::test]
+async fn outcome_outlasts_its_stack_for_a_minute() {
+    let mut cluster = deployed("web image=v1").await;
+    let id = release(&cluster, "web image=v2").await;
+
+    cluster.manager.control.remove_service("web").await.unwrap();
+    cluster.run(55).await;
+    assert_eq!(states(&cluster, [id]), [Superseded]);
+    cluster.run(20).await;
+
+    assert!(cluster.manager.view().release(id).is_none());
 }

@@ -8,7 +8,7 @@ use engine_json::PathKind;
 
 use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps, rebase};
 use super::names::FILE_NAME;
-use super::record::{self, Recorded};
+use super::record::{self, RecordedPath};
 use super::{orphans, tree};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,7 +96,7 @@ fn decide_one(
     facts: &Facts,
     source: &Source,
     writer: Option<&Decided>,
-    recorded: Option<&Recorded<'_>>,
+    recorded: Option<&RecordedPath<'_>>,
 ) -> Decision {
     let path = &source.mount.source;
     let running = record::running_host_path(facts, source).and_then(|it| kept_host_path(facts, source, it));
@@ -137,7 +137,7 @@ fn decide_one(
 }
 
 /// Returns the location of a source in a recorded path, if that still exists and suits the mount.
-fn recorded_location(facts: &Facts, source: &Source, recorded: &Recorded<'_>) -> Option<Decision> {
+fn recorded_location(facts: &Facts, source: &Source, recorded: &RecordedPath<'_>) -> Option<Decision> {
     let (mount, location) = (&source.mount, recorded.location_of(&source.mount.source)?);
     let is_suitable = match &location {
         Decision::HostPath(host) => {

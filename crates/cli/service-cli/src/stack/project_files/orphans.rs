@@ -6,7 +6,7 @@ use engine_json::PathKind;
 
 use super::decision::Decided;
 use super::facts::Facts;
-use super::record::{self, Recorded};
+use super::record::{self, RecordedPath};
 
 /// Returns the decisions, followed by [`writers`].
 pub(super) fn with_writers(facts: &Facts, decisions: &[Decided]) -> Vec<Decided> {
@@ -17,7 +17,7 @@ pub(super) fn with_writers(facts: &Facts, decisions: &[Decided]) -> Vec<Decided>
 pub(super) fn writers(facts: &Facts) -> Vec<Decided> {
     let mut writers = Vec::new();
     let Some(template) = facts.sources.first() else { return writers };
-    for Recorded { written, source: path, decision } in record::paths(facts) {
+    for RecordedPath { written, source: path, decision } in record::paths(facts) {
         let Some(service) = facts.services.get(&written.service) else { continue };
         if written.is_abandoned
             || !facts.orphans.contains(&written.service)

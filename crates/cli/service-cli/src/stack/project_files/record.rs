@@ -10,13 +10,13 @@ use super::decision::{Decided, Decision, writes};
 use super::facts::{Facts, Running, Source, rebase, status};
 
 /// A written path of the record, in the terms of this checkout.
-pub(super) struct Recorded<'f> {
+pub(super) struct RecordedPath<'f> {
     pub written: &'f WrittenPath,
     pub source: PathBuf,
     pub decision: Decision,
 }
 
-impl Recorded<'_> {
+impl RecordedPath<'_> {
     /// Returns the location of a path in it.
     pub(super) fn location_of(&self, path: &Path) -> Option<Decision> {
         self.decision.narrowed(&self.source, path)
@@ -24,16 +24,16 @@ impl Recorded<'_> {
 }
 
 /// Returns the written paths whose sources are known.
-pub(super) fn paths(facts: &Facts) -> Vec<Recorded<'_>> {
+pub(super) fn paths(facts: &Facts) -> Vec<RecordedPath<'_>> {
     let resolve = |written| {
         let source = source_of(facts, written)?;
-        Some(Recorded { written, decision: decision_of(facts, written, &source)?, source })
+        Some(RecordedPath { written, decision: decision_of(facts, written, &source)?, source })
     };
     facts.project.paths.iter().filter_map(resolve).collect()
 }
 
 /// Returns the innermost and latest path around a source. An abandoned one counts only without any other.
-pub(super) fn around<'r, 'f>(paths: &'r [Recorded<'f>], source: &Source) -> Option<&'r Recorded<'f>> {
+pub(super) fn around<'r, 'f>(paths: &'r [RecordedPath<'f>], source: &Source) -> Option<&'r RecordedPath<'f>> {
     let mount = &source.mount;
     paths.iter().filter(|it| mount.source.starts_with(&it.source)).max_by_key(|it| {
         (!it.written.is_abandoned, it.source.components().count(), it.written.service == mount.service)
