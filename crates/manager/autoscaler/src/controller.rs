@@ -174,12 +174,8 @@ impl AutoscaledService {
         if observer.now < self.unplaceable_until {
             return None;
         }
-        let limit = diagnosis::explanation::placement_limit(
-            observer.view,
-            &self.service,
-            decision.replicas,
-            observer.log_time,
-        );
+        let limit =
+            diagnosis::placement_limit(observer.view, &self.service, decision.replicas, observer.log_time);
         let Some(limit) = limit else { return Some(decision) };
         self.unplaceable_until = observer.now + PLACEMENT_BACKOFF;
         let reason = format!("{}; further replicas cannot be placed", decision.reason);

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use model::{ServiceId, TaskState, Timestamp};
+use engine_json::Explanation;
+use model::{Service, ServiceId, TaskState, Timestamp};
 use problem::Detected;
 use problem::node_report::Reports;
 use store::{Difference, Object, View};
 
+use crate::conditions::Conditions;
 use crate::replicas::Replicas;
 use crate::{
-    host, image, job, listener, network, node, placement, port, release, requests, restart, risk, symptom,
-    update, volume,
+    capacity, host, image, job, listener, network, node, placement, port, rebalance, release, requests,
+    restart, risk, start, symptom, update, volume,
 };
 
 /// All that is known about the cluster at one time.
@@ -79,11 +81,12 @@ impl Engine {
                 continue;
             }
             let replicas = Replicas::of(view, service);
-            let problems = examine(&replicas, reports, &mut budget, now);
-            if problems.is_empty() && !is_reported && is_steady(&replicas) {
+            let mut conditions = Conditions::default();
+            examine(&replicas, input, &mut budget, &mut conditions);
+            if conditions.problems.is_empty() && !is_reported && is_steady(&replicas) {
                 self.steady.insert(service.id);
             }
-            found.extend(problems);
+            found.extend(conditions.problems);
         }
         found.extend(image::problems(view, &found));
         found.extend(RULES.iter().flat_map(|rule| rule(input)));
@@ -140,32 +143,57 @@ fn is_steady(replicas: &Replicas<'_>) -> bool {
         && listener::has_opened_target_ports(replicas)
 }
 
-/// Returns the problems of one service. [`is_steady`] has to exclude each that begins with time or with another object.
+/// Finds the conditions of one service. [`is_steady`] has to exclude each problem that begins with time or with another object.
 fn examine(
     replicas: &Replicas<'_>,
-    reports: &Reports,
+    input: &Input<'_>,
     budget: &mut placement::Budget,
-    now: Timestamp,
-) -> Vec<Detected> {
-    if orchestrator::revision::is_abandoned(replicas.view, replicas.service) {
-        return Vec::new();
-    }
-    let failures = match replicas.service.spec.schedule() {
-        Some(_) => job::problems(replicas, reports),
-        None => restart::problems(replicas, reports, now),
-    };
+    found: &mut Conditions,
+) {
+    let (&Input { view, reports, now, .. }, service) = (input, replicas.service);
+    job::examine(replicas, input, found);
     // A program that fails does not listen either, and has the symptoms of its failure.
-    let remaining = (!failures.is_empty()).then(|| restart::without_failing_slots(replicas, now));
+    let remaining = restart::examine(replicas, input, found);
     let others = remaining.as_ref().unwrap_or(replicas);
-    let mut found = Vec::from_iter(listener::problem(others, reports, now));
-    let is_new = |symptom: &Detected| failures.iter().all(|failure| failure.problem.id != symptom.problem.id);
-    found.extend(symptom::problems(others, reports).into_iter().filter(is_new));
-    found.extend(update::paused(replicas, reports).map_or(failures, |paused| vec![paused]));
-    found.extend(update::blocked(replicas, now));
-    found.extend(placement::problems(replicas, budget, now));
-    found.extend(requests::problem(replicas));
-    found.extend(placement::stalled(replicas, now));
-    found
+    let mut symptoms = Vec::from_iter(listener::problem(others, reports, now));
+    symptoms.extend(symptom::problems(others, reports));
+    symptoms.retain(|symptom| found.problems.iter().all(|known| known.problem.id != symptom.problem.id));
+    // The problem of a paused update includes the failure.
+    if replicas.is_update_paused() {
+        found.problems.clear();
+    }
+    found.problems.splice(..0, symptoms);
+    update::examine(replicas, input, found);
+    placement::examine(replicas, budget, now, found);
+    found.add(requests::problem(replicas));
+    start::examine(replicas, now, found);
+    found.note(|| rebalance::progress(service));
+    found.note(|| port::of_service(view, service));
+    found.note(|| capacity::unreachable_maximum(view, service, now));
+    found.note(|| capacity::extended_drains(replicas));
+    found.note(|| volume::duplicates_of(view, service));
+    if orchestrator::revision::is_abandoned(view, service) {
+        found.problems.clear();
+    }
+}
+
+/// Returns the conditions of one service as findings, starting with those of the whole service. Any manager can call it,
+/// since it needs no reports.
+pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
+    let replicas = Replicas::of(view, service);
+    let mut found = Conditions { problems: Vec::new(), findings: Some(Vec::new()) };
+    examine(
+        &replicas,
+        &Input::new(view, &Reports::new(), now),
+        &mut placement::Budget::default(),
+        &mut found,
+    );
+    let mut findings = found.findings.unwrap_or_default();
+    findings.sort_by_key(|finding| !finding.tasks.is_empty());
+    let (running, wanted) = replicas.counts();
+    let (id, name) = (service.id.to_string(), service.spec.name.clone());
+    let missing_copies = image::missing_copies(view, service);
+    Explanation { id, name, running, wanted, findings, missing_copies, ..Explanation::default() }
 }
 
 #[cfg(test)]

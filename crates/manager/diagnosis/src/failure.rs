@@ -1,7 +1,6 @@
 //! The cause, evidence and remedy for a task that has failed.
 
-use crate::explanation::service_advice;
-use model::{EndCause, Task, TaskSpec, TaskState};
+use model::{EndCause, ErrorDetail, KeptImageId, ProjectArchive, Task, TaskSpec, TaskState};
 use problem::node_report::Reports;
 use problem::node_report::task::{FailedCheck, LastOutput};
 use problem::{Detected, Kind, Remedy, command_line};
@@ -31,6 +30,13 @@ impl<'a> Failure<'a> {
 
     /// Returns a phrase that says what has happened.
     pub fn describe(&self) -> String {
+        match self.task.status.err.detail().and_then(describe_detail) {
+            Some(detail) => format!("{}: {detail}", self.describe_cause()),
+            None => self.describe_cause(),
+        }
+    }
+
+    fn describe_cause(&self) -> String {
         let status = &self.task.status;
         let killed = if status.state.is_terminal() { "it" } else { "one of its processes" };
         match (self.cause, self.memory_limit()) {
@@ -64,12 +70,39 @@ impl<'a> Failure<'a> {
         }
     }
 
+    /// Returns the next step for its cause.
+    pub fn advice(&self) -> String {
+        let (view, spec, node) =
+            (self.replicas.view, &self.replicas.service.spec.task, self.replicas.node_name(self.task));
+        let is_lost_archive = |name: &str| {
+            let kept = KeptImageId::of_image(name).and_then(|id| view.kept_image_by_id(id));
+            ProjectArchive::parse(name).is_some()
+                && !view.has_filled_volumes(spec, name)
+                && kept.is_some_and(|image| !image.holders().any(|holder| view.is_node_up(holder)))
+        };
+        if self.cause == EndCause::ImageUnavailable && spec.images().any(is_lost_archive) {
+            return "run `drover stack deploy` again, which uploads the missing project files".to_owned();
+        }
+        let detail = self.task.status.err.detail();
+        if matches!(detail, Some(ErrorDetail::ImageOnLostNode)) {
+            return "start the node that has the image, or build or load it again".to_owned();
+        }
+        advice(self.cause, self.replicas.name(), &node)
+    }
+
+    /// Returns its node and its error.
+    pub fn last_error(&self) -> String {
+        let status = &self.task.status;
+        let error = if status.err.is_empty() { &status.message } else { &status.err };
+        format!("last on {}: {error}", self.replicas.node_name(self.task))
+    }
+
     pub fn remedy(&self, reports: &Reports) -> Remedy {
-        let (replicas, node) = (self.replicas, self.replicas.node_name(self.task));
+        let replicas = self.replicas;
         if let Some(wait) = replicas.wait_for_update(self.task) {
             return wait;
         }
-        let advice = service_advice(replicas.view, self.cause, replicas.service, &node);
+        let advice = self.advice();
         if self.cause == EndCause::OutOfMemory {
             return self.memory_remedy();
         }
@@ -106,10 +139,7 @@ impl<'a> Failure<'a> {
 
     /// Adds the error, and what the task and its health check have written.
     pub fn add_evidence(&self, problem: Detected, reports: &Reports) -> Detected {
-        let status = &self.task.status;
-        let error = if status.err.is_empty() { &status.message } else { &status.err };
-        let mut problem =
-            problem.evidence([format!("last on {}: {error}", self.replicas.node_name(self.task))]);
+        let mut problem = problem.evidence([self.last_error()]);
         let Some(LastOutput { log, failed_check }) = self.last_output(reports) else { return problem };
         problem = problem.output(log);
         match failed_check {
@@ -206,4 +236,73 @@ pub(crate) fn kind_of(cause: EndCause) -> Kind {
 /// Returns the risk of two steps.
 pub(crate) fn both_risks(first: Option<String>, second: Option<String>) -> Option<String> {
     first.into_iter().chain(second).reduce(|first, second| format!("{first}; {second}"))
+}
+
+/// Returns what a detail adds to the cause of an end.
+fn describe_detail(detail: &ErrorDetail) -> Option<&'static str> {
+    Some(match detail {
+        ErrorDetail::ImageNotFound => "it does not exist",
+        ErrorDetail::RegistryUnreachable => "its registry is unreachable",
+        ErrorDetail::ImageOnLostNode => "the node that has it is unavailable",
+        ErrorDetail::ProgramNotFound => "the image does not contain it",
+        ErrorDetail::MissingInterpreter { has_crlf: true, .. } => "the script has CRLF line endings",
+        ErrorDetail::MissingInterpreter { has_crlf: false, .. } => "the image lacks its interpreter",
+        ErrorDetail::OtherArchitecture { .. } => "it is built for another architecture",
+        ErrorDetail::LogCollectorUnreachable => "its log collector is unreachable",
+        ErrorDetail::ImageUnauthorized
+        | ErrorDetail::NotExecutable
+        | ErrorDetail::MissingBindSource { .. }
+        | ErrorDetail::SubnetExhausted { .. } => return None,
+    })
+}
+
+/// Returns the next step for a task of this service that has ended on this node.
+pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {
+    let update = |flag: &str| format!("`drover service update {flag} {service}`");
+    match cause {
+        EndCause::Exit => {
+            format!("fix what its output names: `drover service logs {service}` shows all of it")
+        }
+        EndCause::OutOfMemory => {
+            format!("give it more memory with {}, or make it use less", update("--limit-memory SIZE"))
+        }
+        EndCause::Unhealthy => format!(
+            "fix what the check reports, or correct the check with {}; a slow start needs --health-start-period",
+            update("--health-cmd COMMAND")
+        ),
+        EndCause::ImageUnavailable => format!(
+            "correct the name with {}, or make that image available to {node}; a private registry needs \
+             `drover registry login` or --with-registry-auth",
+            update("--image IMAGE")
+        ),
+        EndCause::CredentialsRefused => format!(
+            "renew the credentials with `drover registry login`, or those of the service with {}; if they are valid, \
+             check the name of the image and their access to it",
+            update("--with-registry-auth")
+        ),
+        EndCause::NotExecutable => {
+            format!("name a program of the image with {} or --entrypoint", update("--args COMMAND"))
+        }
+        EndCause::UnknownUser => {
+            format!("name a user and group of the image, or numeric ids, with {}", update("--user USER"))
+        }
+        EndCause::MissingBindSource => {
+            format!(
+                "provide the file, socket or directory with its data on {node}, or correct the path with {}",
+                update("--mount-add MOUNT")
+            )
+        }
+        EndCause::HostPortInUse => {
+            format!(
+                "stop the program that has the port on {node}, which `ss -lntup` shows there, or publish another port"
+            )
+        }
+        EndCause::Fenced => format!("check the connection from {node} to the managers"),
+        EndCause::StartFailed => {
+            format!("correct the setting that the error names, in the service or on {node}")
+        }
+        EndCause::User | EndCause::Cluster | EndCause::HostShutdown => format!(
+            "find out what has stopped it on {node}: `drover events` shows commands, `last reboot` restarts"
+        ),
+    }
 }

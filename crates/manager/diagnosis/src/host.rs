@@ -111,3 +111,16 @@ fn certificate(node: &Node, expiry: Time) -> Detected {
 fn time(milliseconds: i64) -> Time {
     Time::from_nanoseconds((milliseconds.max(0) / 1000).saturating_mul(1_000_000_000))
 }
+
+/// Returns the warning of `info` about the nodes that get no tasks for a lack of space.
+pub fn disk_pressure_warning(view: &View) -> Option<String> {
+    let nodes = view.nodes().filter(|node| node.status.state != NodeState::Down && node.has_disk_pressure());
+    let mut names: Vec<String> = nodes.map(|node| node.name()).collect();
+    names.sort();
+    (!names.is_empty()).then(|| {
+        format!(
+            "WARNING: These nodes get no new tasks until disk space is freed on them: {}",
+            names.join(", ")
+        )
+    })
+}

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{KeptImage, KeptImageId, Service};
+use engine_json::MissingCopy;
+use model::{FormatVersion, KeptImage, KeptImageId, Node, ProjectArchive, Service};
 use orchestrator::Copies;
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
-use store::{ImageNeed, View};
+use store::{ImageNeed, NodeGroup, View};
 
-use crate::explanation::{advice, incomplete_architecture};
+use crate::failure::advice;
 
 /// The time in which keepers recover from a restart or an election, and failing tasks get a problem of their own.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -36,7 +37,7 @@ pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
             }));
         }
     }
-    if view.format() >= model::FormatVersion::V5 {
+    if view.format() >= FormatVersion::V5 {
         found.extend(view.services().filter_map(|service| unexpanded_source(view, service)));
     }
     found.retain(|it| !it.problem.is(Kind::ImageUnavailable) || !affected.contains(&it.problem.object.id));
@@ -97,7 +98,7 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
         ),
         (None, _) => return None,
     };
-    let is_lost_archive = copies.holders.is_empty() && model::ProjectArchive::parse(name).is_some();
+    let is_lost_archive = copies.holders.is_empty() && ProjectArchive::parse(name).is_some();
     let text = if is_lost_archive { ARCHIVE_REMEDY.to_owned() } else { text };
     let remedy = Remedy::new(text, "none, unless another image is deployed, which replaces the tasks");
     let detected = Detected::new(kind, Severity::Warning, Object::service(service), cause, remedy);
@@ -126,4 +127,74 @@ fn single_copy(copies: &Copies) -> (Duration, &'static str, &'static str) {
             "make another node available, or add one",
         )
     }
+}
+
+/// Returns the images of the requested spec that lack a copy. A single node needs only its own.
+pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
+    if view.format() < FormatVersion::V5 {
+        return Vec::new();
+    }
+    let spec = &service.requested_spec().task;
+    let images = spec.images().filter(|name| !view.has_filled_volumes(spec, name));
+    let version = service.pending.as_ref().map_or(service.spec_version, |pending| pending.spec_version);
+    let expanded = view.expanded_images(service.id).filter(|(other, _)| *other == version);
+    let names = images.chain(expanded.map(|(_, image)| image.name.as_str()));
+    names.filter_map(|name| missing_copy(view, service, name)).collect()
+}
+
+/// Returns the image with the keepers of an architecture that may run a service and has too few copies, and its name.
+fn incomplete_architecture(view: &View, service: &Service, image: &KeptImage) -> Option<(String, KeptImage)> {
+    let parts = Some(view.image_by_group(image)).filter(|parts| parts.len() > 1)?;
+    let spec = &view.template_with_image(service.id, image.id)?.task;
+    parts.into_iter().find_map(|(group, part)| {
+        let NodeGroup::Architecture(name) = &group else { return None };
+        let is_member = |node: &Node| NodeGroup::architecture_of(node) == group;
+        let wanted = view.nodes().filter(|node| is_member(node)).take(KeptImage::COPIES).count();
+        let is_incomplete = part.holders().count() < wanted && view.nodes_for_spec(spec).any(is_member);
+        // The last holders may be of another architecture.
+        is_incomplete.then(|| (name.clone(), KeptImage { last_holders: Vec::new(), ..part }))
+    })
+}
+
+fn missing_copy(view: &View, service: &Service, name: &str) -> Option<MissingCopy> {
+    let wanted = view.nodes().take(KeptImage::COPIES).count();
+    let image = view.kept_image_by_id(KeptImageId::of_image(name)?);
+    let mut copies = match image {
+        Some(image) => Copies::of(view, image),
+        // The leader has yet to plan the spec.
+        None => Copies { is_copying: true, ..Copies::default() },
+    };
+    if copies.holders.len() >= wanted {
+        copies = Copies::of(view, &incomplete_architecture(view, service, image?)?.1);
+    }
+    let reason = match (copies.holders.first(), copies.failure) {
+        _ if copies.is_copying => format!("image {name} is still being copied"),
+        (Some(holder), Some(failure)) => {
+            format!("only {holder} keeps a copy, since {}", failure.describe(name))
+        }
+        (Some(holder), None) => {
+            format!("only {holder} keeps image {name}, since no other node is available for it")
+        }
+        (None, Some(failure)) => failure.describe(name),
+        (None, None) => format!("no node is available to keep image {name}"),
+    };
+    Some(MissingCopy { image: name.to_owned(), in_progress: copies.is_copying, reason })
+}
+
+/// Returns the warning for the removal of a node that is the only keeper to hold an image.
+pub fn last_copy_warning(view: &View, node: &Node) -> Option<String> {
+    let images = view.kept_images().filter(|image| image.holders().eq([node.id]));
+    let (archives, images): (Vec<&str>, Vec<&str>) =
+        images.map(|image| image.name.as_str()).partition(|name| ProjectArchive::parse(name).is_some());
+    let parts = [
+        (
+            images,
+            "unless a registry has them, `drover save` these images there, and `drover load` them on another node",
+        ),
+        (archives, "run `drover stack deploy` again, which uploads these project files"),
+    ];
+    let lost = parts.into_iter().filter(|(names, _)| !names.is_empty());
+    let texts: Vec<String> =
+        lost.map(|(names, remedy)| format!("the last copy of {}; {remedy}", name_some(names))).collect();
+    (!texts.is_empty()).then(|| format!("node {} kept {}", node.name(), texts.join(". It also kept ")))
 }

@@ -1,26 +1,72 @@
 //! Scheduled jobs whose last run has failed, or could not start.
 
+use engine_json::Finding;
 use model::{Run, RunState, SkipReason, TaskState};
 use problem::node_report::Reports;
 use problem::{Detected, Kind, Remedy, Severity};
 
+use crate::Input;
+use crate::conditions::{Conditions, finding};
 use crate::failure::{Failure, both_risks};
 use crate::replicas::Replicas;
+use crate::update::waiting_reason;
 
 /// The number of due times in a row that a run has to overlap. Skipping fewer is the purpose of the overlap policy.
 const OVERLAPS_MIN: u64 = 3;
 
-pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports) -> Vec<Detected> {
+pub(crate) fn examine(replicas: &Replicas<'_>, input: &Input<'_>, found: &mut Conditions) {
     let service = replicas.service;
-    let failed = service.last_result().filter(|run| run.state.is_failure());
-    let last = service.runs().iter().rfind(|run| run.state.is_finished());
-    let skipped = last.filter(|run| run.state == RunState::Skipped(SkipReason::Deadline)).map(|run| {
-        let cause = format!("run {} was skipped: {}", run.number, run.reason());
-        let remedy = run_again(replicas, "check that a node can run the job, or raise --schedule-deadline");
-        replicas.problem(Kind::RunSkipped, Severity::Warning, cause, remedy)
+    if service.spec.schedule().is_none() {
+        return;
+    }
+    if let Some(run) = service.last_result().filter(|run| run.state.is_failure()) {
+        let failed = failed_run(replicas, input.reports, run);
+        let help = format!("{} (`drover service run {}`)", failed.problem.remedy.text, replicas.name());
+        found.note(|| [describe(run, "last run failed", &run.reason(), &help)]);
+        found.add([failed]);
+    }
+    let blockers = || waiting_reason(input.view, service, input.now);
+    found.note(|| {
+        let run = service.runs().iter().find(|run| run.state == RunState::Queued)?;
+        let reason =
+            blockers().unwrap_or_else(|| "waits until the tasks of earlier runs have stopped".into());
+        Some(describe(run, "run queued", &format!("it {reason}"), ""))
     });
-    let skipped = skipped.or_else(|| overlong_run(replicas));
-    failed.map(|run| failed_run(replicas, reports, run)).into_iter().chain(skipped).collect()
+    let Some(run) = service.runs().iter().rfind(|run| run.state.is_finished()) else { return };
+    let RunState::Skipped(reason) = run.state else { return };
+    let problem = match reason {
+        SkipReason::Deadline => {
+            let cause = format!("run {} was skipped: {}", run.number, run.reason());
+            Some(replicas.problem(
+                Kind::RunSkipped,
+                Severity::Warning,
+                cause,
+                run_again(replicas, skip_help(reason)),
+            ))
+        }
+        SkipReason::Overlap | SkipReason::QueueFull => overlong_run(replicas),
+        SkipReason::Missed | SkipReason::Superseded | SkipReason::Paused => None,
+    };
+    found.add(problem);
+    found.note(|| {
+        let help = blockers().map_or_else(|| skip_help(reason).to_owned(), |it| format!("the job {it}"));
+        (service.runs().last()?.number == run.number)
+            .then(|| describe(run, "run skipped", &run.reason(), &help))
+    });
+}
+
+fn describe(run: &Run, state: &str, reason: &str, help: &str) -> Finding {
+    finding(state, run.finished_at.unwrap_or(run.last_due_at), &format!("run {}: {reason}", run.number), help)
+}
+
+fn skip_help(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::Overlap | SkipReason::QueueFull => {
+            "stop long runs with --schedule-timeout, or run the job less often"
+        }
+        SkipReason::Deadline => "check that a node can run the job, or raise --schedule-deadline",
+        SkipReason::Missed | SkipReason::Superseded | SkipReason::Paused => "",
+    }
 }
 
 /// Returns the problem of a run that keeps the next ones from starting.
@@ -33,7 +79,7 @@ fn overlong_run(replicas: &Replicas<'_>) -> Option<Detected> {
     (count >= OVERLAPS_MIN).then(|| {
         let cause = format!("its runs are skipped, since run {} has not ended", active.number);
         let remedy = Remedy::new(
-            "stop long runs with --schedule-timeout, or run the job less often",
+            skip_help(SkipReason::Overlap),
             "the limit also stops the active run, whose work stays unfinished",
         );
         replicas
@@ -74,4 +120,29 @@ fn failed_run(replicas: &Replicas<'_>, reports: &Reports, run: &Run) -> Detected
 fn run_again(replicas: &Replicas<'_>, advice: &str) -> Remedy {
     Remedy::new(format!("{advice}; then run it again"), "the job runs outside of its schedule")
         .command(replicas.command("run", &[]))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Service;
+    use store::View;
+    use testkit::TestCluster;
+
+    #[test]
+    fn dependency_is_named_after_later_runs_were_skipped() {
+        let mut cluster = TestCluster::parse("cluster | db | dump job drover.schedule=@hourly after=db");
+        let dump = |view: &View| Service::clone(view.service_by_name("dump").unwrap());
+        cluster.edit(|draft| draft.put(Service { is_awaiting_dependencies: true, ..dump(draft.view()) }));
+        for _ in 0..3 {
+            let touched = store::Touched::between(&View::default(), &cluster.view);
+            let plan = cluster.plan_stages(&[orchestrator::plan], &touched);
+            cluster.apply(&plan);
+            cluster.now = cluster.now.plus(std::time::Duration::from_secs(3600));
+        }
+
+        let found = crate::explain(&cluster.view, &dump(&cluster.view), cluster.now).findings;
+
+        let [queued, skipped] = &found[..] else { panic!("{found:?}") };
+        assert!(queued.reason.contains("waits for db") && skipped.help.contains("waits for db"), "{found:?}");
+    }
 }

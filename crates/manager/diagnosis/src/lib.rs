@@ -1,12 +1,15 @@
 //! Finds what is wrong with a cluster, from its state and the reports of its nodes.
 //!
 //! * [`Engine`]: evaluates all rules on an [`Input`]. Each subject, such as placement or updates, has one module.
+//! * [`explain`]: the same rules for one service, with the conditions that pass by themselves.
+//! * The warnings of writes and plans, from the same modules.
 //! * [`Summary`]: the state of a service in one word, which all interfaces show.
 //!
 //! All functions are pure: `problem-monitor` collects their input, and tracks problems over time.
 
+mod capacity;
+mod conditions;
 mod engine;
-pub mod explanation;
 mod failure;
 mod host;
 mod image;
@@ -16,17 +19,26 @@ mod network;
 mod node;
 mod placement;
 mod port;
+mod rebalance;
 mod release;
 mod replicas;
 mod requests;
 mod restart;
 mod risk;
+mod start;
 mod summary;
 mod symptom;
 mod update;
 mod volume;
 
-pub use engine::{Engine, Input, problems};
+pub use capacity::{PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning};
+pub use engine::{Engine, Input, explain, problems};
+pub use host::disk_pressure_warning;
+pub use image::{last_copy_warning, missing_copies};
+pub use network::ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use network::is_under_maintenance;
 pub use node::{DAEMON_LOG, REDUNDANCY_PREFIX, redundancy};
+pub use placement::no_eligible_node_warning;
 pub use summary::{ServiceState, Summary};
+pub use update::waiting_services;
+pub use volume::{DuplicateVolume, duplicate_volumes};

@@ -90,7 +90,7 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
         Some(
             problem
                 .evidence([replicas.affected(&tasks)])
-                .evidence(sources(spec, port))
+                .evidence(sources(spec, port).map(|(source, _)| format!("{source} leads to port {port}")))
                 .delay(DELAY)
                 .reported_by(nodes_of(&tasks)),
         )
@@ -241,17 +241,31 @@ fn changes_only(spec: &ServiceSpec, label: &str, from: u16, to: u16) -> bool {
     changed.map(|(old, _)| old.port).collect::<BTreeSet<_>>() == BTreeSet::from([from])
 }
 
-/// Returns the settings that lead clients to a port.
-fn sources(spec: &ServiceSpec, port: u16) -> impl Iterator<Item = String> {
+/// Returns what leads clients to a port, each with the setting that has the number.
+fn sources(spec: &ServiceSpec, port: u16) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let is_published = published(spec).any(|it| it.target == port);
+    let is_balanced = spec.labels.extensions().traffic.balanced_ports.contains(&port);
     let sources = [
-        (published(spec).any(|it| it.target == port), "a published port"),
-        (contains(&routed_ports(spec), port), "a route"),
-        (spec.labels.extensions().traffic.balanced_ports.contains(&port), "--balance-requests"),
+        (is_published, "a published port", "the target of the published port"),
+        (contains(&routed_ports(spec), port), "a route", "the port of the route (drover.route.port=PORT)"),
+        (is_balanced, "--balance-requests", "--balance-requests"),
     ];
-    sources
-        .into_iter()
-        .filter(|(applies, _)| *applies)
-        .map(move |(_, source)| format!("{source} leads to port {port}"))
+    sources.into_iter().filter_map(|(applies, source, setting)| applies.then_some((source, setting)))
+}
+
+/// Returns the remedies for a task that does not listen on these ports yet.
+pub(crate) fn listen_help(spec: &ServiceSpec, awaited: &PortSet) -> String {
+    let settings: BTreeSet<_> = awaited.iter().flat_map(|port| sources(spec, port)).map(|it| it.1).collect();
+    let settings = Vec::from_iter(settings);
+    let other_port = match settings.is_empty() {
+        true => String::new(),
+        false => format!("If it listens on another port, correct {}. ", settings.join(" and ")),
+    };
+    format!(
+        "drover service logs {} shows its output. {other_port}It must listen on 0.0.0.0, not on 127.0.0.1; if it is not \
+         meant to listen there, a health check (--health-cmd) decides instead",
+        spec.name
+    )
 }
 
 /// Returns the TCP ports to which clients are led.
@@ -271,4 +285,35 @@ fn routed_ports(spec: &ServiceSpec) -> PortSet {
 
 fn contains(ports: &PortSet, port: u16) -> bool {
     ports.iter().any(|other| other == port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_does_not_blame_a_udp_port() {
+        let mut spec = testkit::notation::service("web publish=53:53").spec;
+        spec.endpoint.ports[0].protocol = Protocol::Udp;
+
+        let help = listen_help(&spec, &PortSet::from_iter([53]));
+
+        assert!(!help.contains("published port"), "{help}");
+    }
+
+    #[test]
+    fn help_names_the_setting_that_leads_to_the_closed_port() {
+        let words =
+            "web drover.route=http://a.test drover.route.port=80 publish=90:81 drover.balance_requests=82";
+        let mut spec = testkit::notation::service(words).spec;
+        spec.endpoint.route_format = Some(LabelFormat::Drover);
+
+        for port in 80..=83 {
+            let help = listen_help(&spec, &PortSet::from_iter([port]));
+
+            let named =
+                ["drover.route.port", "published port", "--balance-requests"].map(|text| help.contains(text));
+            assert_eq!(named, [port == 80, port == 81, port == 82], "{help}");
+        }
+    }
 }

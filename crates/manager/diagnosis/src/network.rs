@@ -1,5 +1,6 @@
 //! The data path, names and routes. Nothing here probes, or knows the ports on which tasks listen.
 
+pub(crate) mod ambiguous_name;
 pub(crate) mod certificate;
 mod data_path;
 mod firewall;

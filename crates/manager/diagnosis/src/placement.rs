@@ -1,24 +1,30 @@
-//! Tasks that get no addresses or no node, or that their node does not start.
+//! Tasks that get no addresses or no node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Mode, Node, NodeState, Task, TaskState, Timestamp};
+use engine_json::{Finding, NodeFinding};
+use model::{Availability, Mode, Node, NodeState, Service, Task, TaskState, Timestamp};
 use problem::{Detected, Kind, Remedy, Severity, name_some};
 use scheduler::NodeRefusal;
 use store::View;
 
+use crate::capacity::Deferrals;
+use crate::conditions::{Conditions, finding};
 use crate::replicas::{REPLACES_TASKS, Replicas, is_refused};
+use crate::update::waiting_reason;
 use crate::volume;
 
 /// The time in which nodes reconnect, and stopped tasks free their reservations.
 const DELAY: Duration = Duration::from_secs(5);
-/// The time for one step of a start, such as the pull of an image.
-const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const ADDRESS_ADVICE: &str = "scale down or remove what uses it, or name another network or port";
+/// The number of nodes whose reasons are part of a warning.
+const NODES_NAMED_MAX: usize = 3;
 /// The number of different reasons of nodes in the evidence.
 const REASONS_MAX: usize = 5;
 
 /// The number of services for which the reason of each node is determined. That reads all nodes and their tasks.
+#[derive(Default)]
 pub(crate) struct Budget(usize);
 
 impl Budget {
@@ -33,7 +39,13 @@ impl Budget {
     }
 }
 
-pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timestamp) -> Vec<Detected> {
+pub(crate) fn examine(
+    replicas: &Replicas<'_>,
+    budget: &mut Budget,
+    now: Timestamp,
+    conditions: &mut Conditions,
+) {
+    conditions.note(|| no_eligible_node(replicas, now).into_iter().chain(unplaced(replicas, now)));
     let mut waiting: Vec<&Task> =
         replicas.slots().filter(|slot| is_waiting(replicas, slot)).map(|slot| slot[0]).collect();
     let mut found = volume::extract_unavailable(replicas, &mut waiting);
@@ -45,13 +57,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
     });
     if let Some(first) = waiting.first().filter(|_| !is_queue) {
         let (evidence, remedy) = match first.status.state == TaskState::New {
-            true => (
-                Vec::new(),
-                Remedy::new(
-                    "scale down or remove what uses it, or name another network or port",
-                    REPLACES_TASKS,
-                ),
-            ),
+            true => (Vec::new(), Remedy::new(ADDRESS_ADVICE, REPLACES_TASKS)),
             false => explain(replicas, Some(first), budget, now),
         };
         let remedy = replicas.wait_for_update(first).unwrap_or(remedy);
@@ -69,7 +75,7 @@ pub(crate) fn problems(replicas: &Replicas<'_>, budget: &mut Budget, now: Timest
         let severity = if replicas.has_ports() { Severity::Critical } else { Severity::Warning };
         found.push(replicas.problem(Kind::Unschedulable, severity, cause, remedy).evidence(evidence));
     }
-    found.into_iter().map(|problem| problem.delay(DELAY)).collect()
+    conditions.add(found.into_iter().map(|problem| problem.delay(DELAY)));
 }
 
 /// Returns the evidence for an update whose new version does not fit in the place of an old task. Additional replicas hold up no update.
@@ -191,23 +197,72 @@ fn impossible_setting(replicas: &Replicas<'_>) -> Option<Remedy> {
         .then(|| replicas.change("add a larger node, or lower or remove the reservation", risk, &flags))
 }
 
-/// Returns the problem of tasks that do not advance on their nodes. Once they are started, their health check decides.
-pub(crate) fn stalled(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
-    let is_stalled = |task: &&Task| {
-        (TaskState::Assigned..task.desired_state.min(TaskState::Starting)).contains(&task.status.state)
-            && now.duration_since(task.meta.updated_at) >= STEP_TIMEOUT
+/// Describes the tasks without addresses or a node, except for those that wait for dependencies.
+fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
+    let (view, service) = (replicas.view, replicas.service);
+    let (deferrals, is_blocked) =
+        (Deferrals::of(view, service), waiting_reason(view, service, now).is_some());
+    // Hundreds of tasks may wait for the same reasons.
+    let mut cache = BTreeMap::new();
+    let describe = |task: &Task| {
+        let reason = match (task.status.state == TaskState::New, &*task.status.err) {
+            (true, "") => return Some(replicas.finding(task, "it has no addresses yet", "")),
+            (true, error) if !deferrals.contains(task) => {
+                return Some(replicas.finding(task, error, ADDRESS_ADVICE));
+            }
+            (false, "") if is_blocked => return None,
+            (false, "") => "it waits for a node",
+            (_, error) => error,
+        };
+        let (spec, slot) = (task.template_id(), if service.spec.binds_volumes() { task.slot } else { 0 });
+        let all = cache.entry((spec, slot)).or_insert_with(|| scheduler::refusals(view, spec, slot, now));
+        // A task of a global service can only run on its own node.
+        let own = all.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node));
+        let nodes = own.map(|refusal| node_finding(view, refusal)).collect();
+        Some(Finding { nodes, ..replicas.finding(task, reason, "") })
     };
-    let tasks: Vec<&Task> = replicas.live().filter(is_stalled).collect();
-    let first = tasks.first()?;
-    let (node, state, error) = (replicas.node_name(first), first.status.state.as_str(), &first.status.err);
-    let cause =
-        format!("a task has been {state} on {node} for more than {} minutes", STEP_TIMEOUT.as_secs() / 60);
-    let remedy =
-        Remedy::advice(format!("check the log of the daemon on {node}, and its connection to the registry"));
-    let problem = replicas.problem(Kind::StartStalled, replicas.severity(&tasks), cause, remedy);
-    Some(
-        problem
-            .evidence([replicas.affected(&tasks)])
-            .evidence((!error.is_empty()).then(|| format!("it {error}"))),
-    )
+    replicas.live().filter(|task| task.status.state <= TaskState::Pending).filter_map(describe).collect()
+}
+
+pub(crate) fn node_finding(view: &View, NodeRefusal { node, reason, help }: &NodeRefusal) -> NodeFinding {
+    let name = view.node(*node).map(|node| node.name()).unwrap_or_default();
+    NodeFinding { id: node.to_string(), name, reason: reason.clone(), help: help.clone() }
+}
+
+/// Describes a global service whose current version gets no task. It has no pending task that could show the reason.
+fn no_eligible_node(replicas: &Replicas<'_>, now: Timestamp) -> Option<Finding> {
+    let (view, service) = (replicas.view, replicas.service);
+    if service.spec.mode.has_slots() || !orchestrator::eligible_nodes(view, service).is_empty() {
+        return None;
+    }
+    let is_kept = |task: &Task| task.spec_version == service.spec_version && !task.desired_state.is_stop();
+    // The tasks on nodes that no longer match may not have been shut down yet.
+    let has_task = view.tasks_of_service(service.id).any(|task| {
+        let node = task.node.and_then(|node| view.node(node));
+        is_kept(task) && node.is_some_and(|node| replicas.may_run_on(node))
+    });
+    // A node that has just joined is ready or down within seconds.
+    let is_joining = |node: &Node| {
+        matches!(node.status.state, NodeState::Unknown | NodeState::Disconnected)
+            && node.spec.availability == Availability::Active
+            && (node.description.is_none() || replicas.may_run_on(node))
+    };
+    (!has_task && !view.nodes().any(|node| is_joining(node))).then(|| {
+        let reason = "no node is available and fulfils its constraints; tasks start as soon as one does";
+        let refusals = scheduler::refusals(view, service.template_id(), 0, now);
+        let nodes = refusals.iter().map(|refusal| node_finding(view, refusal)).collect();
+        Finding { nodes, ..finding("no eligible node", service.meta.updated_at, reason, "") }
+    })
+}
+
+/// Returns a warning for the user who has created or updated a global service for which no node is eligible.
+pub fn no_eligible_node_warning(view: &View, service: &Service, now: Timestamp) -> Option<String> {
+    let replicas = (!service.spec.mode.has_slots()).then(|| Replicas::of(view, service))?;
+    let Finding { nodes, .. } = no_eligible_node(&replicas, now)?;
+    let name = &service.spec.name;
+    let reasons = nodes.iter().take(NODES_NAMED_MAX).map(|node| format!("{} {}; ", node.name, node.reason));
+    Some(format!(
+        "no node is eligible for the global service {name}: {}see `drover service why {name}`",
+        reasons.collect::<String>()
+    ))
 }

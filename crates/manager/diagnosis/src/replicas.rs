@@ -3,10 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use model::{Availability, Node, NodeId, Service, SpecVersion, Task, TaskState};
+use engine_json::Finding;
+use model::{Availability, Mode, Node, NodeId, Service, SpecVersion, Task, TaskState};
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
+use crate::conditions::finding;
 use crate::listener::target_ports;
 
 /// The risk of a change of the task template.
@@ -110,13 +112,38 @@ impl<'a> Replicas<'a> {
         texts.filter_map(|text| Some((text.as_str(), text.parse().ok()?)))
     }
 
-    /// Returns the fact that names the replicas of these tasks.
-    pub fn affected(&self, tasks: &[&Task]) -> String {
-        let name = |task: &&Task| match self.service.spec.mode.has_slots() {
+    pub fn task_name(&self, task: &Task) -> String {
+        match self.service.spec.mode.has_slots() {
             true => format!("{}.{}", self.name(), task.slot),
             false => format!("{}.{}", self.name(), self.node_name(task)),
+        }
+    }
+
+    /// Returns the fact that names the replicas of these tasks.
+    pub fn affected(&self, tasks: &[&Task]) -> String {
+        format!("affects {}", name_some(tasks.iter().map(|task| self.task_name(task))))
+    }
+
+    /// Returns a finding about the present state of a task.
+    pub fn finding(&self, task: &Task, reason: &str, help: &str) -> Finding {
+        let found = finding(task.status.state.as_str(), task.status.at, reason, help);
+        Finding { tasks: vec![self.task_name(task)], ..found }
+    }
+
+    /// Returns the number of tasks in their desired state, and the desired number.
+    pub fn counts(&self) -> (u64, u64) {
+        let spec = &self.service.spec;
+        let done = self.tasks.iter().filter(|task| match spec.mode.is_job() {
+            true => task.status.state == TaskState::Complete,
+            false => task.status.state == TaskState::Running && task.is_live(),
+        });
+        let is_idle = spec.schedule().is_some() && self.service.active_run().is_none();
+        let desired = match spec.mode {
+            Mode::Replicated { replicas } => replicas,
+            Mode::ReplicatedJob { total_completions, .. } => total_completions,
+            Mode::Global | Mode::GlobalJob => self.slots().count() as u64,
         };
-        format!("affects {}", name_some(tasks.iter().map(name)))
+        (done.count() as u64, if is_idle { 0 } else { desired })
     }
 
     /// Returns the severity of a problem of these tasks, which is critical unless another one is ready.

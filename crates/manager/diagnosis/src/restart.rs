@@ -1,14 +1,18 @@
 //! Replicas that fail again and again, or that have ended for good.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::explanation::advice;
-use model::{EndCause, Restarts, Task, TaskState, Timestamp};
+use engine_json::Finding;
+use model::{EndCause, Restarts, Task, TaskId, TaskState, Timestamp};
+use orchestrator::DelayedStart;
 use problem::node_report::Reports;
 use problem::{Detected, Kind, Remedy};
 
-use crate::failure::{Failure, both_risks, kind_of};
+use crate::Input;
+use crate::conditions::Conditions;
+use crate::failure::{Failure, advice, both_risks, kind_of};
 use crate::replicas::{REPLACES_TASKS, Replicas, is_refused};
 
 /// The time that a replica has to return after a single exit. The default restart delay is 5 s.
@@ -17,6 +21,9 @@ const SINGLE_EXIT_DELAY: Duration = Duration::from_secs(10);
 const RECOVERY_UPTIME_MIN: Duration = Duration::from_secs(30);
 /// The uptime or restart delay from which a program that exits with 0 counts as periodic work.
 const PERIOD_MIN: Duration = Duration::from_secs(10);
+/// The time for which failures are reported after the task runs again. It equals the time for which they affect the
+/// scheduling.
+const FAILURE_REPORT_PERIOD: Duration = Duration::from_secs(5 * 60);
 
 /// A slot with a problem.
 struct FailingSlot<'a> {
@@ -25,20 +32,79 @@ struct FailingSlot<'a> {
     failed: Option<&'a Task>,
 }
 
-/// Returns one problem for each kind of cause.
-pub(crate) fn problems(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+/// Adds one problem for each kind of cause. Returns the replicas that have none, unless that applies to all.
+pub(crate) fn examine<'a>(
+    replicas: &Replicas<'a>,
+    input: &Input<'_>,
+    found: &mut Conditions,
+) -> Option<Replicas<'a>> {
+    let service = replicas.service;
+    let starts = LazyCell::new(|| orchestrator::delayed_starts(replicas.view, service.id));
     let mut by_kind: BTreeMap<Kind, Vec<FailingSlot<'_>>> = BTreeMap::new();
-    for (kind, slot) in replicas.slots().filter_map(|slot| inspect(replicas, slot, now)) {
-        let kind = if replicas.service.spec.mode.is_job() { Kind::JobFailed } else { kind };
-        by_kind.entry(kind).or_default().push(slot);
+    let mut tasks = Vec::new();
+    for slot in replicas.slots() {
+        found.note(|| recent_failures(replicas, slot, &starts, input.now));
+        // A scheduled job is judged by its runs.
+        if service.spec.schedule().is_some() {
+            continue;
+        }
+        found.note(|| final_end(replicas, slot[0]));
+        match inspect(replicas, slot, input.now) {
+            Some((kind, failing)) => {
+                let kind = if service.spec.mode.is_job() { Kind::JobFailed } else { kind };
+                by_kind.entry(kind).or_default().push(failing);
+            }
+            None => tasks.extend_from_slice(slot),
+        }
     }
-    by_kind.iter().map(|(kind, slots)| problem(replicas, reports, *kind, slots)).collect()
+    found.add(by_kind.iter().map(|(kind, slots)| problem(replicas, input.reports, *kind, slots)));
+    (!by_kind.is_empty()).then_some(Replicas { tasks, ..*replicas })
 }
 
-/// Returns the replicas that have none of these problems.
-pub(crate) fn without_failing_slots<'a>(replicas: &Replicas<'a>, now: Timestamp) -> Replicas<'a> {
-    let slots = replicas.slots().filter(|slot| inspect(replicas, slot, now).is_none());
-    Replicas { tasks: slots.flatten().copied().collect(), ..*replicas }
+/// Describes the failures of the current version in a slot.
+fn recent_failures(
+    replicas: &Replicas<'_>,
+    slot: &[&Task],
+    starts: &BTreeMap<TaskId, DelayedStart>,
+    now: Timestamp,
+) -> Option<Finding> {
+    let mut failed = slot.iter().filter(|task| {
+        task.spec_version == replicas.service.spec_version
+            && task.has_ended_unexpectedly()
+            && task.status.state != TaskState::Complete
+    });
+    let is_running = slot.iter().any(|task| task.is_live() && task.status.state == TaskState::Running);
+    let last = failed
+        .next()
+        .filter(|it| !is_running || now.duration_since(it.status.at) <= FAILURE_REPORT_PERIOD)?;
+    // Managers below format version 4 do not count restarts.
+    let count = failed.count().max(last.restarts.total as usize) + 1;
+    let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
+    let next = match starts.get(&last.id) {
+        Some(DelayedStart::At(next)) if *next > now => {
+            format!("; the next try is in {} s", next.duration_since(now).as_secs() + 1)
+        }
+        Some(DelayedStart::At(_) | DelayedStart::After(_)) | None => String::new(),
+    };
+    let failure = Failure::new(replicas, last);
+    Some(replicas.finding(last, &format!("{times}, {}{next}", failure.last_error()), &failure.advice()))
+}
+
+/// Describes the last task of a slot if it is not replaced.
+fn final_end(replicas: &Replicas<'_>, last: &Task) -> Option<Finding> {
+    let (service, state) = (replicas.service, last.status.state);
+    let is_expected =
+        state == TaskState::Shutdown || service.spec.mode.is_job() && state == TaskState::Complete;
+    if last.desired_state != TaskState::Shutdown || !state.is_terminal() || is_expected {
+        return None;
+    }
+    if orchestrator::revision::is_abandoned(replicas.view, service) {
+        let reason = "it ended, and its release was rolled back";
+        return Some(replicas.finding(last, reason, "the next deployment runs it again"));
+    }
+    let policy = "--restart-condition and --restart-max-attempts are the policy";
+    let help = format!("drover service update --force {} starts it again; {policy}", replicas.name());
+    Some(replicas.finding(last, "it ended, and by the service's restart policy it is not replaced", &help))
 }
 
 fn inspect<'a>(

@@ -1,21 +1,73 @@
-//! Updates and first starts that do not continue by themselves.
+//! Updates, and the dependencies that they and first starts wait for.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{BlockReason, Blocker, RevisionOutcome, RevisionState, Service, Task, Timestamp, UpdateState};
+use engine_json::Finding;
+use model::{
+    BlockReason, Blocker, RevisionOutcome, RevisionState, Service, ServiceId, Task, Timestamp, UpdateState,
+};
 use orchestrator::{AwaitedImage, Copies};
 use problem::node_report::Reports;
 use problem::{Detected, Kind, Remedy, Severity};
+use store::View;
 
-use crate::explanation::advice;
-use crate::failure::Failure;
+use crate::Input;
+use crate::conditions::{Conditions, finding};
+use crate::failure::{Failure, advice};
 use crate::replicas::{REPLACES_TASKS, Replicas};
 
 /// The time in which the deployment of a stack creates or updates a dependency.
 const DEPENDENCY_DELAY: Duration = Duration::from_secs(8);
 
+pub(crate) fn examine(replicas: &Replicas<'_>, input: &Input<'_>, found: &mut Conditions) {
+    let paused = paused(replicas, input.reports);
+    found.note(|| pending(replicas).or_else(|| progress(replicas, paused.as_ref())));
+    found.add(paused.into_iter().chain(blocked(replicas, input.now)));
+}
+
+/// Describes an update that is in progress, has this problem, or has completed without its image.
+fn progress(replicas: &Replicas<'_>, paused: Option<&Detected>) -> Option<Finding> {
+    let (service, status) = (replicas.service, replicas.service.update_status.as_ref()?);
+    let image = orchestrator::awaited_image(replicas.view, service);
+    let since = status.started_at.unwrap_or(service.meta.updated_at);
+    let state = match status.state {
+        UpdateState::Updating | UpdateState::RollbackStarted if image.is_some() => {
+            let reason = format!("the old tasks run until a node has image {}", image?.name);
+            return Some(finding(Finding::AWAITING_IMAGE, since, &reason, ""));
+        }
+        UpdateState::Updating => "updating",
+        UpdateState::RollbackStarted => "rolling back",
+        UpdateState::Paused => "update paused",
+        UpdateState::RollbackPaused => "rollback paused",
+        UpdateState::Completed | UpdateState::RollbackCompleted => {
+            let AwaitedImage { name, failure: Some(failure) } = image? else { return None };
+            let reason = format!("the old tasks still run because {}", failure.describe(&name));
+            let help = advice(failure.cause, replicas.name(), &failure.node);
+            return Some(finding(Finding::UPDATE_NOT_APPLIED, service.meta.updated_at, &reason, &help));
+        }
+    };
+    let help = paused.map(|it| match &it.problem.remedy {
+        Remedy { text, command: Some(command), .. } => format!("{text}. To roll back: `{command}`"),
+        Remedy { text, command: None, .. } => text.clone(),
+    });
+    Some(finding(state, since, &status.message, &help.unwrap_or_default()))
+}
+
+fn pending(replicas: &Replicas<'_>) -> Option<Finding> {
+    let (name, pending) = (replicas.name(), replicas.service.pending.as_ref()?);
+    let state = if pending.has_failed() { "update paused" } else { "update pending" };
+    // The most distant dependency is the one that the others wait for.
+    let blocker = pending.failures().next().or(pending.blockers.last());
+    let remedy = blocker.map(|it| dependency_advice(replicas.view, it)).unwrap_or_default();
+    let help = format!(
+        "{remedy}. The previous version runs meanwhile; `drover service rollback {name}` cancels the update"
+    );
+    Some(finding(state, pending.since, &pending.status().message, &help))
+}
+
 /// Returns the problem of a paused update or rollback, which includes the failure that has paused it.
-pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
+fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
     let service = replicas.service;
     let status = service.update_status.as_ref().filter(|status| status.state.is_paused())?;
     let updated = || replicas.tasks.iter().copied().filter(|task| task.spec_version == service.spec_version);
@@ -87,7 +139,7 @@ fn has_images(replicas: &Replicas<'_>) -> bool {
 }
 
 /// Returns `true` if a rollback restores a different spec that may have worked.
-pub(crate) fn may_rollback_help(service: &Service) -> bool {
+fn may_rollback_help(service: &Service) -> bool {
     let Some((previous, version)) = service.previous_spec() else { return false };
     let mut forced = previous.clone();
     forced.task.force_update = service.spec.task.force_update;
@@ -99,7 +151,7 @@ pub(crate) fn may_rollback_help(service: &Service) -> bool {
 }
 
 /// Returns the problem of a service that waits for a dependency which has failed or does not exist.
-pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
+fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
     let service = replicas.service;
     let (subject, mut blockers) = match &service.pending {
         Some(pending) => ("its update", pending.blockers.clone()),
@@ -109,22 +161,7 @@ pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detecte
         None => return None,
     };
     blockers.retain(|blocker| blocker.reason.is_failure());
-    let Blocker { service: dependency, reason, revision: _ } = blockers.first()?;
-    let revision = replicas
-        .view
-        .service_by_name(dependency)
-        .filter(|job| job.spec.mode.is_job())
-        .and_then(|job| replicas.view.latest_revision(job.id));
-    let has_completed = *reason == BlockReason::Failed
-        && revision.is_some_and(|it| it.outcome() == RevisionOutcome::Succeeded);
-    let text = match *reason == BlockReason::Missing {
-        true => format!("deploy {dependency}, or remove it from the dependencies"),
-        false if *reason == BlockReason::Cancelled => "deploy again".to_owned(),
-        false if has_completed => format!("deploy again, since {dependency} has completed after all"),
-        false => {
-            format!("fix {dependency}, which `drover service why {dependency}` explains, and deploy again")
-        }
-    };
+    let text = dependency_advice(replicas.view, blockers.first()?);
     let remedy = Remedy::new(text, format!("{subject} then starts by itself"));
     let cause = format!("{subject} {}", Blocker::describe(&blockers));
     Some(
@@ -132,4 +169,42 @@ pub(crate) fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detecte
             .problem(Kind::DependencyBlocked, replicas.severity(&[]), cause, remedy)
             .delay(DEPENDENCY_DELAY),
     )
+}
+
+fn dependency_advice(view: &View, Blocker { service, reason, revision: _ }: &Blocker) -> String {
+    let job = view.service_by_name(service).filter(|job| job.spec.mode.is_job());
+    let outcome = job.and_then(|job| view.latest_revision(job.id)).map(|revision| revision.outcome());
+    match reason {
+        BlockReason::Failed if outcome == Some(RevisionOutcome::Succeeded) => {
+            format!("deploy again, since {service} has completed after all")
+        }
+        BlockReason::NotStarted
+        | BlockReason::NotHealthy
+        | BlockReason::NotCompleted
+        | BlockReason::NotUpdated => {
+            format!("the update then starts by itself: see `drover service why {service}`")
+        }
+        BlockReason::Failed | BlockReason::Paused | BlockReason::RolledBack => {
+            format!("fix {service}, whose output `drover service logs {service}` shows, and deploy again")
+        }
+        BlockReason::Missing => format!("deploy {service}, or remove it from the dependencies"),
+        BlockReason::Cancelled => "deploy again".to_owned(),
+        BlockReason::NotDeployed => "wait until `docker stack deploy` has written all services".to_owned(),
+        BlockReason::StillRunning => {
+            format!("wait, or stop that run with `drover service update --force {service}`")
+        }
+    }
+}
+
+/// Returns the reasons of all waiting services, such as `waits for shop_db to be healthy`.
+pub fn waiting_services(view: &View, now: Timestamp) -> BTreeMap<ServiceId, String> {
+    view.services_awaiting_dependencies()
+        .filter_map(|service| Some((service.id, waiting_reason(view, service, now)?)))
+        .collect()
+}
+
+/// Returns what a service waits for, or `None` if it may start.
+pub(crate) fn waiting_reason(view: &View, service: &Service, now: Timestamp) -> Option<String> {
+    let blockers = orchestrator::start_blockers(view, service, now);
+    (!blockers.is_empty()).then(|| Blocker::describe(&blockers))
 }

@@ -8,9 +8,9 @@ fn says(cluster: &str, expected: &[&str]) {
     let view = parse(cluster);
     let service = view.service_by_name("web").expect("the cluster has a web");
 
-    let findings = diagnosis::explanation::explain(&view, service, NOW);
+    let findings = diagnosis::explain(&view, service, NOW);
 
-    let mut lines = vec![format!("{} of {}", findings.running, findings.desired)];
+    let mut lines = vec![format!("{} of {}", findings.running, findings.wanted)];
     for finding in &findings.findings {
         let task_names = if finding.tasks.is_empty() { "all".to_owned() } else { finding.tasks.join("+") };
         lines.push(format!("{task_names} {}: {}", finding.state, finding.reason));
@@ -194,7 +194,7 @@ fn copies_that_do_not_exist_by_design_are_reported() {
         let view = testkit::notation::parse(&format!("{nodes} | {rest}"));
 
         let warnings: Vec<String> =
-            diagnosis::explanation::duplicate_volumes(&view).iter().map(|found| found.warning()).collect();
+            diagnosis::duplicate_volumes(&view).iter().map(|found| found.warning()).collect();
 
         let copies = warnings.iter().map(|warning| warning.split(". `").next().unwrap());
         let expected = expected.map(|copies| format!("WARNING: volume data has separate copies on {copies}"));
@@ -208,11 +208,7 @@ fn maximum_that_the_cluster_cannot_place_is_explained() {
         let view = parse(&format!(
             "cluster | node a cpu=2 | node b cpu=1 | net back subnet=10.0.5.0/29 vni=4097 | web drover.autoscale=1..9 {words}"
         ));
-        diagnosis::explanation::unreachable_maximum_warning(
-            &view,
-            view.service_by_name("web").expect("it exists"),
-            NOW,
-        )
+        diagnosis::unreachable_maximum_warning(&view, view.service_by_name("web").expect("it exists"), NOW)
     };
 
     assert_eq!(warning(": 1→a running"), None);
@@ -235,7 +231,7 @@ fn capacity_warnings(service: &str) -> String {
         "cluster | node a cpu=2 | node b cpu=1 | net back subnet=10.0.5.0/29 vni=4097 | {service}"
     ));
     let service = view.service_by_name("web").expect("it exists");
-    diagnosis::explanation::capacity_warnings(&view, service, NOW).join("\n")
+    diagnosis::capacity_warnings(&view, service, NOW).join("\n")
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Problems and warnings about the copies of images.
 
-use diagnosis::explanation::{last_copy_warning, missing_copies};
+use diagnosis::{last_copy_warning, missing_copies};
 use model::{EndCause, KeeperState, KeptImage};
 use problem::node_report::Reports;
 use store::{Change, View};

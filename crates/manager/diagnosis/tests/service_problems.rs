@@ -475,3 +475,16 @@ fn update_is_blocked_by_a_waiting_replacement_but_not_by_an_additional_replica()
         assert_eq!(found.contains("the update does not continue"), is_blocked, "{found}");
     }
 }
+
+#[test]
+fn problem_and_finding_have_the_advice_of_the_typed_cause() {
+    let mut view = cluster("node a | web : 1→a rejected cause=image-unavailable");
+    let error = model::StatusText::with_detail("No such image", Some(model::ErrorDetail::ImageOnLostNode));
+    change_tasks(&mut view, |task| task.status.err = error.clone());
+
+    let problem = problems(&view, &Reports::new()).remove(0);
+    let findings = diagnosis::explain(&view, web(&view), NOW).findings;
+
+    assert!(problem.remedy.text.starts_with("start the node"), "{problem:?}");
+    assert_eq!(findings[0].help, problem.remedy.text);
+}

@@ -16,7 +16,7 @@ async fn list(app: App, query: Query) -> RouteResult {
     let names = NamePatterns::regexes(&query.filters(&["name"])?, "name")?;
     let view = app.control()?.linearizable_view().await?;
     let copies = control::volume_copies(&view).into_iter().filter(|copy| names.is_match(copy.name));
-    let duplicates = diagnosis::explanation::duplicate_volumes(&view).into_iter();
+    let duplicates = diagnosis::duplicate_volumes(&view).into_iter();
     let warnings =
         duplicates.filter(|volume| names.is_match(&volume.name)).map(|volume| volume.warning()).collect();
     Ok(respond::ok(&VolumeCopyList { volumes: copies.map(copy_json).collect(), warnings }))

@@ -21,7 +21,7 @@ pub(super) fn of_node(view: &View, node: NodeId, mode: DrainMode, now: Timestamp
         });
     }
     let settled = leader::forecast(view.clone(), now);
-    let wait_reasons = diagnosis::explanation::waiting_services(&settled, now);
+    let wait_reasons = diagnosis::waiting_services(&settled, now);
     let mut forecast = DrainForecast::default();
     for result in results(&settled, &affected, |service| dry_run_result(&settled, service, &wait_reasons)) {
         let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());

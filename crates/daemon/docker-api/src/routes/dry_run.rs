@@ -55,7 +55,7 @@ async fn dry_run(
     }
     let specs: Vec<_> =
         names.iter().filter_map(|name| Some(&trial.view().service_by_name(name)?.spec)).collect();
-    let ambiguous_names = diagnosis::explanation::AmbiguousNames::new(trial.view(), &specs);
+    let ambiguous_names = diagnosis::AmbiguousNames::new(trial.view(), &specs);
     for spec in specs {
         warnings.entry(spec.name.clone()).or_default().extend(ambiguous_names.warnings(spec));
     }
@@ -84,7 +84,7 @@ async fn dry_run(
     }
     let now = json::Time::now().into();
     let view = leader::forecast(trial.into_view(), now);
-    let wait_reasons = diagnosis::explanation::waiting_services(&view, now);
+    let wait_reasons = diagnosis::waiting_services(&view, now);
     let mut result = |service: &Service| json::DryRunResult {
         warnings: warnings.remove(&service.spec.name).unwrap_or_default(),
         ..dry_run_result(&view, service, &wait_reasons)

@@ -17,20 +17,14 @@ pub(super) fn routes() -> Routes {
 async fn why(app: App, Name(id): Name, query: Query) -> RouteResult {
     let view = app.control()?.linearizable_view().await?;
     let service = find::service(&view, &id)?;
-    let diagnosis::explanation::Explanation { running, desired, findings } =
-        diagnosis::explanation::explain(&view, service, json::Time::now().into());
+    let explanation = diagnosis::explain(&view, service, json::Time::now().into());
     let list = super::problem::requested_list(&app, &query).of_service(service.id);
     Ok(respond::ok(&json::Explanation {
-        id: service.id.to_string(),
-        name: service.spec.name.clone(),
-        running,
-        wanted: desired,
         autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
         schedule_status: json::ScheduleStatus::of(service),
-        missing_copies: diagnosis::explanation::missing_copies(&view, service),
-        findings: findings.into_iter().map(finding).collect(),
         problems: list.problems,
         incomplete: list.incomplete,
+        ..explanation
     }))
 }
 
@@ -63,20 +57,4 @@ async fn ask_leader(app: &App, service: &Service) -> Option<String> {
         return None;
     }
     Some(app.nodes.explanation(status.leader?.node_id.parse().ok()?, service.id).await.ok()?.autoscaling)
-}
-
-fn finding(finding: diagnosis::explanation::Finding) -> json::Finding {
-    let diagnosis::explanation::Finding { tasks, state, since, reason, help, nodes } = finding;
-    let nodes = nodes.into_iter().map(|node_finding| {
-        let diagnosis::explanation::NodeFinding { node, name, reason, help } = node_finding;
-        json::NodeFinding { id: node.to_string(), name, reason, help }
-    });
-    json::Finding {
-        tasks,
-        state: state.to_owned(),
-        since: since.into(),
-        reason,
-        help,
-        nodes: nodes.collect(),
-    }
 }

@@ -71,7 +71,7 @@ async fn remove(app: App, Name(id): Name, query: Query) -> RouteResult {
     let before = control.view();
     let mut warnings = control.remove_node(&id, query.flag("force")).await?;
     if let Ok(node) = find::node(&before, &id) {
-        warnings.extend(diagnosis::explanation::last_copy_warning(&before, node));
+        warnings.extend(diagnosis::last_copy_warning(&before, node));
     }
     // Docker's response has no body.
     Ok(if warnings.is_empty() {

@@ -187,6 +187,6 @@ async fn add_placement_warnings(control: &Control, before: &View, services: &mut
             written.warnings.extend(service::capacity_warnings(control, before).await);
         }
         written.warnings.extend(service::placement_warning(control, id).await);
-        written.warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
+        written.warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     }
 }

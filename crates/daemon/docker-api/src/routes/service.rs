@@ -141,7 +141,7 @@ async fn create(
     let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
     warnings.extend(placement_warning(&control, id).await);
-    warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
+    warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     let created =
         json::ServiceCreated { id: id.to_string(), warnings: (!warnings.is_empty()).then_some(warnings) };
     Ok(respond::json(StatusCode::CREATED, &created))
@@ -214,7 +214,7 @@ async fn update(
     };
     warnings.extend(capacity_warnings(&control, service).await);
     warnings.extend(placement_warning(&control, id).await);
-    warnings.extend(diagnosis::explanation::ambiguous_name_warnings(&control.view(), id));
+    warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
@@ -226,7 +226,7 @@ pub(super) async fn capacity_warnings(control: &Control, before: &model::Service
         may_wait && service.spec_version == before.spec_version && service.spec.replicas() > Some(0)
     });
     let Some(service) = service.cloned() else { return Vec::new() };
-    let warnings = move || diagnosis::explanation::capacity_warnings(&view, &service, now);
+    let warnings = move || diagnosis::capacity_warnings(&view, &service, now);
     tokio::task::spawn_blocking(warnings).await.unwrap_or_default()
 }
 
@@ -239,8 +239,8 @@ pub(super) async fn placement_warning(control: &Control, id: ServiceId) -> Optio
     }
     let (view, now) = (control.linearizable_view().await.ok()?, json::Time::now().into());
     let service = view.service(id)?;
-    diagnosis::explanation::no_eligible_node_warning(&view, service, now)
-        .or_else(|| diagnosis::explanation::unreachable_maximum_warning(&view, service, now))
+    diagnosis::no_eligible_node_warning(&view, service, now)
+        .or_else(|| diagnosis::unreachable_maximum_warning(&view, service, now))
 }
 
 async fn remove(RecordingControl(control): RecordingControl, Name(id): Name) -> RouteResult {

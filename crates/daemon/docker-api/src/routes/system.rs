@@ -118,9 +118,8 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         let is_listed = |id: &str| id.parse().is_ok_and(|id| view.node(id).is_some());
         info.managers = members.iter().filter(|member| is_listed(&member.node_id)).count() as u64;
         super::node::report_former_nodes(&mut info, &view);
-        info.warnings
-            .extend(diagnosis::explanation::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
-        info.warnings.extend(diagnosis::explanation::disk_pressure_warning(&view));
+        info.warnings.extend(diagnosis::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
+        info.warnings.extend(diagnosis::disk_pressure_warning(&view));
         info.cluster = view.cluster().map(|cluster| {
             let format = super::swarm::format_status(&view, control);
             json::ClusterInfo::new(

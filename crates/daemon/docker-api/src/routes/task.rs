@@ -37,7 +37,7 @@ async fn list(app: App, query: Query) -> RouteResult {
         "_up-to-date",
     ])?;
     let filter = TaskFilter::read(&view, &filters)?;
-    let wait_reasons = diagnosis::explanation::waiting_services(&view, json::Time::now().into());
+    let wait_reasons = diagnosis::waiting_services(&view, json::Time::now().into());
     let is_match = |task: &&Arc<Task>| {
         view.template(task.template_id()).is_some_and(|spec| filter.matches(&view, task, spec))
     };
@@ -72,7 +72,7 @@ async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
     let spec = view
         .template(task.template_id())
         .ok_or_else(|| ApiError::not_found(format!("task {id} not found")))?;
-    let wait_reasons = diagnosis::explanation::waiting_services(&view, json::Time::now().into());
+    let wait_reasons = diagnosis::waiting_services(&view, json::Time::now().into());
     Ok(respond::ok(&task_json(&view, task, spec, &wait_reasons)))
 }
 

@@ -3,10 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use engine_json::{Finding, NodeFinding};
 use model::{Mode, Service, Task, TaskState, Timestamp};
+use scheduler::NodeRefusal;
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
-use crate::explanation::{Finding, NodeFinding, finding};
+use crate::conditions::finding;
+use crate::placement::node_finding;
+use crate::replicas::Replicas;
 
 /// The limits of the pass behind a warning: the tasks that it creates, and those that exist in the service or wait anywhere.
 const ADDED_TASKS_MAX: u64 = 10_000;
@@ -121,21 +125,21 @@ pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<
 
 /// Returns the most frequent reasons for which nodes refuse a task, each with an example and its remedy.
 fn node_shortages(view: &View, service: &Service, task: &Task, now: Timestamp) -> Vec<String> {
-    let refusals = finding::refusals(view, task.template_id(), task.slot, now);
+    let refusals = scheduler::refusals(view, task.template_id(), task.slot, now);
     // A node that lacks a volume would advise giving up its data.
     if refusals.is_empty() || service.spec.binds_volumes() {
         return vec![format!("{}; see `drover service why {}`", task.status.err, service.spec.name)];
     }
-    let mut by_remedy: BTreeMap<&str, Vec<&NodeFinding>> = BTreeMap::new();
+    let mut by_remedy: BTreeMap<&str, Vec<&NodeRefusal>> = BTreeMap::new();
     for refusal in &refusals {
         by_remedy.entry(&refusal.help).or_default().push(refusal);
     }
     let mut groups: Vec<_> = by_remedy.into_values().collect();
     let is_available =
-        |refusal: &NodeFinding| view.node(refusal.node).is_some_and(|node| scheduler::is_available(node));
+        |refusal: &NodeRefusal| view.node(refusal.node).is_some_and(|node| scheduler::is_available(node));
     groups.sort_by_key(|nodes| Reverse((is_available(nodes[0]), nodes.len())));
     let lines = groups.iter().take(REMEDIES_MAX).map(|nodes| {
-        let NodeFinding { node: _, name, reason, help } = nodes[0];
+        let NodeFinding { id: _, name, reason, help } = node_finding(view, nodes[0]);
         match nodes.len() {
             1 => format!("node {name} {reason}; {help}"),
             count => format!("node {name}, one of {count} such nodes, {reason}; {help}"),
@@ -145,21 +149,24 @@ fn node_shortages(view: &View, service: &Service, task: &Task, now: Timestamp) -
 }
 
 /// Returns the finding for an autoscaled service whose maximum does not fit.
-pub(crate) fn finding(view: &View, service: &Service, now: Timestamp) -> Option<Finding> {
+pub(crate) fn unreachable_maximum(view: &View, service: &Service, now: Timestamp) -> Option<Finding> {
     let max = service.spec.autoscale_bounds()?.max;
     let PlacementLimit { replicas, reason } = placement_limit(view, service, max, now)?;
-    Some(Finding {
-        tasks: Vec::new(),
-        state: "maximum unreachable",
-        since: service.meta.updated_at,
-        reason: format!("the cluster can place {replicas} of at most {max} replicas: {reason}"),
-        help: "add what is missing, or lower the maximum of --autoscale".to_owned(),
-        nodes: Vec::new(),
-    })
+    let reason = format!("the cluster can place {replicas} of at most {max} replicas: {reason}");
+    let help = "add what is missing, or lower the maximum of --autoscale";
+    Some(finding("maximum unreachable", service.meta.updated_at, &reason, help))
 }
 
 /// Returns a warning for the user who has created or updated such a service.
 pub fn unreachable_maximum_warning(view: &View, service: &Service, now: Timestamp) -> Option<String> {
-    let Finding { reason, help, .. } = finding(view, service, now)?;
+    let Finding { reason, help, .. } = unreachable_maximum(view, service, now)?;
     Some(format!("service {}: {reason}; {help}", service.spec.name))
+}
+
+/// Describes the tasks that still run after the autoscaler has removed them.
+pub(crate) fn extended_drains(replicas: &Replicas<'_>) -> Option<Finding> {
+    let tasks = || replicas.view.tasks_of_service(replicas.service.id).filter(|it| it.has_extended_drain());
+    let reason = "the autoscaler has removed it, and it stops after its last request";
+    let found = finding("draining", tasks().map(|task| task.meta.updated_at).min()?, reason, "");
+    Some(Finding { tasks: tasks().map(|task| replicas.task_name(task)).collect(), ..found })
 }

@@ -1,38 +1,29 @@
 //! The finding about a running or failed rebalancing.
 
+use engine_json::Finding;
 use model::{RebalanceState, Service};
 
-use crate::explanation::Finding;
+use crate::conditions::finding;
 
 /// Returns the moves in progress, which explain surplus tasks, or else the latest failure.
-pub(crate) fn finding(service: &Service) -> Option<Finding> {
+pub(crate) fn progress(service: &Service) -> Option<Finding> {
     moves(service).or_else(|| failure(service))
 }
 
 fn moves(service: &Service) -> Option<Finding> {
     let rebalance = service.running_rebalance().filter(|rebalance| !rebalance.moving.is_empty())?;
-    Some(Finding {
-        tasks: rebalance.moving.iter().map(|it| format!("{}.{}", service.spec.name, it.slot)).collect(),
-        state: "moving",
-        since: rebalance.started_at,
-        reason: "rebalancing starts a replacement on another node before it stops the old task".to_owned(),
-        help: String::new(),
-        nodes: Vec::new(),
-    })
+    let tasks = rebalance.moving.iter().map(|it| format!("{}.{}", service.spec.name, it.slot)).collect();
+    let reason = "rebalancing starts a replacement on another node before it stops the old task";
+    Some(Finding { tasks, ..finding("moving", rebalance.started_at, reason, "") })
 }
 
 /// Returns the failure of the latest rebalancing, unless an update has placed the tasks again since.
 fn failure(service: &Service) -> Option<Finding> {
     let rebalance = service.rebalance.as_ref()?;
     let updated_at = service.update_status.as_ref().and_then(|status| status.started_at);
-    (rebalance.state == RebalanceState::Failed && updated_at < Some(rebalance.started_at)).then(|| Finding {
-        tasks: Vec::new(),
-        state: "rebalancing failed",
-        since: rebalance.started_at,
-        reason: rebalance.message.clone(),
-        help: format!("remove the cause, then try again: drover service rebalance {}", service.spec.name),
-        nodes: Vec::new(),
-    })
+    let help = format!("remove the cause, then try again: drover service rebalance {}", service.spec.name);
+    (rebalance.state == RebalanceState::Failed && updated_at < Some(rebalance.started_at))
+        .then(|| finding("rebalancing failed", rebalance.started_at, &rebalance.message, &help))
 }
 
 #[cfg(test)]
@@ -50,8 +41,8 @@ mod tests {
         rebalance.moving.push(TaskMove { slot: 4, old, new, from, to, ready_at: None });
         service.rebalance = Some(Box::new(rebalance));
 
-        let found = finding(&service).unwrap();
+        let found = progress(&service).unwrap();
 
-        assert_eq!((found.tasks, found.state), (vec!["web.4".to_owned()], "moving"));
+        assert_eq!((found.tasks, &*found.state), (vec!["web.4".to_owned()], "moving"));
     }
 }
