@@ -5,6 +5,7 @@
 //!
 //! Heartbeats carry the digest of the report, and the leader fetches the report when that changes. Reports are not in the log.
 
+pub mod container;
 pub mod host;
 pub mod network;
 mod reporter;
@@ -28,6 +29,7 @@ pub struct NodeReport {
     pub host: host::HostReport,
     pub tasks: task::TasksReport,
     pub network: network::NetworkReport,
+    pub containers: container::ContainersReport,
     /// The services whose requests fail in the proxy of this node, by id. Their tasks may run on any node.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, requests::FailingRequests>,

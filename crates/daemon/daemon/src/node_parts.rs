@@ -142,7 +142,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = overlays.reattach_forever(&runtime.engine) => never,
                 never = host_report => never,
                 never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
-                never = runtime.evidence.report_forever(&runtime.engine, &runtime.reporter) => never,
+                never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
                 never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,
                 never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
                 never = runtime.networks.reset_connections_forever() => never,

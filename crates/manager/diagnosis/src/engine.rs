@@ -37,6 +37,7 @@ const RULES: &[Rule] = &[
     // Each has to be cheap while nothing is wrong.
     |input| host::problems(input.view, input.reports, input.now),
     network::problems,
+    crate::observations::problems,
 ];
 
 /// The rules that run when the view has changed.

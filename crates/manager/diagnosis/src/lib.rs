@@ -17,6 +17,7 @@ mod job;
 mod listener;
 mod network;
 mod node;
+mod observations;
 mod placement;
 mod port;
 mod rebalance;

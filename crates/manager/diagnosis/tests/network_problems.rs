@@ -204,6 +204,7 @@ fn failed_lookups_say_where_the_name_exists() {
         ("blog_db stack=blog on=back alias=db", "db", "it belongs to blog_db", ""),
         ("redis on=front", "reids", "redis is similar", ""),
         ("redis on=front", "mail", "no service has it", ""),
+        ("db", "tasks.example.com", "name tasks.example.com: no DNS server", ""),
         ("db on=front", "db", "", ""),
         ("db", "wpad", "", ""),
         ("db", "0123456789ab", "", ""),

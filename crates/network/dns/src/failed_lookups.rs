@@ -1,14 +1,14 @@
 //! The names of services that containers have failed to resolve.
 //!
-//! Names with a domain are not kept: mail servers and crawlers fail to resolve them all the time.
+//! Names with a domain need more evidence, which `failed_domains` collects.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The time for which a failure is kept, also after its container has exited.
-const RETENTION: Duration = Duration::from_secs(120);
+pub(crate) const RETENTION: Duration = Duration::from_secs(120);
 /// Queries within this time count as one lookup, since resolvers repeat them.
-const LOOKUP_DURATION: Duration = Duration::from_secs(2);
+pub(crate) const LOOKUP_DURATION: Duration = Duration::from_secs(2);
 const NAMES_PER_CONTAINER_MAX: usize = 4;
 const CONTAINERS_MAX: usize = 128;
 
@@ -16,7 +16,7 @@ const CONTAINERS_MAX: usize = 128;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedLookup {
     pub container: String,
-    /// `NAME` or `tasks.NAME`, in lower case.
+    /// In lower case.
     pub name: String,
     /// The container has tried again later.
     pub is_repeated: bool,
@@ -85,7 +85,7 @@ impl FailedLookups {
     }
 }
 
-fn normalize(name: &str) -> String {
+pub(crate) fn normalize(name: &str) -> String {
     name.trim_end_matches('.').to_ascii_lowercase()
 }
 

@@ -11,6 +11,7 @@
 //!
 //! The crate opens no listening sockets, changes no packet filter, and does not cache answers of upstream servers.
 
+mod failed_domains;
 mod failed_lookups;
 mod forward;
 mod health_check;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::failed_domains::FailedDomains;
 use crate::failed_lookups::{FailedLookup, FailedLookups};
 use crate::forward::{self, Timeouts};
 use crate::lookup::{Sender, own_address};
@@ -122,6 +123,7 @@ pub(crate) struct Resolver {
     timeouts: Timeouts,
     open: Semaphore,
     failed_lookups: Mutex<FailedLookups>,
+    failed_domains: Mutex<FailedDomains>,
     task_answers: Mutex<TaskAnswers>,
     seed: AtomicU64,
 }
@@ -146,6 +148,7 @@ impl Server {
             timeouts: Timeouts { attempt: attempt_timeout, total: total_timeout },
             open: Semaphore::new(forwarded_max),
             failed_lookups: Mutex::default(),
+            failed_domains: Mutex::default(),
             task_answers: Mutex::default(),
             seed: AtomicU64::new(rand::random()),
         };
@@ -213,7 +216,9 @@ impl Server {
 
     /// Returns the names without a domain that containers have recently failed to resolve.
     pub fn failed_lookups(&self) -> Vec<FailedLookup> {
-        self.resolver.lock_failed_lookups().list(Instant::now())
+        let mut all = self.resolver.lock_failed_lookups().list(Instant::now());
+        all.extend(self.resolver.lock_failed_domains().list(Instant::now()));
+        all
     }
 
     /// Returns the time for which clients may still use an answer with the address of a task.
@@ -317,13 +322,19 @@ impl Resolver {
 
     pub(crate) fn record_success(&self, served: &ContainerState, question: &ClientQuery) {
         self.lock_failed_lookups().record_success(&served.id, &question.name);
+        self.lock_failed_domains().record_success(&served.id, &question.name, Instant::now());
     }
 
     pub(crate) fn record_failure(&self, served: &ContainerState, question: &ClientQuery) {
         // Names that exist commonly lack records of other types.
         if question.kind == QueryKind::Address {
             self.lock_failed_lookups().record_failure(&served.id, &question.name, Instant::now());
+            self.lock_failed_domains().record_failure(&served.id, &question.name, Instant::now());
         }
+    }
+
+    fn lock_failed_domains(&self) -> std::sync::MutexGuard<'_, FailedDomains> {
+        self.failed_domains.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock_failed_lookups(&self) -> std::sync::MutexGuard<'_, FailedLookups> {

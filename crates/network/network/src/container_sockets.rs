@@ -2,6 +2,7 @@
 //! its clients for draining and autoscaling.
 
 mod datagrams;
+pub(crate) mod refusals;
 pub(crate) mod responses;
 
 use std::collections::BTreeSet;

@@ -62,6 +62,7 @@ pub use crate::tunnel::SUBNET as TUNNEL_SUBNET;
 pub use connection_reset::{Loss, Losses};
 pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddress, Uplink};
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
+pub use container_sockets::refusals::RefusalMonitor;
 pub use container_sockets::responses::{ResponseMonitor, Responses};
 pub use container_sockets::{Activity, ContainerSockets, DrainedWhen};
 pub use drift::Subject;

@@ -225,6 +225,13 @@ impl Network {
         run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
     }
 
+    /// Begins to observe which addresses refuse the connections of a container. Returns `None` if it has no namespace.
+    pub async fn refusal_monitor(&self, container_id: &str) -> Result<Option<crate::RefusalMonitor>, Error> {
+        let path = self.controller.namespace_of(container_id)?;
+        let open = move || crate::RefusalMonitor::open(&path);
+        run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
+    }
+
     /// Begins to observe whether the container with this process answers its clients. Returns `None` if it has exited.
     pub async fn response_monitor(&self, pid: i32) -> Result<Option<crate::ResponseMonitor>, Error> {
         let open = move || crate::ResponseMonitor::open(pid);

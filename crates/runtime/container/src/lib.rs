@@ -23,6 +23,7 @@ pub mod kernel_check;
 mod launch;
 mod layer;
 mod lifecycle;
+mod limit_counters;
 mod log;
 mod mountpoints;
 mod options;
@@ -41,6 +42,7 @@ pub use changes::{Change, ChangeKind};
 pub use containers::{Config, Containers, Removal};
 pub use error::Error;
 pub use in_memory_file::{InMemoryFile, Secrets};
+pub use limit_counters::{LimitCounters, LimitReader};
 pub use log::{LogQuery, LogReader};
 pub use options::{RuntimeOptions, has_only_cgroup_v2};
 pub use shim::{

@@ -1,12 +1,18 @@
 //! The section of the node's report about tasks: the last output of failed ones, and the sockets and symptoms of running ones.
 
 mod anonymous_data;
+mod containers;
+mod crash_loops;
+mod full_mounts;
 mod last_output;
+mod limits;
+mod refusals;
 mod requests;
 mod symptoms;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -97,11 +103,12 @@ impl TaskEvidence {
         self.changed.notify_one();
     }
 
-    /// Keeps the section of the report current.
-    pub async fn report_forever(&self, engine: &Engine, reporter: &Reporter) -> Infallible {
+    /// Keeps the sections of the report about tasks and containers current.
+    pub async fn report_forever(&self, engine: &Engine, data_root: &Path, reporter: &Reporter) -> Infallible {
         tokio::select! {
             never = self.publish_forever(engine, reporter) => never,
             never = self.observe_symptoms_forever(engine) => never,
+            never = containers::report_forever(engine, data_root, reporter) => never,
         }
     }
 

@@ -46,6 +46,12 @@ pub(crate) fn problems(view: &View, reports: &NodeReports<'_>) -> Vec<Detected> 
         for (name, Failures { nodes, .. }) in unresolved.take(NAMES_PER_SERVICE_MAX) {
             let (reason, remedy) = match names.owners.get(name) {
                 Some(owners) => on_other_network(&client, owners),
+                None if name.contains('.') => (
+                    "no DNS server returns an address for it".to_owned(),
+                    Remedy::advice(
+                        "check its spelling and its DNS record, and that the DNS servers of the node or of --dns answer",
+                    ),
+                ),
                 None => unknown(
                     (problems.len() < SUGGESTIONS_MAX).then(|| names.similar(&client, name)).flatten(),
                 ),
@@ -79,7 +85,8 @@ fn failures<'a>(view: &View, reports: &NodeReports<'a>) -> BTreeMap<ServiceId, B
             let Some(task) = tasks.get(&lookup.container) else { continue };
             let is_current =
                 view.service(task.service).is_some_and(|service| service.spec_version == task.spec_version);
-            let name = lookup.name.strip_prefix("tasks.").unwrap_or(&lookup.name);
+            let name =
+                lookup.name.strip_prefix("tasks.").filter(|rest| !rest.contains('.')).unwrap_or(&lookup.name);
             if is_optional(name) || (task.desired_state.is_stop() && !is_current) {
                 continue;
             }
