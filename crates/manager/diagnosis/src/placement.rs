@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine_json::{Finding, NodeFinding};
 use model::{Availability, Mode, Node, NodeState, Service, Task, TaskState, Timestamp};
-use problem::{Detected, Kind, Remedy, Severity, name_some};
+use problem::{Kind, Remedy, Severity, name_some};
 use scheduler::NodeRefusal;
 use store::View;
 
