@@ -50,6 +50,17 @@ class Swarm(TestCase):
         self.assertNotEqual(tokens["Worker"], before["JoinTokens"]["Worker"])
         self.assertEqual(tokens["Manager"], before["JoinTokens"]["Manager"])
 
+    def test_labels_leave_the_settings_unchanged(self) -> None:
+        send(manager, "POST", "/drover/swarm/settings", json={"Name": "lab"})
+
+        manager.api.update_swarm(manager.api.inspect_swarm()["Version"]["Index"], {"Labels": {"team": "shop"}})
+
+        self.assertEqual(send(manager, "GET", "/drover/swarm/settings").json()["Name"], "lab")
+        version = {"version": manager.api.inspect_swarm()["Version"]["Index"]}
+        send(manager, "POST", "/drover/swarm/settings", params=version, json={"Name": None})
+        record = send(manager, "GET", "/drover/audit?managers=1").json()[-1]
+        self.assertEqual((record["Node"], record["Details"]), ("m1", "Name=null"))
+
     def test_route_is_listed_with_its_problems(self) -> None:
         spec = {
             "Name": "routed",

@@ -12,7 +12,7 @@ fn manager() -> Responses {
             "GET /swarm",
             json!({"Version": {"Index": 1}, "Spec": {"Labels": {"drover.traefik_label": "true"}}}),
         ),
-        ("POST /swarm/update", json!({})),
+        ("POST /drover/swarm/settings", json!({})),
         ("POST /services/create", json!({"ID": "s1"})),
     ])
 }
@@ -37,6 +37,12 @@ async fn each_flag_in_the_catalogue_sets_its_label() {
         let outcome = fake::run(&line, manager()).await;
 
         let (_, body) = outcome.requests.iter().find(|(route, _)| route.starts_with("POST")).expect(&line);
+        if label.object == Object::Cluster {
+            let patch: engine_json::ClusterSettings = serde_json::from_value(body.clone()).unwrap();
+            let spec = patch.apply_to(model::ClusterSpec::default()).unwrap();
+            assert_eq!(spec.labels[&label.for_port(80)], label.example, "{line}");
+            continue;
+        }
         let owner =
             if label.object == Object::Container { &body["TaskTemplate"]["ContainerSpec"] } else { body };
         assert_eq!(owner["Labels"][label.for_port(80)], label.example, "{line}");

@@ -11,8 +11,11 @@ mod join_token;
 mod leave;
 mod node_options;
 mod passphrase;
+pub(crate) mod patch;
 mod restore;
 mod settings;
+mod show_settings;
+mod trusted_proxies;
 mod unlock;
 mod unlock_key;
 mod update;
@@ -42,6 +45,8 @@ pub enum Command {
     JoinToken(join_token::Arguments),
     /// Leave the swarm
     Leave(leave::Arguments),
+    /// List the settings of the swarm
+    Settings(show_settings::Arguments),
     /// Unlock this manager after a restart
     Unlock,
     /// Display or rotate the unlock key of managers
@@ -63,6 +68,7 @@ impl Command {
             Self::Join(arguments) => join::run(context, arguments).await,
             Self::JoinToken(arguments) => join_token::run(context, arguments).await,
             Self::Leave(arguments) => leave::run(context, arguments).await,
+            Self::Settings(arguments) => show_settings::run(context, arguments).await,
             Self::Unlock => unlock::run(context).await,
             Self::UnlockKey(arguments) => unlock_key::run(context, arguments).await,
             Self::Update(arguments) => update::run(context, arguments).await,

@@ -221,7 +221,7 @@ async fn stage(
     let binary = binary.ok_or_else(|| refusal(failures.join("\n")))?;
     if !binary.supports_upgrade
         && nodes.iter().any(|state| state.role() != Role::Worker)
-        && engine.get::<ClusterInfo>(Route::new("/swarm")).await?.spec.encryption_config.auto_lock_managers
+        && engine.get::<ClusterInfo>(Route::new("/swarm")).await?.spec.has_autolock()
     {
         return Err(refusal(
             "The release of the file cannot take over the unlock key, so that each manager would be locked. Replace \

@@ -14,6 +14,7 @@ mod api_version;
 mod audit;
 mod auth;
 mod certificate;
+mod cluster_settings;
 pub mod container;
 mod container_spec;
 mod decode;
@@ -71,6 +72,7 @@ pub use api_version::{ApiVersion, InvalidVersion};
 pub use audit::AuditRecord;
 pub use auth::{InvalidAuth, LoginResponse, RegistryAuth};
 pub use certificate::{CertificateRenewal, CertificateStatus};
+pub use cluster_settings::ClusterSettings;
 pub use container_spec::{
     AppArmor, ContainerSpec, CredentialSpec, DnsConfig, Healthcheck, Privileges, Seccomp, Ulimit,
 };

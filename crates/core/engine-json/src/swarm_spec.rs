@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{ClusterSpec, Invalid, RaftSpec, RootCa};
+use model::{ClusterSpec, Invalid, LabelUpdate, RaftSpec, RootCa};
 use serde::{Deserialize, Serialize};
 
 use crate::omitempty::{duration, empty, nanoseconds};
@@ -119,8 +119,9 @@ pub struct TaskDefaults {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct EncryptionConfig {
-    /// Managers need the unlock key after a restart.
-    pub auto_lock_managers: bool,
+    /// Managers need the unlock key after a restart. An update without it keeps the setting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auto_lock_managers: Option<bool>,
 }
 
 impl CaConfig {
@@ -141,6 +142,11 @@ impl CaConfig {
 }
 
 impl SwarmSpec {
+    /// Returns `true` if managers need the unlock key after a restart.
+    pub fn has_autolock(&self) -> bool {
+        self.encryption_config.auto_lock_managers == Some(true)
+    }
+
     /// Returns `base` with the values that are set here; zero means "not set".
     pub fn apply_to(self, base: ClusterSpec) -> Result<ClusterSpec, Invalid> {
         let Self {
@@ -168,7 +174,7 @@ impl SwarmSpec {
         }
         Ok(ClusterSpec {
             name: if name.is_empty() { base.name } else { name },
-            labels: if labels.is_empty() { base.labels } else { labels.into() },
+            labels: LabelUpdate::Partial(labels).apply(&base.labels).into(),
             task_history_limit: orchestration.task_history_retention_limit.unwrap_or(base.task_history_limit),
             raft: raft.apply_to(base.raft),
             heartbeat_period: unless_zero(
@@ -179,8 +185,8 @@ impl SwarmSpec {
                 duration(node_cert_expiry, "certificate expiry time")?,
                 base.certificate_validity,
             ),
-            autolock: encryption_config.auto_lock_managers,
-            ca_force_rotate: force_rotate,
+            autolock: encryption_config.auto_lock_managers.unwrap_or(base.autolock),
+            ca_force_rotate: if force_rotate == 0 { base.ca_force_rotate } else { force_rotate },
             log_driver: task_defaults.log_driver.map(model::LogDriver::from).or(base.log_driver),
         })
     }
@@ -233,7 +239,7 @@ impl From<&ClusterSpec> for SwarmSpec {
                 ..CaConfig::default()
             },
             task_defaults: TaskDefaults { log_driver: log_driver.as_ref().map(Driver::from) },
-            encryption_config: EncryptionConfig { auto_lock_managers: *autolock },
+            encryption_config: EncryptionConfig { auto_lock_managers: Some(*autolock) },
         }
     }
 }

@@ -151,7 +151,7 @@ catalogue! {
         flag: Some("--accept-risk"),
         compose_key: Some("deploy.accept_risks"),
         example: "two-writers",
-        summary: "the accepted [risks](../risks.md); an update without the label keeps it",
+        summary: "the accepted [risks](../risks.md)",
     };
     PORT_HOST_IP = Label {
         name: "drover.port.PORT.host_ip",
@@ -291,7 +291,7 @@ catalogue! {
         "redirects requests to this URL");
     ROUTE_STRIP_PREFIX = route_option!("strip_prefix", V3, Type::Boolean, "true",
         "removes the path of the route from requests");
-    ROUTE_BASIC_AUTH = route_option!("basic_auth", V3, Type::Text("lines of `htpasswd` between commas"),
+    ROUTE_BASIC_AUTH = route_option!("basic_auth", V3, Type::Credential("lines of `htpasswd` between commas"),
         "user:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI=", "asks for a password");
     ROUTE_RATE_LIMIT = route_option!("rate_limit", V3, Type::Text("a number per `s`, `m` or `h`"), "100/s",
         "the requests per client and node");
@@ -315,7 +315,7 @@ catalogue! {
         "Remote-User", "the headers that replicas get from that server");
     ROUTE_FORWARD_AUTH_COOKIES = route_option!("forward_auth_cookies", V4, Type::Text("names between commas"),
         "session", "the cookies that admitted clients get from that server");
-    ROUTE_REQUEST_HEADERS = route_option!("request_headers", V4, Type::Text("lines of `NAME: VALUE`"),
+    ROUTE_REQUEST_HEADERS = route_option!("request_headers", V4, Type::Credential("lines of `NAME: VALUE`"),
         "X-Tenant: shop", "sets or removes headers of requests");
     ROUTE_RESPONSE_HEADERS = route_option!("response_headers", V4, Type::Text("lines of `NAME: VALUE`"),
         "X-Frame-Options: DENY", "sets or removes headers of responses");
@@ -354,6 +354,9 @@ catalogue! {
         summary: "devices of the node, also [CDI devices](../containers.md#gpus-and-other-devices) such as \
                   `nvidia.com/gpu=all`",
     };
+    CLUSTER_NAME = cluster_setting!("drover.name", "--name", V5,
+        Type::Text("up to 63 letters, digits, dots, hyphens and underscores"), "production",
+        "the name of the cluster, for people who work with several");
     ACME_DIRECTORY = cluster_setting!("drover.acme.directory", "--acme-directory", V3,
         Type::Text("an https:// URL, letsencrypt, letsencrypt-staging or none"), "letsencrypt-staging",
         "the server for [automatic certificates](../certificates.md#automatic-certificates)");
@@ -367,7 +370,7 @@ catalogue! {
         Type::Choice(&["http-01", "tls-alpn-01"]), "http-01",
         "the only challenge for hosts without a DNS provider");
     ACME_DNS = cluster_setting!("drover.acme.dns", "--acme-dns", V4,
-        Type::Text("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"), "*.example.com=dns",
+        Type::List("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"), "*.example.com=dns",
         "the [DNS providers](../certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates");
     ACME_EAB = cluster_setting!("drover.acme.eab", "--acme-eab", V4,
         Type::Text("the name of a secret"), "eab",
@@ -382,7 +385,7 @@ catalogue! {
         Type::Boolean, "true",
         "reads Traefik's labels [strictly](../traefik.md#strict-mode)");
     TRUSTED_PROXIES = cluster_setting!("drover.trusted_proxies", "--trusted-proxies", V4,
-        Type::Text("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"), "10.0.0.0/24",
+        Type::List("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"), "10.0.0.0/24",
         "the [load balancers](../load-balancers.md) that may name the client of a request");
     TRUSTED_PROXY_HEADER = cluster_setting!("drover.trusted_proxy_header", "--trusted-proxy-header", V4,
         Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
@@ -391,7 +394,7 @@ catalogue! {
         Type::Text("a private subnet (RFC 1918) with a prefix length from 16 to 24"), "10.254.0.0/16",
         "the [addresses of the proxies](../networks.md#proxy-subnet), as replicas see them");
     HEALTH_PORT = cluster_setting!("drover.health_port", "--health-port", V5,
-        Type::Text("a port from 1024"), "8099",
+        Type::Port, "8099",
         "the TCP port on which each node answers [health checks](../load-balancers.md#health-checks)");
     OPTION_SET = Label {
         name: "drover.options.NAME.OPTION",
@@ -414,16 +417,16 @@ catalogue! {
         Type::Boolean, "true",
         "fails updates whose version [answers worse](../request-checks.md), unless their service turns that off");
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
-        Type::Text("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
+        Type::Credential("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
         "receives [notifications](../operate/problems.md#notifications) of problems");
     RELEASE_FAILURE_ACTION = cluster_setting!("drover.release.failure_action", "--release-failure-action", V5,
         Type::Choice(&["pause", "rollback"]), "rollback",
         "what happens to a stack whose [release](../releases.md) fails");
     DATA_PATH_ENCRYPTION = cluster_setting!("drover.data_path.encryption", "--data-path-encryption", V4,
         Type::Boolean, "true",
-        "[encrypts](../encryption.md) the traffic between nodes; an update without the label keeps it");
+        "[encrypts](../encryption.md) the traffic between nodes");
     DATA_PATH_ENCRYPTION_PORT = cluster_setting!("drover.data_path.encryption_port", "--data-path-encryption-port", V4,
-        Type::Text("a port from 1024 to 65535"), "4790",
+        Type::Port, "4790",
         "the UDP port of the tunnel, by default the data path port + 1; an update without the label keeps it");
     VERSION_OF = Label {
         name: "drover.stack.version-of",

@@ -88,6 +88,11 @@ type Labels = BTreeMap<String, String>;
 /// have to keep it, and their clients advise to remove unknown labels with that prefix.
 pub const HOLD_FORMAT: &str = "drover-hold-format";
 
+/// Returns `true` if a label of the cluster stores a setting, of this release or another.
+pub fn is_setting(label: &str) -> bool {
+    label.starts_with(name::PREFIX) || label == HOLD_FORMAT
+}
+
 /// The labels that have an effect only together with a schedule.
 pub const SCHEDULE_OPTIONS: [&Label; 5] =
     [&SCHEDULE_TIMEZONE, &SCHEDULE_OVERLAP, &SCHEDULE_DEADLINE, &SCHEDULE_TIMEOUT, &SCHEDULE_PAUSED];

@@ -17,6 +17,12 @@ pub enum Type {
     Choice(&'static [&'static str]),
     /// Text with a parser of its own, and its description.
     Text(&'static str),
+    /// An unprivileged port.
+    Port,
+    /// Texts between commas, and their description.
+    List(&'static str),
+    /// Text that is masked for those who may not change it, and its description.
+    Credential(&'static str),
 }
 
 impl Type {
@@ -29,7 +35,10 @@ impl Type {
             Self::BooleanOrDuration => "true, false, seconds or a duration".into(),
             Self::Choice([word]) => format!("{word}, or remove the label"),
             Self::Choice(words) => words.join(" or "),
-            Self::Text(description) => description.into(),
+            Self::Port => "a port from 1024 to 65535".into(),
+            Self::Text(description) | Self::List(description) | Self::Credential(description) => {
+                description.into()
+            }
         }
     }
 
@@ -39,7 +48,12 @@ impl Type {
             Self::Boolean => boolean(one) == boolean(other),
             Self::Duration => duration(one) == duration(other),
             Self::Size => size_bytes(one) == size_bytes(other),
-            Self::BooleanOrDuration | Self::Choice(_) | Self::Text(_) => one == other,
+            Self::BooleanOrDuration
+            | Self::Choice(_)
+            | Self::Text(_)
+            | Self::Port
+            | Self::List(_)
+            | Self::Credential(_) => one == other,
         }
     }
 }

@@ -74,7 +74,9 @@ fn row(label: &Label) -> String {
         Type::Duration => "duration".to_owned(),
         Type::Size => "size".to_owned(),
         Type::Choice(words) => format!("`{}`", words.join("` or `")),
-        Type::BooleanOrDuration | Type::Text(_) => value.describe(),
+        Type::BooleanOrDuration | Type::Text(_) | Type::Port | Type::List(_) | Type::Credential(_) => {
+            value.describe()
+        }
     };
     let change = match change {
         Change::Immediate | Change::UpdatesTasks => "keeps tasks",

@@ -1,8 +1,10 @@
 //! Labels whose values are credentials.
 
-/// The parts of their names, in lower case: the users of a route, headers that a proxy adds to requests, and the URL
-/// of the webhook, which usually contains a token.
-const CONFIDENTIAL_PARTS: [&str; 8] = [
+use label::{Group, Type};
+
+/// Parts of the names of labels outside of the catalogue, such as Traefik's, in lower case: the users of a route, and
+/// headers that a proxy adds to requests.
+const CONFIDENTIAL_PARTS: [&str; 7] = [
     ".basic_auth",
     ".basicauth.users",
     ".digestauth.users",
@@ -10,11 +12,39 @@ const CONFIDENTIAL_PARTS: [&str; 8] = [
     ".auth.digest",
     ".customrequestheaders.",
     ".request_headers",
-    label::WEBHOOK_URL.name,
 ];
 
 /// Returns `true` if only those who may change an object get the value of this label.
-pub fn is_confidential_label(label: &str) -> bool {
-    let label = label.to_ascii_lowercase();
-    CONFIDENTIAL_PARTS.iter().any(|part| label.contains(part))
+pub fn is_confidential_label(name: &str) -> bool {
+    // Masking asks for each field of a response.
+    if !name.contains('.') {
+        return false;
+    }
+    let name = name.to_ascii_lowercase();
+    let entry = match label::split_option_set(&name) {
+        Some((_, option)) => Group::Route.find(option),
+        None => label::find(&name),
+    };
+    match entry {
+        Some(entry) => matches!(entry.value, Type::Credential(_)),
+        None => CONFIDENTIAL_PARTS.iter().any(|part| name.contains(part)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_of_the_catalogue_are_confidential_by_their_type() {
+        for (name, expected) in [
+            ("drover.webhook.url", true),
+            ("drover.routes.a.request_headers", true),
+            ("drover.options.a.basic_auth", true),
+            ("drover.options.basic_auth.allow", false),
+            ("traefik.http.middlewares.a.basicAuth.users", true),
+        ] {
+            assert_eq!(is_confidential_label(name), expected, "{name}");
+        }
+    }
 }

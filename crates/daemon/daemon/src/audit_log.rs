@@ -24,6 +24,7 @@ const ARCHIVE_BYTES_MAX: u64 = 10 << 20;
 /// The sizes at which the texts of a record are cut off.
 const TEXT_BYTES_MAX: usize = 256;
 const ERROR_BYTES_MAX: usize = 512;
+const DETAILS_BYTES_MAX: usize = 4096;
 
 /// The audit log of this host.
 pub struct AuditLog {
@@ -127,9 +128,13 @@ impl AuditLog {
 }
 
 fn truncate(record: &AuditRecord) -> Cow<'_, AuditRecord> {
-    let AuditRecord { time, user, source, action, object, name, status, error, log_index } = record;
+    let AuditRecord { time, user, source, action, object, name, details, node, status, error, log_index } =
+        record;
     let texts = [user, source, action, object, name];
-    if texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX) && error.len() <= ERROR_BYTES_MAX {
+    if texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX)
+        && error.len() <= ERROR_BYTES_MAX
+        && details.len() <= DETAILS_BYTES_MAX
+    {
         return Cow::Borrowed(record);
     }
     let cut = |text: &str, bytes_max: usize| match text.len() > bytes_max {
@@ -145,6 +150,8 @@ fn truncate(record: &AuditRecord) -> Cow<'_, AuditRecord> {
         action,
         object,
         name,
+        details: cut(details, DETAILS_BYTES_MAX),
+        node: node.clone(),
         status: *status,
         error,
         log_index: *log_index,

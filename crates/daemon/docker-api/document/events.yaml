@@ -41,6 +41,10 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/since'}
         - {name: limit, in: query, schema: {type: integer}, description: Only this many of the latest records of each host.}
+        - name: managers
+          in: query
+          schema: {type: boolean}
+          description: A manager adds the records of the others, sets `Drover-All-Managers`, and warns of missing ones.
       responses:
         '200':
           description: The records, oldest first.
@@ -61,6 +65,8 @@ components:
           type: string
           description: The name or id of the object, as the client wrote it; the id of a new object.
         Name: {type: string, description: 'The name of an object of the cluster, if `Object` is its id.'}
+        Details: {type: string, description: 'The changed settings, the role of a new user, or the program of `exec`.'}
+        Node: {type: string, description: 'The node that has the record, with `managers`.'}
         Status: {type: integer, description: The HTTP status; 0 if the daemon ended before its response.}
         Error: {type: string, description: 'The error, if there was one.'}
         LogIndex: {type: [integer, 'null'], description: The index of the cluster's log after a change of the cluster.}

@@ -34,6 +34,28 @@ paths:
       responses:
         '200': {description: This host is no longer a node.}
 
+  /drover/swarm/settings:
+    get:
+      operationId: inspectSettings
+      summary: Read the settings of the cluster
+      x-drover-extension: true
+      responses:
+        '200':
+          description: All settings, with credentials masked.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ClusterSettings'}}}
+    post:
+      operationId: updateSettings
+      summary: Change some settings of the cluster
+      description: Takes a merge patch (RFC 7396). Unknown keys and values of another type are errors.
+      x-drover-extension: true
+      parameters:
+        - {name: version, in: query, schema: {type: integer}, description: Fails unless the cluster has this version.}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ClusterSettings'}}}
+      responses:
+        '200': {description: The settings are stored.}
+
   /swarm/update:
     post:
       operationId: updateSwarm
@@ -54,11 +76,6 @@ paths:
           x-drover-extension: true
           schema: {type: boolean}
           description: Lets all nodes replace the keys of their tunnels.
-        - name: replaceLabels
-          in: query
-          x-drover-extension: true
-          schema: {type: boolean}
-          description: Removes all labels if `Labels` is empty. By default, that keeps them.
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/SwarmSpec'}}}}
       responses:
         '200': {description: The change is stored.}
@@ -244,6 +261,25 @@ components:
       description: Defaults for tasks.
       properties:
         LogDriver: {$ref: '#/components/schemas/Driver'}
+
+    ClusterSettings:
+      type: object
+      description: The settings of the cluster. `null` stands for the default.
+      properties:
+        Autolock: {type: [boolean, 'null'], description: Managers need the unlock key after a restart.}
+        CertExpiry: {type: [integer, 'null'], description: The validity of node certificates in nanoseconds.}
+        DispatcherHeartbeat: {type: [integer, 'null'], description: The heartbeat period of nodes in nanoseconds.}
+        MaxSnapshots: {type: [integer, 'null'], description: The number of old snapshots that are kept.}
+        SnapshotInterval: {type: [integer, 'null'], description: The number of log entries between snapshots.}
+        TaskHistoryLimit: {type: [integer, 'null'], description: The number of former tasks that are kept per slot.}
+        OptionSets:
+          type: [object, 'null']
+          description: The texts of options, by set and option.
+          additionalProperties: {type: [object, 'null'], additionalProperties: {type: [string, 'null']}}
+      additionalProperties:
+        type: [boolean, integer, string, array, 'null']
+        items: {type: string}
+        description: A key for each label of the cluster, such as `HealthPort` for `drover.health_port`, with its type.
 
     EncryptionConfig:
       type: object

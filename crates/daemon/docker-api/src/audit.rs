@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use authorization::Principal;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use buildkit_server::{AuditEnd, Owner};
 use engine_json::{AuditRecord, ErrorBody, Time};
 use futures_util::{StreamExt, stream};
@@ -16,8 +16,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use store::View;
 use tokio::net::unix::UCred;
+use tokio::time::Instant;
 
 use crate::access::Access;
+use crate::audit_details::{self, Details, RevealedToken, TokenReads};
 use crate::backend::Backend;
 use crate::request::Query;
 use crate::routes::MatchedRoute;
@@ -144,6 +146,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
         (_, Some("archive")) => (first, if method == Method::PUT { "copy" } else { "copy out" }),
         ("stacks", None) if method == Method::PUT => (first, "upload"),
         ("stacks", Some("releases")) if method == Method::POST => (first, "deploy"),
+        ("swarm", Some("settings")) if method == Method::POST => (first, "update"),
         (_, Some("terminal")) => (first, "exec"),
         (_, Some("get")) => (first, "save"),
         (_, Some("json") | None) => (first, "read"),
@@ -180,15 +183,17 @@ fn object_in_query(pattern: &str, uri: &Uri) -> String {
     values.map(String::as_str).collect::<Vec<_>>().join(" ")
 }
 
-/// Handles a request, and records it if its route demands that, or if it is refused.
+/// Handles a request, and records it if its route demands that, if it is refused, or if it reveals the join token.
 pub(crate) async fn record(
-    backend: &Arc<dyn Backend>,
+    (backend, token_reads): (&Arc<dyn Backend>, &TokenReads),
     (client, access): (&Client, Access),
     route: Option<&MatchedRoute<'_>>,
     request: Request,
     handle: impl AsyncFnOnce(Request) -> Response,
 ) -> Response {
     let (method, uri, time) = (request.method().clone(), request.uri().clone(), Time::now());
+    let (details, request) =
+        audit_details::of_request(route.map_or("", |route| route.pattern), request).await;
     // Views are borrowed, since a clone changes the reference count of every table and index.
     let subscribe = || backend.control().map(|control| control.proposer().views());
     let new_record = || {
@@ -199,14 +204,27 @@ pub(crate) async fn record(
         }
         let views = if object.is_empty() { None } else { subscribe() };
         let name = views.and_then(|views| find_name(&views.borrow(), &action, &object)).unwrap_or_default();
-        AuditRecord { time, user, source, action, object, name, ..AuditRecord::default() }
+        let details = details.clone().unwrap_or_default();
+        AuditRecord { time, user, source, action, object, name, details, ..AuditRecord::default() }
     };
     let started = route.filter(|route| route.permission.is_recorded()).map(|_| new_record());
     let id = started.as_ref().map(|record| backend.record_start(record));
-    let response = handle(request).await;
+    let mut response = match request {
+        Ok(request) => handle(request).await,
+        Err(error) => error.into_response(),
+    };
+    if let Some(token) = response.extensions().get::<RevealedToken>()
+        && token_reads.admit(client.describe().0, token, Instant::now())
+    {
+        let status = response.status().as_u16();
+        backend.record_start(&AuditRecord { status, details: "JoinTokens".to_owned(), ..new_record() });
+    }
     let is_refused = matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
     let Some(mut record) = started.or_else(|| is_refused.then(new_record)) else { return response };
     record.status = response.status().as_u16();
+    if let Some(Details(details)) = response.extensions_mut().remove() {
+        record.details = details;
+    }
     let response = add_result(&mut record, response).await;
     if response.status().is_success()
         && let Some(views) = subscribe()

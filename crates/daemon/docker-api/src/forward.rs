@@ -4,6 +4,7 @@
 //! standalone container is known on its own node alone: scripts remove and create containers by name, and must not reach
 //! those of other nodes. [`Access::Cluster`] covers these too.
 
+mod audit;
 mod cluster;
 mod container_list;
 mod image_prune;
@@ -30,7 +31,7 @@ use node_client::NodeClient;
 use crate::access::Access;
 use crate::backend::{Backend, ContainerEngine};
 use crate::hijack::{UpgradeTask, relay};
-use crate::request::Version;
+use crate::request::{Query, Version};
 use crate::{ApiError, Status};
 use cluster::GetRequest;
 pub(crate) use location::find_task;
@@ -89,6 +90,13 @@ impl Forwarder {
     /// Forwards a request, or returns it if this host handles it.
     pub async fn forward(&self, mut request: Request) -> Result<Response, Request> {
         // The futures that contact other nodes are boxed: they are large, and every request would copy them.
+        if request.uri().path() == "/drover/audit"
+            && Query::from_uri(request.uri()).is_ok_and(|query| query.flag("managers"))
+            && let Some(get) = GetRequest::of(&request)
+            && let Some(control) = self.backend.control()
+        {
+            return Ok(Box::pin(self.audit_records(control.view(), get)).await.into_response());
+        }
         let for_all_nodes = GetRequest::of(&request).filter(|_| self.access == Access::Cluster);
         if let Some(for_all_nodes) = for_all_nodes
             && let Some(response) = Box::pin(self.ask_all_nodes(&for_all_nodes)).await

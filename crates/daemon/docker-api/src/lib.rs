@@ -11,6 +11,7 @@
 
 mod api_http;
 mod audit;
+mod audit_details;
 pub mod backend;
 mod forward;
 mod list_filter;

@@ -9,6 +9,7 @@ mod build;
 mod buildkit;
 mod certificate;
 mod cluster_events;
+mod cluster_settings;
 mod cluster_tags;
 mod cluster_volumes;
 mod container;
@@ -112,6 +113,7 @@ fn all() -> Routes {
         .merge(system::routes())
         .merge(events::routes())
         .merge(swarm::routes())
+        .merge(cluster_settings::routes())
         .merge(backup::routes())
         .merge(node::routes())
         .merge(node_drain::routes())

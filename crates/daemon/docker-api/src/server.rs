@@ -27,6 +27,7 @@ use tokio::task::JoinSet;
 use crate::ApiError;
 use crate::access::Access;
 use crate::audit::{ApiUser, Client};
+use crate::audit_details::TokenReads;
 use crate::backend::{Backend, Connection};
 use crate::forward::{Forwarder, node_client};
 use crate::hijack::UpgradeTask;
@@ -64,6 +65,7 @@ struct Api {
     backend: Arc<dyn Backend>,
     router: Router,
     routes: RouteTable,
+    token_reads: TokenReads,
     /// Absent for requests that were forwarded already.
     forwarder: Option<Forwarder>,
 }
@@ -94,7 +96,15 @@ pub async fn serve(
         Listener::Tcp(_) => Transport::Tcp,
         Listener::Tls(_) | Listener::Users(_) => Transport::Tls,
     };
-    let api = Arc::new(Api { access, transport, backend, router, routes, forwarder });
+    let api = Arc::new(Api {
+        access,
+        transport,
+        backend,
+        router,
+        routes,
+        token_reads: TokenReads::default(),
+        forwarder,
+    });
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -126,7 +136,14 @@ impl Api {
         let handle = async |request| self.handle(request, route.as_ref(), client).await.into_response();
         match self.access {
             Access::Full | Access::Cluster | Access::ReadOnly | Access::User => {
-                audit::record(&self.backend, (client, self.access), route.as_ref(), request, handle).await
+                audit::record(
+                    (&self.backend, &self.token_reads),
+                    (client, self.access),
+                    route.as_ref(),
+                    request,
+                    handle,
+                )
+                .await
             }
             // The manager has recorded a forwarded request.
             Access::Forwarded | Access::Metrics => handle(request).await,

@@ -169,7 +169,7 @@ impl Control {
         }
         crate::acme_secret::check_settings(&view, &spec.labels)?;
         next.spec = spec;
-        data_path::update_settings(&view, cluster, &mut next)?;
+        data_path::check_settings(&view, cluster, &next)?;
         crate::reserved_ports::check_health_port(&view, &cluster.spec, &next.spec)?;
         crate::proxy_subnet::check_update(&view, &cluster.spec, &next.spec)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;

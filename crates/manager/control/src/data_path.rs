@@ -7,18 +7,8 @@ use crate::{Error, ErrorKind};
 
 const ENABLE_COMMAND: &str = "'drover swarm update --data-path-encryption'";
 
-/// Completes and checks the settings of encryption in an update of the cluster.
-pub(crate) fn update_settings(view: &View, current: &Cluster, next: &mut Cluster) -> Result<(), Error> {
-    // A client that replaces all labels by its own must not switch encryption off.
-    let settings = current.spec.labels.extensions();
-    for (name, value) in [
-        (label::DATA_PATH_ENCRYPTION.name, settings.encrypts_data_path.then(|| true.to_string())),
-        (label::DATA_PATH_ENCRYPTION_PORT.name, settings.tunnel_port.map(|port| port.to_string())),
-    ] {
-        if let Some(value) = value.filter(|_| !next.spec.labels.contains_key(name)) {
-            next.spec.labels.insert(name.to_owned(), value);
-        }
-    }
+/// Checks the settings of encryption in an update of the cluster.
+pub(crate) fn check_settings(view: &View, current: &Cluster, next: &Cluster) -> Result<(), Error> {
     next.spec.validate_tunnel_port(next.data_path_port)?;
     let port = next.spec.tunnel_port(next.data_path_port);
     if current.tunnel().is_some_and(|tunnel| tunnel.port != port && tunnel.phase >= EncryptionPhase::Sending)

@@ -26,15 +26,12 @@ pub(crate) fn check_service(
     check_labels(view.format(), Object::Container, &spec.task.container.labels, current)
 }
 
-/// Completes and checks the `next` labels of the cluster. A client that replaces all labels by its own keeps the hold.
+/// Checks the `next` labels of the cluster, and removes that of a hold which has ended.
 pub(crate) fn update_settings(
     view: &View,
     current: &ClusterLabels,
     next: &mut ClusterLabels,
 ) -> Result<(), Error> {
-    if current.extensions().holds_format && !next.contains_key(label::HOLD_FORMAT) {
-        next.insert(label::HOLD_FORMAT.to_owned(), true.to_string());
-    }
     if !next.extensions().holds_format {
         next.edit(|labels| labels.remove(label::HOLD_FORMAT));
     }

@@ -21,22 +21,13 @@ pub(crate) fn is_accepted(view: &View) -> bool {
 
 /// Makes the settings of a cluster strict if they enable the labels of Traefik, unless they say otherwise.
 pub(crate) fn default_to_strict(settings: &mut ClusterLabels) {
-    if settings.extensions().accepts_traefik_labels {
-        set_strict_if_absent(settings, true);
-    }
-}
-
-fn set_strict_if_absent(settings: &mut ClusterLabels, is_strict: bool) {
-    if settings.extensions().traefik_strict.is_none() {
-        settings.insert(label::TRAEFIK_STRICT.name.to_owned(), is_strict.to_string());
+    if settings.extensions().accepts_traefik_labels && settings.extensions().traefik_strict.is_none() {
+        settings.insert(label::TRAEFIK_STRICT.name.to_owned(), true.to_string());
     }
 }
 
 /// Completes the `next` settings of a cluster. It becomes strict by itself only where that takes no route offline.
 pub(crate) fn update_settings(view: &View, current: &ClusterLabels, next: &mut ClusterLabels) {
-    if let Some(is_strict) = current.extensions().traefik_strict {
-        set_strict_if_absent(next, is_strict);
-    }
     let has_lenient_routes =
         || view.services().any(|service| service.spec.endpoint.route_format == Some(LabelFormat::Traefik));
     if !current.extensions().accepts_traefik_labels && !has_lenient_routes() {

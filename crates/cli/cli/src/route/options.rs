@@ -10,6 +10,8 @@ use format::Listing;
 use route::{AuthServer, Policy, Reference};
 use serde_json::json;
 
+use crate::swarm::patch;
+
 /// Commands on option sets.
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -57,27 +59,26 @@ pub struct RemoveArguments {
 
 impl Command {
     pub(super) async fn run(self, context: &mut Context) -> Result<()> {
-        client::retry_on_conflict(async || self.attempt(context).await).await
-    }
-
-    async fn attempt(&self, context: &mut Context) -> Result<()> {
-        let Swarm { mut spec, version, .. } = context.engine.get(Route::new("/swarm")).await?;
-        let names = match self {
-            Self::Ls(arguments) => return Ok(context.console.write(&list(&spec.labels, arguments)?)?),
+        let (spec, names) = match &self {
+            Self::Ls(arguments) => {
+                let Swarm { spec, .. } = context.engine.get(Route::new("/swarm")).await?;
+                return Ok(context.console.write(&list(&spec.labels, arguments)?)?);
+            }
             Self::Set(SetArguments { name, options, rm }) => {
-                rm.iter().try_for_each(|option| unset(&mut spec.labels, name, option))?;
-                spec.labels.extend(to_labels(name, options)?);
-                vec![name.clone()]
+                let stored = patch::store(context, |spec| {
+                    rm.iter().try_for_each(|option| unset(&mut spec.labels, name, option))?;
+                    spec.labels.extend(to_labels(name, options)?);
+                    Ok(())
+                });
+                (stored.await?, vec![name.clone()])
             }
             Self::Rm(RemoveArguments { names }) => {
-                names.iter().try_for_each(|name| remove(&mut spec.labels, name))?;
-                names.clone()
+                let stored = patch::store(context, |spec| {
+                    names.iter().try_for_each(|name| remove(&mut spec.labels, name))
+                });
+                (stored.await?, names.clone())
             }
         };
-        let update = Route::new("/swarm/update")
-            .with("version", version.index.to_string())
-            .with("replaceLabels", "true");
-        context.engine.post_raw(update, &spec).await?;
         let labels = ClusterLabels::from(spec.labels);
         for name in &names {
             if let Some(service) = missing_auth_service(context, &labels, name).await {
@@ -161,7 +162,7 @@ mod tests {
     async fn only_a_concurrent_change_is_retried() {
         for (message, attempts) in [("update out of sequence", 30), ("invalid", 1)] {
             let mut known = responses([("GET /swarm", json!({}))]);
-            known.insert("POST /swarm/update".into(), (500, json!({ "message": message })));
+            known.insert("POST /drover/swarm/settings".into(), (500, json!({ "message": message })));
 
             let output = run("route options set a allow=::1", known).await;
 

@@ -12,7 +12,7 @@ use super::encryption::{self, Goal, Output};
 use super::node_options::NodeOptions;
 use super::passphrase::PassphraseOptions;
 use super::settings::Settings;
-use super::{join_token, restore, unlock_key};
+use super::{join_token, patch, restore, trusted_proxies, unlock_key};
 
 /// The flags, and the group of flags, for what a backup determines.
 const NOT_WITH_RESTORE: [&str; 5] =
@@ -51,6 +51,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     ensure!(!arguments.passphrase.is_given(), "--passphrase-file needs --restore FILE");
     let mut spec = SwarmSpec::default();
     arguments.settings.apply(&mut spec);
+    patch::check_supported(context, &spec.labels).await?;
     let is_locking = arguments.settings.autolock.unwrap_or(false);
     let request = InitRequest {
         listen_addr: arguments.membership.listen_addr,
@@ -73,6 +74,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if request.data_path_port == 0 && !request.force_new_cluster {
         report_chosen_ports(context).await?;
     }
+    trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }

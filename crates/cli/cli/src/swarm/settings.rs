@@ -52,6 +52,9 @@ pub struct Settings {
     /// Number of old Raft snapshots to retain
     #[arg(long, value_name = "COUNT")]
     max_snapshots: Option<u64>,
+    /// Name of the cluster, such as `production`; empty for none
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
     /// Number of log entries between Raft snapshots, for each 10000 objects of the cluster [default: 10000]
     #[arg(long, value_name = "COUNT")]
     snapshot_interval: Option<u64>,
@@ -70,7 +73,7 @@ pub struct Settings {
     proxy_subnet: Option<String>,
     /// Addresses and ranges of the load balancers that may name the client of a request, between commas; empty for none
     #[arg(long, value_name = "RANGES")]
-    trusted_proxies: Option<String>,
+    pub trusted_proxies: Option<String>,
     /// The header in which trusted proxies name the client [default: x-forwarded-for]
     #[arg(long, value_name = "HEADER", value_parser = ["x-forwarded-for", "forwarded"])]
     pub trusted_proxy_header: Option<String>,
@@ -119,6 +122,7 @@ impl Settings {
             health_port,
             hold_format,
             max_snapshots,
+            name,
             snapshot_interval,
             task_history_limit,
             traefik_labels,
@@ -140,6 +144,7 @@ impl Settings {
             (label::ACME_EAB.name, acme_eab),
             (label::ACME_EMAIL.name, acme_email),
             (label::ACME_PROFILE.name, acme_profile),
+            (label::CLUSTER_NAME.name, name),
             (label::DATA_PATH_ENCRYPTION_PORT.name, &data_path_encryption_port.map(|port| port.to_string())),
             (label::HEALTH_PORT.name, health_port),
             (label::PROXY_SUBNET.name, proxy_subnet),
@@ -162,7 +167,7 @@ impl Settings {
             spec.labels.extend(value.map(|is_enabled| (label.to_owned(), is_enabled.to_string())));
         }
         let is_locked = &mut spec.encryption_config.auto_lock_managers;
-        *is_locked = autolock.unwrap_or(*is_locked);
+        *is_locked = autolock.or(*is_locked);
         spec.ca_config.node_cert_expiry = cert_expiry.unwrap_or(spec.ca_config.node_cert_expiry);
         spec.dispatcher.heartbeat_period = dispatcher_heartbeat.unwrap_or(spec.dispatcher.heartbeat_period);
         spec.raft.snapshot_interval = snapshot_interval.unwrap_or(spec.raft.snapshot_interval);

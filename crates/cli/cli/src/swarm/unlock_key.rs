@@ -21,7 +21,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     if arguments.rotate {
         let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-        if !swarm.spec.encryption_config.auto_lock_managers {
+        if !swarm.spec.has_autolock() {
             bail!("cannot rotate because autolock is not turned on");
         }
         super::update::store(context, swarm, |version| Rotate::UnlockKey.route(version), |_| {}).await?;

@@ -7,7 +7,7 @@ use engine_json::{Swarm, SwarmSpec};
 
 use super::encryption::{self, Goal, Output};
 use super::settings::Settings;
-use super::{Rotate, active_format, unlock_key};
+use super::{Rotate, active_format, patch, trusted_proxies, unlock_key};
 
 /// Arguments of `swarm update`.
 #[derive(Debug, Args)]
@@ -27,12 +27,22 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         bail!("nothing to update: give at least one setting; 'drover swarm update --help' lists them");
     }
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-    let was_locking = swarm.spec.encryption_config.auto_lock_managers;
-    let route = |version| match arguments.rotate_data_path_keys {
-        true => Rotate::Nothing.route(version).with("rotateDataPathKeys", "true"),
-        false => Rotate::Nothing.route(version),
+    let was_locking = swarm.spec.has_autolock();
+    let spec = if arguments.rotate_data_path_keys {
+        // One request, so that a refused rotation changes no setting.
+        let mut named = SwarmSpec::default();
+        arguments.settings.apply(&mut named);
+        patch::check_supported(context, &named.labels).await?;
+        let route = |version| Rotate::Nothing.route(version).with("rotateDataPathKeys", "true");
+        store(context, swarm, route, |spec| arguments.settings.apply(spec)).await?
+    } else {
+        patch::store(context, |spec| {
+            arguments.settings.apply(spec);
+            Ok(())
+        })
+        .await?
     };
-    let spec = store(context, swarm, route, |spec| arguments.settings.apply(spec)).await?;
+    trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     // The response has no body in which the daemon could report them.
     for warning in label::warnings(label::Object::Cluster, &spec.labels) {
         context.console.write_error_line(&format!("WARNING: {warning}"));
@@ -45,7 +55,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             .write_error_line("WARNING: --trusted-proxy-header has no effect without --trusted-proxies");
     }
     context.console.write_line("Swarm updated.")?;
-    if spec.encryption_config.auto_lock_managers && !was_locking {
+    if spec.has_autolock() && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
     if arguments.settings.hold_format.is_some() {
@@ -65,7 +75,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     Ok(())
 }
 
-/// Stores the settings, and returns the new spec. It tries again if the cluster was written meanwhile, as it is by each
+/// Stores the whole spec, as rotations do, and returns it. It tries again if the cluster was written meanwhile, as it is by each
 /// step of a switch that the user may want to cancel.
 pub(super) async fn store(
     context: &Context,
@@ -80,10 +90,7 @@ pub(super) async fn store(
             None => context.engine.get(Route::new("/swarm")).await?,
         };
         edit(&mut swarm.spec);
-        context
-            .engine
-            .post_raw(route(swarm.version.index).with("replaceLabels", "true"), &swarm.spec)
-            .await?;
+        context.engine.post_raw(route(swarm.version.index), &swarm.spec).await?;
         Ok(swarm.spec)
     })
     .await

@@ -97,6 +97,9 @@ impl Page {
         self.line(2, "Is Manager", swarm.control_available);
         if let Some(cluster) = swarm.cluster.as_ref().filter(|_| swarm.control_available) {
             self.line(2, "ClusterID", &cluster.id);
+            if let Some(name) = &model::ClusterLabels::from(cluster.spec.labels.clone()).extensions().name {
+                self.line(2, "Cluster Name", name);
+            }
             self.line(2, "Managers", swarm.managers);
             self.line(2, "Nodes", swarm.nodes);
             self.line(2, "Default Address Pool", cluster.default_addr_pool.join(" "));
@@ -121,7 +124,7 @@ impl Page {
             self.line(2, "CA Configuration", "");
             self.line(3, "Expiry Duration", human(spec.ca_config.node_cert_expiry));
             self.line(3, "Force Rotate", spec.ca_config.force_rotate);
-            self.line(2, "Autolock Managers", spec.encryption_config.auto_lock_managers);
+            self.line(2, "Autolock Managers", spec.has_autolock());
             self.line(2, "Root Rotation In Progress", cluster.root_rotation_in_progress);
         }
         self.line(2, "Node Address", &swarm.node_addr);

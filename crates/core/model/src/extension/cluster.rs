@@ -1,5 +1,5 @@
-//! The settings of the whole cluster. They are stored in the labels of its spec, which every client keeps when
-//! it updates the cluster.
+//! The settings of the whole cluster. They are stored in the labels of its spec, and changed by a
+//! [`LabelUpdate`](crate::LabelUpdate).
 
 use route::{ProxyHeader, TrustedProxies};
 
@@ -13,6 +13,8 @@ pub type ClusterLabels = ParsedLabels<ClusterExtensions>;
 /// The typed values of the labels of the cluster.
 #[derive(Debug)]
 pub struct ClusterExtensions {
+    /// The name that users have given the cluster.
+    pub name: Option<String>,
     /// `None` if a setting is invalid, since the default could be another authority than the intended one.
     pub acme: Option<AcmeSettings>,
     /// Set if the labels of Traefik are routes. They are not by default, since Traefik itself may run in the cluster.
@@ -48,6 +50,7 @@ impl Extensions for ClusterExtensions {
 
     fn read(reader: &mut Reader<'_>) -> Self {
         Self {
+            name: reader.value(&label::CLUSTER_NAME, cluster_name),
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
@@ -79,6 +82,11 @@ impl ClusterExtensions {
     pub fn is_traefik_strict(&self) -> bool {
         self.traefik_strict == Some(true)
     }
+}
+
+fn cluster_name(text: &str) -> Option<String> {
+    let is_valid = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    (is_valid && (1..=63).contains(&text.len())).then(|| text.to_owned())
 }
 
 fn unprivileged_port(text: &str) -> Option<u16> {

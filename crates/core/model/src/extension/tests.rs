@@ -27,7 +27,7 @@ fn check_types<E: Extensions + fmt::Debug>() {
             Type::Duration => &["1.5m"],
             Type::Size => &["1.5g"],
             Type::Choice(words) => words,
-            Type::Text(_) => &[],
+            Type::Text(_) | Type::Port | Type::List(_) | Type::Credential(_) => &[],
         };
 
         assert!(has_effect::<E>(label), "{}", label.name);

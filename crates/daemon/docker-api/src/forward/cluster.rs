@@ -41,7 +41,7 @@ impl GetRequest {
         (request.method() == Method::GET).then(|| Self { uri: request.uri().clone(), version })
     }
 
-    fn to_request(&self) -> Request {
+    pub fn to_request(&self) -> Request {
         let mut request = Request::new(Body::empty());
         *request.uri_mut() = self.uri.clone();
         if let Some(version) = self.version {

@@ -3,9 +3,13 @@
 use control::Rotation;
 use encryption::{Progress, State};
 use engine_json as json;
+use http::{Extensions, HeaderMap, header};
+use model::{LabelUpdate, UserRole};
 
 use super::route_table::Routes;
+use super::{ClientRole, cluster_settings};
 use crate::ApiError;
+use crate::audit_details::RevealedToken;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Json, Query, RouteResult, Version};
 use crate::respond;
@@ -21,13 +25,18 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Administer, "/swarm/unlock", unlock)
 }
 
-async fn inspect(app: App) -> RouteResult {
+async fn inspect(app: App, extensions: Extensions) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let cluster =
         view.cluster().ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))?;
     let format = format_status(&view, &control);
-    Ok(respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster), encryption(&view), format)))
+    let mut response =
+        respond::ok(&json::Swarm::with_tokens(cluster, tls_info(cluster), encryption(&view), format));
+    if matches!(extensions.get::<ClientRole>(), Some(ClientRole(UserRole::Admin))) {
+        response.extensions_mut().insert(RevealedToken(cluster.join_tokens.manager.clone()));
+    }
+    Ok(response)
 }
 
 /// Returns the trust root, with which clients compare the certificates of nodes.
@@ -122,22 +131,31 @@ pub(super) async fn run_to_completion<T: Send + 'static>(
     result.map_err(|error| ApiError::internal(format!("the daemon failed: {error}; see its log")))?
 }
 
-async fn update(app: App, query: Query, Json(mut spec): Json<json::SwarmSpec>) -> RouteResult {
+/// Returns `true` for the client `drover`, which sends back all labels that it has read. Up to format version 4, it
+/// removes a setting by omitting its label.
+fn sends_all_labels(headers: &HeaderMap) -> bool {
+    headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Drover-Client/"))
+}
+
+async fn update(
+    app: App,
+    query: Query,
+    headers: HeaderMap,
+    Json(mut spec): Json<json::SwarmSpec>,
+) -> RouteResult {
     let control = app.control()?;
     let version = query.version("swarm")?;
     let (worker, manager) =
         (query.strict_flag("rotateWorkerToken")?, query.strict_flag("rotateManagerToken")?);
     let unlock_key = query.strict_flag("rotateManagerUnlockKey")?;
-    let view = control.linearizable_view().await?;
-    let cluster =
-        view.cluster().ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))?;
+    let cluster = cluster_settings::read(&control).await?;
     let token = |is_rotated: bool| {
         is_rotated.then(|| app.backend.new_join_token(&cluster.root_ca.certificate_pem)).transpose()
     };
     let root_ca = spec.ca_config.take_root()?;
     let mut base = cluster.spec.clone();
-    if query.strict_flag("replaceLabels")? {
-        base.labels.edit(|labels| labels.clear());
+    if sends_all_labels(&headers) {
+        base.labels = LabelUpdate::Complete(std::mem::take(&mut spec.labels)).apply(&base.labels).into();
     }
     let spec = spec.apply_to(base)?;
     let needs_key = spec.autolock && (unlock_key || !cluster.spec.autolock);
@@ -148,8 +166,7 @@ async fn update(app: App, query: Query, Json(mut spec): Json<json::SwarmSpec>) -
         root_ca,
         data_path_keys: query.strict_flag("rotateDataPathKeys")?,
     };
-    control.update_cluster(version, spec, rotate).await?;
-    Ok(respond::empty())
+    Ok(cluster_settings::write(&control, (&cluster, version), spec, rotate).await?)
 }
 
 async fn unlock_key(app: App) -> RouteResult {

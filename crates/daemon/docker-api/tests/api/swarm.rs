@@ -216,3 +216,23 @@ async fn certificate_of_a_user_is_valid_for_at_most_20_years() {
     assert_eq!(refused.error(), (400, "a certificate is valid for at most 20 years".to_owned()));
     assert_eq!(created.status, 201, "{}", created.json());
 }
+
+#[tokio::test]
+async fn partial_spec_keeps_the_settings_and_audit_records_name_the_changes() {
+    let host = Host::manager().await;
+    let patch = json!({"Autolock": true, "WebhookUrl": "https://a.test/t0ken"});
+    assert_eq!(host.post("/drover/swarm/settings", &patch).await.status, 200);
+    let before = host.get("/drover/swarm/settings").await.json();
+    host.get("/swarm").await;
+    let swarm = host.get("/swarm").await.json();
+
+    let path = format!("/swarm/update?version={}&rotateWorkerToken=true", swarm["Version"]["Index"]);
+    assert_eq!(host.post(&path, &json!({"Labels": {"team": "shop"}})).await.status, 200);
+
+    assert_eq!(host.get("/drover/swarm/settings").await.json(), before);
+    let records = host.get("/drover/audit?managers=1").await.json();
+    let details: Vec<_> =
+        records.as_array().unwrap().iter().filter_map(|it| it["Details"].as_str()).collect();
+    let first = r#"UnlockKey rotated, Autolock=true, WebhookUrl="***""#;
+    assert_eq!(details, [first, "JoinTokens", "WorkerToken rotated, Labels.team"]);
+}

@@ -13,10 +13,11 @@ fn object(cluster: &Cluster) -> model::Cluster {
     (**cluster.view().cluster().unwrap()).clone()
 }
 
-/// Replaces all labels of the cluster by one.
+/// Sends one label, as a client of Docker does.
 async fn set(cluster: &Cluster, name: &str, value: &str) -> Result<(), Error> {
     let mut current = object(cluster);
-    current.spec.labels = [(name.to_owned(), value.to_owned())].into_iter().collect();
+    let update = model::LabelUpdate::Partial([(name.to_owned(), value.to_owned())].into());
+    current.spec.labels = update.apply(&current.spec.labels).into();
     cluster.control.update_cluster(current.meta.version, current.spec, Rotation::default()).await
 }
 

@@ -93,6 +93,7 @@ async fn hold_ends_only_by_a_request_that_names_it() {
     let cluster = held_cluster().await;
     let replace_labels = async |labels: Labels| {
         let current = cluster.view().cluster().unwrap().clone();
+        let labels = model::LabelUpdate::Partial(labels).apply(&current.spec.labels);
         let spec = ClusterSpec { labels: labels.into(), ..current.spec.clone() };
         cluster.control.update_cluster(current.meta.version, spec, Rotation::default()).await.unwrap();
         cluster.view().cluster().unwrap().spec.labels.get(label::HOLD_FORMAT).cloned()

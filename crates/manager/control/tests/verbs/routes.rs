@@ -22,10 +22,11 @@ async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
     cluster.control.update_service(service.id, service.meta.version, spec).await
 }
 
-/// Replaces the labels of the cluster by these, each with the value `true`.
+/// Sets these labels of the cluster, each with the value `true`.
 pub async fn set_settings(cluster: &Cluster, labels: &[&str]) -> Result<(), Error> {
     let mut settings = (**cluster.view().cluster().unwrap()).clone();
-    settings.spec.labels = labels.iter().map(|label| ((*label).to_owned(), "true".to_owned())).collect();
+    let labels = labels.iter().map(|label| ((*label).to_owned(), "true".to_owned())).collect();
+    settings.spec.labels = model::LabelUpdate::Partial(labels).apply(&settings.spec.labels).into();
     cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await
 }
 

@@ -66,6 +66,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Print the id of the cluster", "drover swarm inspect --format '{{.ID}}'")],
     },
     Examples {
+        commands: &["swarm settings"],
+        lines: &[("List all settings, with credentials masked", "drover swarm settings")],
+    },
+    Examples {
         commands: &["swarm leave"],
         lines: &[("Take this worker out of its cluster", "drover swarm leave")],
     },

@@ -1,0 +1,86 @@
+//! Changes of the settings of the cluster, also through a daemon of the previous release.
+
+use anyhow::{Result, bail, ensure};
+use client::{Context, Route};
+use engine_json::{ClusterSettings, Labels, Swarm, SwarmSpec};
+use model::FormatVersion;
+
+use super::Rotate;
+
+pub(super) const PATH: &str = "/drover/swarm/settings";
+
+/// Stores the settings that `edit` changes, and returns the new spec. It tries again if the cluster was written meanwhile.
+pub(crate) async fn store(
+    context: &Context,
+    edit: impl Fn(&mut SwarmSpec) -> Result<()>,
+) -> Result<SwarmSpec> {
+    client::retry_on_conflict(async || -> Result<SwarmSpec> {
+        let Swarm { spec: current, version, .. } = context.engine.get(Route::new("/swarm")).await?;
+        let mut next = current.clone();
+        edit(&mut next)?;
+        let route = Route::new(PATH).with("version", version.index.to_string());
+        match context.engine.post_raw(route, &ClusterSettings::patch(&current, &next)).await {
+            Ok(_) => {}
+            Err(error) if error.is_not_found() && is_older_daemon(context).await => {
+                check_for_older_daemon(&current.labels, &next.labels)?;
+                context.engine.post_raw(Rotate::Nothing.route(version.index), &next).await?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(next)
+    })
+    .await
+}
+
+/// Refuses the settings that the daemon would ignore.
+pub(super) async fn check_supported(context: &Context, labels: &Labels) -> Result<()> {
+    match check_for_older_daemon(&Labels::new(), labels) {
+        Err(error) if is_older_daemon(context).await => Err(error),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+async fn is_older_daemon(context: &Context) -> bool {
+    context.engine.get_raw(Route::new(PATH)).await.is_err_and(|error| error.is_not_found())
+}
+
+/// Refuses the changes that a daemon of format version 4 accepts without effect.
+fn check_for_older_daemon(current: &Labels, next: &Labels) -> Result<()> {
+    let changed = next.keys().filter(|name| current.get(*name) != next.get(*name));
+    if let Some(entry) =
+        changed.filter_map(|name| label::find(name)).find(|entry| entry.since > FormatVersion::V4)
+    {
+        bail!("this daemon would ignore {}: upgrade it first", entry.flag.unwrap_or(entry.name));
+    }
+    ensure!(
+        current.is_empty() || !next.is_empty(),
+        "this daemon would ignore the removal of the last setting: upgrade it, or first store a default with \
+         'drover swarm update --cronjob-labels=false'"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::fake::{responses, run};
+
+    #[tokio::test]
+    async fn older_daemon_gets_only_the_changes_that_it_applies() {
+        for (flag, is_sent) in [
+            ("--traefik-labels", true),
+            ("--name=shop", false),
+            ("--refuse-risks", false),
+            ("--acme-email=", false),
+        ] {
+            let swarm = json!({"Spec": {"Labels": {"drover.acme.email": "a@a.test"}}});
+            let known = responses([("GET /swarm", swarm), ("POST /swarm/update", json!({}))]);
+
+            let output = run(&format!("swarm update {flag}"), known).await;
+
+            let has_update = output.requests.iter().any(|(route, _)| route.contains("/swarm/update"));
+            assert_eq!((has_update, output.code == 0), (is_sent, is_sent), "{flag}: {}", output.err);
+        }
+    }
+}

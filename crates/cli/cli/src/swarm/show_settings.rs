@@ -1,0 +1,44 @@
+//! `swarm settings`
+
+use anyhow::Result;
+use clap::Args;
+use client::{Context, Route};
+use engine_json::{ClusterSettings, Swarm};
+use format::Listing;
+use serde_json::{Value, json};
+
+const COLUMNS: &[(&str, &str)] = &[("Name", "SETTING"), ("Value", "VALUE")];
+
+/// Arguments of `swarm settings`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// Format each setting with a Go template, `table TEMPLATE` or `json`
+    #[arg(long, value_name = "TEMPLATE")]
+    format: Option<String>,
+}
+
+pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let settings = match context.engine.get::<ClusterSettings>(Route::new(super::patch::PATH)).await {
+        Err(error) if error.is_not_found() => {
+            ClusterSettings::masked(&context.engine.get::<Swarm>(Route::new("/swarm")).await?.spec)
+        }
+        result => result?,
+    };
+    let entries = settings.entries();
+    let rows = entries.iter().map(|(key, value)| json!({"Name": key, "Value": text(key, value)})).collect();
+    let listing = Listing { columns: COLUMNS, extra: &[], rows };
+    Ok(context.console.write(&listing.render(arguments.format.as_deref())?)?)
+}
+
+/// Writes a value as its flag takes it, on one line.
+fn text(key: &str, value: &Value) -> String {
+    match value {
+        Value::Null => "(default)".to_owned(),
+        Value::String(text) => text.replace(char::is_control, " "),
+        Value::Array(items) => items.iter().map(|item| text(key, item)).collect::<Vec<_>>().join(","),
+        Value::Number(number) if matches!(key, "CertExpiry" | "DispatcherHeartbeat") => {
+            format::duration::go_duration(number.as_i64().unwrap_or_default())
+        }
+        Value::Bool(_) | Value::Number(_) | Value::Object(_) => value.to_string(),
+    }
+}

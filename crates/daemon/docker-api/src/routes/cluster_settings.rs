@@ -1,0 +1,75 @@
+//! Routes that read and change the settings of the cluster.
+
+use axum::body::Body;
+use control::{Control, ErrorKind, Rotation};
+use engine_json::{ClusterSettings, SwarmSpec};
+use http::{HeaderMap, header};
+use model::{Cluster, ClusterSpec, Version};
+
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
+use crate::request::{App, Query, RouteResult, read_json_body};
+use crate::{ApiError, audit_details, respond};
+
+/// How often a patch without a version is applied while others write the cluster.
+const ATTEMPTS_MAX: usize = 10;
+
+pub(super) fn routes() -> Routes {
+    Routes::default().get(Permission::Read(Content::Public), "/drover/swarm/settings", inspect).post(
+        Permission::Administer,
+        "/drover/swarm/settings",
+        update,
+    )
+}
+
+pub(super) async fn read(control: &Control) -> Result<Cluster, ApiError> {
+    let view = control.linearizable_view().await?;
+    let cluster = view.cluster().map(|cluster| (**cluster).clone());
+    cluster.ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))
+}
+
+/// Writes an update that is derived from `current`. The response has the changes for the audit log.
+pub(super) async fn write(
+    control: &Control,
+    (current, version): (&Cluster, Version),
+    spec: ClusterSpec,
+    rotate: Rotation,
+) -> Result<axum::response::Response, control::Error> {
+    if version != current.meta.version {
+        return Err(control::Error::new(ErrorKind::OutOfSequence, "update out of sequence"));
+    }
+    let details = audit_details::of_cluster_update(&current.spec, &spec, &rotate);
+    control.update_cluster(version, spec, rotate).await?;
+    let mut response = respond::empty();
+    response.extensions_mut().insert(details);
+    Ok(response)
+}
+
+async fn inspect(app: App) -> RouteResult {
+    let cluster = read(&app.control()?).await?;
+    Ok(respond::ok(&ClusterSettings::masked(&SwarmSpec::from(&cluster.spec))))
+}
+
+async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
+    let control = app.control()?;
+    let version = query.number("version")?.map(Version);
+    let media_type =
+        headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    if !matches!(media_type, Some("application/json" | "application/merge-patch+json")) {
+        return Err(ApiError::bad_request("unsupported Content-Type header: must be 'application/json'"));
+    }
+    // `Json` decodes as Docker does, for which `null` is the same as an absent key.
+    let patch: ClusterSettings = serde_json::from_slice(&read_json_body(body).await?)
+        .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))?;
+    let mut attempts = if version.is_some() { 1 } else { ATTEMPTS_MAX };
+    loop {
+        let cluster = read(&control).await?;
+        let spec = patch.apply_to(cluster.spec.clone())?;
+        let unlock_key = (spec.autolock && !cluster.spec.autolock).then(|| app.backend.new_unlock_key());
+        let rotate = Rotation { unlock_key, ..Rotation::default() };
+        match write(&control, (&cluster, version.unwrap_or(cluster.meta.version)), spec, rotate).await {
+            Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
+            result => return Ok(result?),
+        }
+    }
+}
