@@ -75,7 +75,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     Ok(())
 }
 
-/// Stores the whole spec, as rotations do, and returns it. It tries again if the cluster was written meanwhile, as it is by each
+/// Stores and returns the whole spec, for rotations. It tries again if the cluster was written meanwhile, as it is by each
 /// step of a switch that the user may want to cancel.
 pub(super) async fn store(
     context: &Context,
