@@ -103,7 +103,10 @@ async fn problems_of(context: &Context, routes: &[RouteSummary]) -> Result<Probl
         .unwrap_or_else(service_cli::problems::unknown);
     let services: BTreeSet<&String> = routes.iter().map(|route| &route.service_id).collect();
     list.retain(|problem| {
-        (problem.is_about_routes() || problem.blocks_requests() || problem.severity == Severity::Critical)
+        (problem.is_about_routes()
+            || problem.blocks_requests()
+            || problem.is(problem::Kind::RequestsFailing)
+            || problem.severity == Severity::Critical)
             && problem.objects().any(|object| services.contains(&object.id))
     });
     Ok(list)

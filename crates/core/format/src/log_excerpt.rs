@@ -2,6 +2,7 @@
 
 /// The number of last lines that callers read for [`log_excerpt`].
 pub const EXCERPT_INPUT_LINES: usize = 200;
+const LINE_BYTES_MAX: usize = 240;
 
 /// Returns the last `count` lines. If there are more, only the innermost frame of each stack trace counts.
 pub fn log_excerpt<T: AsRef<str>>(lines: &[T], count: usize) -> Vec<&str> {
@@ -31,6 +32,21 @@ pub fn log_excerpt<T: AsRef<str>>(lines: &[T], count: usize) -> Vec<&str> {
         }
     }
     kept.split_off(kept.len().saturating_sub(count))
+}
+
+/// Shortens a line, and removes its colors and control characters.
+pub fn plain_log_line(line: &str) -> String {
+    let (mut result, mut characters) = (String::new(), line.chars().peekable());
+    while let Some(character) = characters.next() {
+        if character == '\x1b' && characters.next_if_eq(&'[').is_some() {
+            characters.find(|it| ('@'..='~').contains(it));
+        } else if result.len() >= LINE_BYTES_MAX {
+            return result + "…";
+        } else {
+            result.push(if character.is_control() { ' ' } else { character });
+        }
+    }
+    result
 }
 
 fn is_frame(line: &str) -> bool {

@@ -22,7 +22,7 @@ pub use reporter::{EMPTY_DIGEST, REPORT_BYTES_MAX, Reporter, digest};
 /// The last reports of the nodes that are not down. Empty reports are left out.
 pub type Reports = BTreeMap<NodeId, NodeReport>;
 
-/// The observations of a node. Workers are not trusted: a report counts only for the tasks of its own node.
+/// The observations of a node. Workers are not trusted: a report counts only for the tasks and the proxy of its own node.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeReport {

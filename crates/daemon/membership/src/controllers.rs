@@ -143,6 +143,7 @@ fn problems(context: &mut Context) -> Loop {
         proposer: context.proposer(),
         dispatcher: context.dispatcher.clone(),
         state: context.resources.problems.clone(),
+        autoscaling: context.resources.autoscaling.clone(),
         file: SnapshotFile::new(context.state_dir.file_system().clone(), context.state_dir.path()),
         clock: clock::now,
     };

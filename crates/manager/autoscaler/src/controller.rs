@@ -95,6 +95,7 @@ struct AutoscaledService {
     service: Arc<Service>,
     scaler: Scaler,
     unplaceable_until: Duration,
+    is_saturated: bool,
     /// Present while a step down waits for it.
     idle_query: Option<IdleQuery>,
 }
@@ -111,6 +112,7 @@ impl Services {
                     scaler: Scaler::new(&service.spec, now)?,
                     service,
                     unplaceable_until: now,
+                    is_saturated: false,
                     idle_query: None,
                 },
             };
@@ -136,10 +138,16 @@ impl Services {
                 service.autoscale(replicas, reason, idle_slots, observer.log_time);
                 changes.push(Change::Put(service.into()));
             }
+            tracked.update_saturation();
             let loads = tracked.scaler.loads().collect();
             statuses.insert(
                 tracked.service.id,
-                Status { loads, has_traffic: observation.has_traffic, blocker: observation.blocker },
+                Status {
+                    loads,
+                    is_saturated: tracked.is_saturated,
+                    has_traffic: observation.has_traffic,
+                    blocker: observation.blocker,
+                },
             );
         }
         published.replace(statuses);
@@ -148,6 +156,14 @@ impl Services {
 }
 
 impl AutoscaledService {
+    /// Saturation begins at a higher load than it ends, so that a load near the maximum does not alternate.
+    fn update_saturation(&mut self) {
+        let factor = if self.is_saturated { 1.0 } else { 1.25 };
+        self.is_saturated = self.service.spec.autoscale_bounds().is_some_and(|bounds| {
+            self.scaler.loads().any(|load| load.total > factor * load.target * bounds.max as f64)
+        });
+    }
+
     /// Returns the slots to remove first on the way to this number of replicas, or `None` while nodes are being asked.
     fn idle_slots(
         &mut self,

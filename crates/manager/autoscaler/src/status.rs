@@ -39,6 +39,8 @@ impl fmt::Display for SignalLoad {
 pub(crate) struct Status {
     pub loads: Vec<SignalLoad>,
     pub has_traffic: bool,
+    /// Set if the load needs more replicas than the maximum.
+    pub is_saturated: bool,
     pub blocker: Option<ScaleDownBlocker>,
 }
 
@@ -50,7 +52,7 @@ impl Statuses {
     /// Returns the load of a service, and what keeps it from scaling down.
     pub fn describe(&self, service: ServiceId) -> Option<String> {
         let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Status { loads, has_traffic, blocker } = statuses.get(&service)?;
+        let Status { loads, has_traffic, blocker, is_saturated: _ } = statuses.get(&service)?;
         let mut parts: Vec<String> = loads.iter().map(ToString::to_string).collect();
         if parts.is_empty() {
             parts.push(if *has_traffic { "it has traffic" } else { "no traffic is measured" }.to_owned());
@@ -64,6 +66,13 @@ impl Statuses {
             }
         }));
         Some(parts.join("; "))
+    }
+
+    /// Returns the services whose load needs more replicas than their maximum, with that load.
+    pub fn saturated(&self) -> BTreeMap<ServiceId, String> {
+        let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = |status: &Status| Vec::from_iter(status.loads.iter().map(ToString::to_string)).join("; ");
+        statuses.iter().filter(|(_, it)| it.is_saturated).map(|(id, it)| (*id, text(it))).collect()
     }
 
     pub(crate) fn replace(&self, statuses: BTreeMap<ServiceId, Status>) {

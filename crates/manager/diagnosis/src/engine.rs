@@ -20,12 +20,13 @@ use crate::{
 pub struct Input<'a> {
     pub view: &'a View,
     pub reports: &'a Reports,
+    pub traffic: &'a requests::Traffic,
     pub now: Timestamp,
 }
 
 impl<'a> Input<'a> {
     pub fn new(view: &'a View, reports: &'a Reports, now: Timestamp) -> Self {
-        Self { view, reports, now }
+        Self { view, reports, traffic: &requests::NO_TRAFFIC, now }
     }
 }
 
@@ -92,6 +93,7 @@ impl Engine {
         found.extend(image::problems(view, &found));
         found.extend(RULES.iter().flat_map(|rule| rule(input)));
         found.extend_from_slice(&self.of_view);
+        requests::merge(input, &mut found);
         if self.may_have_routes {
             let statuses = control::route_statuses(view, now);
             self.may_have_routes = !statuses.is_empty();

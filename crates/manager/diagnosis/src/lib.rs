@@ -40,6 +40,7 @@ pub use network::ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use network::is_under_maintenance;
 pub use node::{DAEMON_LOG, REDUNDANCY_PREFIX, redundancy};
 pub use placement::no_eligible_node_warning;
+pub use requests::{Traffic, tasks_with_failing_requests};
 pub use summary::{ServiceState, Summary};
 pub use update::waiting_services;
 pub use volume::{DuplicateVolume, duplicate_volumes};

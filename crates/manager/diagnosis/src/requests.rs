@@ -1,37 +1,144 @@
-//! Requests that fail since an update.
+//! Requests that fail, from the reports of proxies and the verdicts of updates, and load beyond an autoscaler's maximum.
 
-use model::VerdictState;
-use problem::{Detected, Kind, Remedy, Severity};
+mod failures;
+mod origin;
+#[cfg(test)]
+mod tests;
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::{NodeId, ServiceId, Task, TaskId, VerdictState};
+use problem::node_report::Reports;
+use problem::{Detected, Kind, Problem, Remedy, Severity};
+use store::View;
+
+use crate::Input;
 use crate::replicas::Replicas;
+use failures::Failures;
 
+/// The time in which the leader reads the log. Nodes have already waited.
+const LOG_DELAY: Duration = Duration::from_secs(1);
+/// Longer than nodes take to report a full queue, which replaces this problem.
+const SATURATION_DELAY: Duration = Duration::from_secs(20);
+/// The problems that explain why replicas give no response.
+const EXPLANATIONS: [Kind; 5] =
+    [Kind::ContainerPaused, Kind::CrashLoop, Kind::OutOfMemory, Kind::Overloaded, Kind::TunnelFailed];
+
+/// What the leader knows about traffic beside the reports of nodes.
+#[derive(Debug, Clone, Default)]
+pub struct Traffic {
+    /// The last lines of the [`tasks_with_failing_requests`].
+    pub logs: BTreeMap<TaskId, Vec<String>>,
+    /// The services whose load needs more replicas than their maximum, with that load in words.
+    pub saturated: BTreeMap<ServiceId, String>,
+}
+
+pub(crate) static NO_TRAFFIC: Traffic = Traffic { logs: BTreeMap::new(), saturated: BTreeMap::new() };
+
+/// Returns the task whose log is quoted for each service whose requests fail, with its node.
+pub fn tasks_with_failing_requests(view: &View, reports: &Reports) -> BTreeMap<TaskId, NodeId> {
+    let all = Failures::all(view, reports);
+    all.iter().filter_map(|it| it.example()).filter_map(|task| Some((task.id, task.node?))).collect()
+}
+
+/// Returns the problem that the verdict of an update shows, which may rest on probes alone.
 pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
     let service = replicas.service;
     let verdict = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing)?;
     let (revision, counts) = (verdict.revision, verdict.new.compared_with(verdict.old));
-    let (severity, cause, advice) = match verdict.state == VerdictState::Worse {
+    let (severity, cause, remedy) = match verdict.state == VerdictState::Worse {
         true => (
             Severity::Critical,
             format!("revision {revision} answers worse: {counts}"),
-            "roll back, or deploy a fix",
+            origin::rollback(replicas, verdict),
         ),
         false => (
             Severity::Warning,
             format!("requests fail after the update to revision {revision}: {counts}"),
-            "read its log, and roll back unless a service that it uses has failed",
-        ),
-    };
-    let (name, risk) =
-        (replicas.name(), "the previous version runs on the data that the new one has written");
-    // After a further change, a plain rollback would keep the failing version.
-    let remedy = match service.previous_spec().is_some_and(|(_, version)| version == verdict.baseline) {
-        true => Remedy::new(advice, risk).command(replicas.command("rollback", &[])),
-        false => Remedy::new(
-            format!(
-                "{advice}; `drover service history {name}` lists the revisions for `drover service rollback --to`"
-            ),
-            risk,
+            Remedy::advice(format!(
+                "unless its log names a service that has failed, deploy a fix, or return with `drover service rollback {}`",
+                replicas.name()
+            )),
         ),
     };
     Some(replicas.problem(Kind::RequestsFailing, severity, cause, remedy))
+}
+
+/// Adds what proxies and the autoscaler observe to the other problems, so that one cause has one problem.
+pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
+    for failures in Failures::all(input.view, input.reports) {
+        let mut detected = reported(&failures, input.traffic);
+        if let Some(index) = found.iter().position(|it| it.problem.id == detected.problem.id) {
+            let of_verdict = found.remove(index).problem;
+            detected.problem.severity = detected.problem.severity.min(of_verdict.severity);
+            detected.problem.evidence.push(of_verdict.cause);
+        }
+        let id = failures.replicas.service.id.to_string();
+        match found.iter_mut().find(|it| concerns(&it.problem, &id) && explains(&it.problem, &failures)) {
+            Some(cause) => cause.problem.severity = cause.problem.severity.min(detected.problem.severity),
+            None => found.push(detected),
+        }
+    }
+    for (service, load) in &input.traffic.saturated {
+        let id = service.to_string();
+        let mut others = found.iter().map(|it| &it.problem).filter(|it| concerns(it, &id));
+        if !others
+            .any(|it| it.is(Kind::RequestsFailing) || it.is(Kind::Overloaded) || it.is(Kind::Unschedulable))
+        {
+            found.extend(saturated(input.view, *service, load));
+        }
+    }
+}
+
+fn concerns(problem: &Problem, service: &str) -> bool {
+    problem.objects().any(|object| object.id == service)
+}
+
+fn explains(other: &Problem, failures: &Failures<'_>) -> bool {
+    let prevents_responses = other.blocks_requests() || EXPLANATIONS.into_iter().any(|kind| other.is(kind));
+    other.is(Kind::Unhealthy)
+        || (prevents_responses && !failures.are_responses())
+        || (other.severity == Severity::Critical && !failures.replicas.live().any(Task::is_ready))
+}
+
+fn reported(failures: &Failures<'_>, traffic: &Traffic) -> Detected {
+    let replicas = &failures.replicas;
+    let revision = origin::revision(failures);
+    let since = revision.map(|it| format!(" since {}", origin::name(replicas, it))).unwrap_or_default();
+    let remedy =
+        match origin::regression(replicas).filter(|_| revision.is_some() && !failures.are_rejections()) {
+            Some(verdict) => origin::rollback(replicas, verdict),
+            None => Remedy::advice(failures.advice()),
+        };
+    let cause = format!("requests fail{since}: {}", failures.cause());
+    let log = failures.example().and_then(|task| traffic.logs.get(&task.id));
+    replicas
+        .problem(Kind::RequestsFailing, failures.severity(), cause, remedy)
+        .since(failures.since())
+        .evidence(failures.evidence())
+        .evidence(traffic.saturated.get(&replicas.service.id))
+        .output(log.into_iter().flatten())
+        .reported_by(failures.reports.keys().copied())
+        .delay(LOG_DELAY)
+}
+
+fn saturated(view: &View, service: ServiceId, load: &str) -> Option<Detected> {
+    let replicas = Replicas::of(view, view.service(service)?);
+    let cause = format!(
+        "the autoscaler is at its maximum of {}, and the load needs more replicas",
+        reached_maximum(&replicas)?
+    );
+    let remedy = Remedy::advice("raise the maximum of --autoscale, or the target if a replica can take more");
+    Some(
+        replicas
+            .problem(Kind::Overloaded, Severity::Warning, cause, remedy)
+            .evidence([load])
+            .delay(SATURATION_DELAY),
+    )
+}
+
+fn reached_maximum(replicas: &Replicas<'_>) -> Option<u64> {
+    let spec = &replicas.service.spec;
+    spec.autoscale_bounds().map(|bounds| bounds.max).filter(|max| spec.replicas() >= Some(*max))
 }

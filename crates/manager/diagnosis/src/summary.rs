@@ -92,9 +92,10 @@ fn implied_state(problem: &Problem) -> Option<ServiceState> {
             Kind::ImageUnavailable | Kind::StartFailed | Kind::NotRestarted | Kind::UpdatePaused,
             Severity::Critical,
         ) => Some(ServiceState::Failed),
-        (Kind::NotListening | Kind::PortUnavailable | Kind::ContainerPaused, Severity::Critical) => {
-            Some(ServiceState::Unreachable)
-        }
+        (
+            Kind::NotListening | Kind::PortUnavailable | Kind::ContainerPaused | Kind::RequestsFailing,
+            Severity::Critical,
+        ) => Some(ServiceState::Unreachable),
         (Kind::StartStalled, Severity::Critical) => Some(ServiceState::Pending),
         _ => None,
     }

@@ -13,6 +13,7 @@ mod error;
 mod host_paths;
 mod image;
 mod load;
+mod log_excerpt;
 mod network;
 mod problem;
 mod responses;

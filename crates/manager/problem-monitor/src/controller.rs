@@ -23,6 +23,7 @@ pub struct ProblemMonitor {
     pub proposer: Proposer,
     pub dispatcher: Dispatcher,
     pub state: Arc<ProblemState>,
+    pub autoscaling: Arc<autoscaler::Statuses>,
     pub file: SnapshotFile,
     pub clock: fn() -> Timestamp,
 }

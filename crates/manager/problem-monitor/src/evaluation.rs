@@ -18,6 +18,7 @@ use crate::tracker::Tracker;
 pub(crate) struct Observation {
     pub view: View,
     pub nodes: Coverage,
+    pub traffic: diagnosis::Traffic,
     pub members: Arc<[Member]>,
     pub delivery_problem: Option<Detected>,
     pub now: Timestamp,
@@ -27,10 +28,10 @@ pub(crate) struct Observation {
 
 /// Runs the engine, and returns the problems that are open then.
 pub(crate) fn evaluate(engine: &mut Engine, tracker: &mut Tracker, observation: &Observation) -> ProblemList {
-    let Observation { view, nodes, members, delivery_problem, now, elapsed } = observation;
+    let Observation { view, nodes, traffic, members, delivery_problem, now, elapsed } = observation;
     let managers = manager::entries(view, members);
     let detected = engine
-        .problems(&Input::new(view, &nodes.reports, *now))
+        .problems(&Input { traffic, ..Input::new(view, &nodes.reports, *now) })
         .into_iter()
         .chain(manager::unreachable(view, &nodes.reports, &managers))
         .chain(node::unreported(view, nodes))

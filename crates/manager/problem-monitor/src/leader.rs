@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::ProblemMonitor;
 use crate::evaluation::{Observation, evaluate};
 use crate::reports::ReportCache;
+use crate::request_logs::RequestLogs;
 use crate::tracker::Tracker;
 
 const FETCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -24,11 +25,15 @@ struct Leader<'a> {
     monitor: &'a ProblemMonitor,
     elected_at: Instant,
     cache: Mutex<ReportCache>,
+    logs: RequestLogs,
 }
 
 pub(crate) async fn lead(monitor: &ProblemMonitor, term: u64) -> Infallible {
-    let leader = Leader { monitor, elected_at: Instant::now(), cache: Mutex::default() };
+    let leader =
+        Leader { monitor, elected_at: Instant::now(), cache: Mutex::default(), logs: RequestLogs::default() };
+    let client = NodeClient::new(monitor.dispatcher.clone());
     tokio::select! {
+        never = leader.logs.read_forever(&client) => never,
         never = leader.fetch_reports() => never,
         never = leader.evaluate_repeatedly(term) => never,
     }
@@ -54,8 +59,11 @@ impl Leader<'_> {
         let mut tracker = Tracker::resume(&state.snapshot.borrow());
         loop {
             let (view, elapsed) = (proposer.view(), self.elected_at.elapsed());
+            let nodes = self.current_cache().coverage(&view, elapsed);
+            let logs = self.logs.request(diagnosis::tasks_with_failing_requests(&view, &nodes.reports));
             let observation = Observation {
-                nodes: self.current_cache().coverage(&view, elapsed),
+                nodes,
+                traffic: diagnosis::Traffic { logs, saturated: self.monitor.autoscaling.saturated() },
                 view,
                 members: proposer.status().members,
                 delivery_problem: state.delivery_problem.borrow().clone(),

@@ -16,6 +16,7 @@ mod limits;
 pub mod notification;
 pub mod outbox;
 mod reports;
+mod request_logs;
 mod snapshot;
 mod state;
 mod tracker;

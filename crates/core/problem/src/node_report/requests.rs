@@ -19,6 +19,13 @@ pub enum RequestFault {
     QueueTimeout,
 }
 
+impl RequestFault {
+    /// Returns `true` if a replica has reacted to the request.
+    pub fn is_answer(self) -> bool {
+        !matches!(self, Self::TimedOut | Self::QueueFull | Self::QueueTimeout)
+    }
+}
+
 /// What has become of the requests to a service between two readings of the proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

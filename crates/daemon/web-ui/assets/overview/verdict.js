@@ -15,7 +15,7 @@ export function verdict(list, status) {
   const total = list.Problems.length + list.Omitted;
   if (total === 0) {
     if (doubt) return { meaning: "idle", total, title: "Unknown", detail: doubt };
-    return { meaning: "good", total, title: "No problems", detail: "Nodes, services, networks and routes pass their checks. HTTP errors are not checked." };
+    return { meaning: "good", total, title: "No problems", detail: "Nodes, services, networks, routes and requests pass their checks." };
   }
   const critical = list.Problems.filter(({ Severity }) => Severity === "critical").length;
   const warnings = list.Problems.length - critical;

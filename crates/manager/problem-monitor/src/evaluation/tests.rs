@@ -27,6 +27,7 @@ fn observe(cluster: &str, host: Option<HostReport>) -> Observation {
         members: members.collect(),
         view,
         nodes,
+        traffic: diagnosis::Traffic::default(),
         delivery_problem: None,
         now: NOW,
         elapsed: Duration::ZERO,

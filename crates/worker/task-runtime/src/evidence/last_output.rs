@@ -7,7 +7,6 @@ use problem::node_report::task::{FailedCheck, LastOutput};
 
 const LOG_LINES_MAX: usize = 10;
 const CHECK_LINES_MAX: usize = 5;
-const LINE_BYTES_MAX: usize = 240;
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns what can be read. Some log drivers keep no log, and results of checks end with the daemon.
@@ -35,23 +34,8 @@ pub(super) fn failed_check(probe: &ProbeResult) -> FailedCheck {
 }
 
 fn last_lines(text: &str, count: usize) -> Vec<String> {
-    let lines: Vec<String> = text.lines().map(plain).collect();
+    let lines: Vec<String> = text.lines().map(format::plain_log_line).collect();
     format::log_excerpt(&lines, count).into_iter().map(str::to_owned).collect()
-}
-
-/// Shortens a line, and removes its colors and control characters.
-fn plain(line: &str) -> String {
-    let (mut result, mut characters) = (String::new(), line.chars().peekable());
-    while let Some(character) = characters.next() {
-        if character == '\x1b' && characters.next_if_eq(&'[').is_some() {
-            characters.find(|it| ('@'..='~').contains(it));
-        } else if result.len() >= LINE_BYTES_MAX {
-            return result + "…";
-        } else {
-            result.push(if character.is_control() { ' ' } else { character });
-        }
-    }
-    result
 }
 
 #[cfg(test)]

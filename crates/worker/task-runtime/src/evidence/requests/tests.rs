@@ -59,7 +59,7 @@ fn ordinary_traffic(per_second: f64, seed: u64) -> Vec<RequestOutcomes> {
 
 #[test]
 fn an_hour_of_ordinary_traffic_is_no_failure() {
-    for (per_second, seeds) in [(0.2, 100), (1.0, 100), (10.0, 20), (1000.0, 1)] {
+    for (per_second, seeds) in [(0.2, 100), (1.0, 100), (10.0, 20), (1000.0, 3)] {
         for seed in 0..seeds {
             let mut readings = ordinary_traffic(per_second, seed).into_iter();
 

@@ -26,6 +26,7 @@ const LONG_SHARE_MIN: f64 = 0.05;
 const SHARE_SAMPLES: u64 = 1000;
 /// The time after which a failure without a further one is forgotten, and the limit for long polling.
 const EXPIRY: u64 = readings(300);
+const RECOVERY_TIME: u64 = readings(4);
 const UNUSED_TIME: u64 = readings(24 * 3600);
 const COUNTED_READINGS: usize = 30;
 const NAMED_MAX: usize = 8;
@@ -56,8 +57,8 @@ struct Episode {
     replicas: BTreeMap<String, Series>,
     /// The first reading with arrivals since the last answer, and the number of such readings.
     unanswered: Option<(u64, i32)>,
-    /// The successes since the last sign, and the readings that had any.
-    recovery: (u64, u32),
+    /// The successes since the last sign, and the time of the first.
+    recovery: Option<(u64, u64)>,
 }
 
 /// The consecutive failures of a replica, and the number of readings that had any.
@@ -72,8 +73,14 @@ impl Watch {
     pub fn advance(&mut self, outcomes: Option<RequestOutcomes>, now: i64) {
         self.time += 1;
         let time = self.time;
-        self.episode.take_if(|episode| time - episode.last_sign_at > EXPIRY);
-        let Some(outcomes) = outcomes else { return };
+        if let Some(outcomes) = outcomes {
+            self.add(outcomes, now);
+        }
+        self.episode.take_if(|episode| time - episode.last_sign_at > EXPIRY || episode.has_ended(time));
+    }
+
+    fn add(&mut self, outcomes: RequestOutcomes, now: i64) {
+        let time = self.time;
         self.used_at = time;
         let long_share = self.update_long_share(&outcomes);
         let episode = self.episode.get_or_insert_with(|| {
@@ -82,7 +89,6 @@ impl Watch {
             Episode { report, last_sign_at: time, ..Episode::default() }
         });
         episode.add(outcomes, time, long_share);
-        self.episode.take_if(|episode| episode.has_ended());
     }
 
     pub fn failing(&self) -> Option<&FailingRequests> {
@@ -118,13 +124,13 @@ impl Episode {
         self.counts.push_back((successes, outcomes.faults));
         // Half the share of errors that begins a failure continues it.
         if 2 * weight > successes || has_replica_failed || is_unanswered {
-            (self.last_sign_at, self.recovery) = (time, (0, 0));
+            (self.last_sign_at, self.recovery) = (time, None);
             self.is_failing |= self.score >= FAILING_SCORE || has_replica_failed || is_unanswered;
             self.report.is_unanswered = is_unanswered;
             self.report.last_versions = outcomes.versions;
             self.update_report();
         } else if successes > 0 {
-            self.recovery = (self.recovery.0 + successes, self.recovery.1 + 1);
+            self.recovery.get_or_insert((0, time)).0 += successes;
         } else if self.unanswered.is_some() && !self.is_failing {
             self.last_sign_at = time;
         }
@@ -145,7 +151,7 @@ impl Episode {
 
     /// Returns `true` if more requests are without an answer than long polling explains.
     fn update_unanswered(&mut self, outcomes: &RequestOutcomes, time: u64, long_share: f64) -> bool {
-        let has_answer = outcomes.faults.iter().any(|(fault, _)| is_answer(*fault));
+        let has_answer = outcomes.faults.iter().any(|(fault, _)| fault.is_answer());
         if outcomes.successes > 0 || outcomes.has_ignored || has_answer {
             self.unanswered = None;
         } else if outcomes.has_arrivals {
@@ -179,7 +185,7 @@ impl Episode {
         failing.map(|(task, _)| task.clone()).take(NAMED_MAX).collect()
     }
 
-    fn has_ended(&self) -> bool {
+    fn has_ended(&self, time: u64) -> bool {
         if !self.is_failing {
             return self.score == 0 && self.replicas.is_empty() && self.unanswered.is_none();
         }
@@ -188,8 +194,8 @@ impl Episode {
         let errors: u64 = report.faults.iter().map(|(_, count)| count).sum();
         let needed_max = if report.tasks.is_empty() && !report.is_unanswered { 200 } else { 10 };
         let needed = (20 * report.successes / errors.max(1)).min(needed_max);
-        let (successes, readings) = self.recovery;
-        successes >= needed && readings >= 3 && self.failing_tasks().is_empty()
+        self.recovery.is_some_and(|(successes, since)| successes >= needed && time - since >= RECOVERY_TIME)
+            && (report.is_outage || self.failing_tasks().is_empty())
     }
 }
 
@@ -197,9 +203,4 @@ impl Series {
     fn is_failing(self) -> bool {
         self.failures >= REPLICA_FAILURES && self.readings >= REPLICA_READINGS
     }
-}
-
-/// Returns `true` if a replica has reacted to the request.
-fn is_answer(fault: RequestFault) -> bool {
-    !matches!(fault, RequestFault::TimedOut | RequestFault::QueueFull | RequestFault::QueueTimeout)
 }

@@ -1,0 +1,167 @@
+//! The failed requests of a service on all nodes, in words.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{NodeId, ServiceId, Task, TaskId, Timestamp};
+use problem::node_report::Reports;
+use problem::node_report::requests::{FailingRequests, RequestFault};
+use problem::{Severity, name_some};
+use store::View;
+
+use super::reached_maximum;
+use crate::replicas::Replicas;
+
+const FAULTS_MAX: usize = 5;
+
+pub(super) struct Failures<'a> {
+    pub replicas: Replicas<'a>,
+    /// Not empty.
+    pub reports: BTreeMap<NodeId, &'a FailingRequests>,
+    /// The most frequent first.
+    faults: Vec<(RequestFault, u64)>,
+    /// Those that fail every request.
+    tasks: Vec<&'a Task>,
+}
+
+impl<'a> Failures<'a> {
+    pub fn all(view: &'a View, reports: &'a Reports) -> Vec<Self> {
+        let mut services = BTreeMap::<ServiceId, BTreeMap<NodeId, &FailingRequests>>::new();
+        for (node, report) in reports {
+            for (service, failing) in &report.requests {
+                if let Ok(service) = service.parse() {
+                    services.entry(service).or_default().insert(*node, failing);
+                }
+            }
+        }
+        services
+            .into_iter()
+            .filter_map(|(id, reports)| Self::of(Replicas::of(view, view.service(id)?), reports))
+            .collect()
+    }
+
+    /// Returns `None` if the versions that have failed run no more.
+    fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
+        let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
+        reports.retain(|_, it| replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions));
+        let mut sums = BTreeMap::<RequestFault, u64>::new();
+        for (fault, count) in reports.values().flat_map(|it| &it.faults) {
+            let sum = sums.entry(*fault).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+        let mut faults = Vec::from_iter(sums);
+        faults.sort_by_key(|(_, count)| Reverse(*count));
+        let named: BTreeSet<TaskId> =
+            reports.values().flat_map(|it| &it.tasks).filter_map(|id| id.parse().ok()).collect();
+        let tasks = replicas.live().filter(|task| named.contains(&task.id)).collect();
+        (!reports.is_empty()).then_some(Self { replicas, reports, faults, tasks })
+    }
+
+    /// Returns the task whose log most probably shows the cause.
+    pub fn example(&self) -> Option<&'a Task> {
+        let ready = self.replicas.live().filter(|task| task.is_ready());
+        self.tasks.first().copied().or_else(|| ready.max_by_key(|task| task.spec_version))
+    }
+
+    pub fn since(&self) -> Timestamp {
+        Timestamp(self.reports.values().map(|it| it.since).min().unwrap_or(0).saturating_mul(1_000_000))
+    }
+
+    pub fn severity(&self) -> Severity {
+        if self.is_outage() { Severity::Critical } else { Severity::Warning }
+    }
+
+    /// Returns `true` if most are responses of the application.
+    pub fn are_responses(&self) -> bool {
+        matches!(self.main_fault(), Some(RequestFault::Status(_) | RequestFault::Grpc))
+    }
+
+    /// Returns `true` if most have found all replicas busy.
+    pub fn are_rejections(&self) -> bool {
+        matches!(self.main_fault(), Some(RequestFault::QueueFull | RequestFault::QueueTimeout))
+    }
+
+    pub fn cause(&self) -> String {
+        let fault = self.main_fault().map_or_else(|| "replicas do not answer".to_owned(), describe);
+        match reached_maximum(&self.replicas).filter(|_| self.are_rejections()) {
+            Some(max) => format!("{fault}, and the autoscaler is at its maximum of {max}"),
+            None if self.is_partial() => {
+                format!("{fault}, on {} of {} replicas", self.tasks.len(), self.replicas.live().count())
+            }
+            None => fault,
+        }
+    }
+
+    pub fn evidence(&self) -> Vec<String> {
+        let errors = self.faults.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
+        let all = self.reports.values().map(|it| it.successes).fold(errors, u64::saturating_add);
+        let mut facts =
+            Vec::from_iter((errors > 0).then(|| format!("{errors} of the last {all} requests failed")));
+        let faults = self.faults.iter().take(FAULTS_MAX);
+        facts.extend(faults.map(|(fault, count)| format!("{count}: {}", describe(*fault))));
+        if self.is_unanswered() {
+            facts.push("requests keep arriving, and no replica has begun a response".to_owned());
+        }
+        if self.is_partial() {
+            facts.push(self.replicas.affected(&self.tasks));
+        }
+        let nodes = self.reports.keys().filter_map(|id| Some(self.replicas.view.node(*id)?.name()));
+        facts.push(format!("observed by the proxy of {}", name_some(nodes)));
+        facts
+    }
+
+    pub fn advice(&self) -> String {
+        let step = match self.main_fault() {
+            Some(RequestFault::QueueFull | RequestFault::QueueTimeout) => {
+                let limit =
+                    reached_maximum(&self.replicas).map_or("--replicas", |_| "the maximum of --autoscale");
+                return format!("raise {limit}, or --max-concurrency if a replica can take more");
+            }
+            Some(RequestFault::NotHttp | RequestFault::Refused) => {
+                "check that the program serves HTTP without TLS on the target port"
+            }
+            Some(RequestFault::Closed) => {
+                "check whether its workers crash or reach --limit-pids, and that the target port serves HTTP without TLS"
+            }
+            Some(RequestFault::TimedOut) | None => {
+                "check whether it waits for another service; a health check replaces a replica that hangs"
+            }
+            Some(RequestFault::Status(_) | RequestFault::Grpc) => {
+                "the errors come from the program, or from a service that it calls"
+            }
+        };
+        format!("{step}; `drover service logs {}` has its whole log", self.replicas.name())
+    }
+
+    /// Errors from before a server froze are not the cause.
+    fn main_fault(&self) -> Option<RequestFault> {
+        let mut faults = self.faults.iter().map(|(fault, _)| *fault);
+        faults.find(|fault| !(self.is_unanswered() && fault.is_answer()))
+    }
+
+    fn is_unanswered(&self) -> bool {
+        self.reports.values().any(|it| it.is_unanswered)
+    }
+
+    fn is_outage(&self) -> bool {
+        self.reports.values().any(|it| it.is_outage)
+    }
+
+    fn is_partial(&self) -> bool {
+        !self.is_outage() && (1..self.replicas.live().count()).contains(&self.tasks.len())
+    }
+}
+
+fn describe(fault: RequestFault) -> String {
+    let text = match fault {
+        RequestFault::Status(status) => return format!("the application answers with status {status}"),
+        RequestFault::Grpc => "the application answers with a gRPC error",
+        RequestFault::NotHttp => "the response is not valid HTTP (502)",
+        RequestFault::Closed => "replicas close or reset the connection without a response (502)",
+        RequestFault::Refused => "replicas refuse connections (502)",
+        RequestFault::TimedOut => "replicas do not answer in time (504)",
+        RequestFault::QueueFull => "the queue is full (503)",
+        RequestFault::QueueTimeout => "the wait in the queue times out (503)",
+    };
+    text.to_owned()
+}

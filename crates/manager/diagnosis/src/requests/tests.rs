@@ -1,0 +1,65 @@
+//! Reports of proxies, as problems.
+
+use problem::node_report::NodeReport;
+use problem::node_report::requests::{FailingRequests, RequestFault};
+use problem::node_report::task::Symptoms;
+use testkit::notation::{NOW, node, parse};
+
+use super::*;
+use crate::Engine;
+
+const WEB: &str = "node a | web x2 drover.autoscale=1..2 : 1→a running, 2→a running";
+
+/// Returns the problems of a saturated service, after a change of a report in which its requests fail.
+fn problems(change: impl Fn(&mut FailingRequests, &mut NodeReport, String)) -> Vec<Problem> {
+    let (view, mut report) = (parse(WEB), NodeReport::default());
+    let task = view.tasks().next().expect("the cluster has tasks");
+    let mut failing =
+        FailingRequests { last_versions: [task.spec_version.0].into(), ..FailingRequests::default() };
+    change(&mut failing, &mut report, task.id.to_string());
+    report.requests.insert(task.service.to_string(), failing);
+    let reports = Reports::from([(node("a").id, report)]);
+    let quoted = tasks_with_failing_requests(&view, &reports).into_keys();
+    let logs = quoted.map(|task| (task, vec!["line".to_owned()])).collect();
+    let traffic = Traffic { logs, saturated: [(task.service, "load".to_owned())].into() };
+    let found = Engine::default().problems(&Input { traffic: &traffic, ..Input::new(&view, &reports, NOW) });
+    found.into_iter().map(|it| it.problem).filter(|it| !it.is_risk() && it.object.name == "web").collect()
+}
+
+#[test]
+fn each_fault_is_one_problem_with_counts_and_the_log() {
+    for (fault, cause) in [
+        (RequestFault::Status(500), "status 500, on 1 of 2 replicas"),
+        (RequestFault::NotHttp, "not valid HTTP"),
+        (RequestFault::Closed, "reset"),
+        (RequestFault::TimedOut, "do not answer"),
+        (RequestFault::QueueFull, "the queue is full (503), and the autoscaler is at its maximum of 2"),
+    ] {
+        let found = problems(|failing, _, task| {
+            (failing.successes, failing.faults) = (3, vec![(fault, 9)]);
+            failing.tasks.insert(task);
+        });
+
+        assert!(found.len() == 1 && found[0].cause.contains(cause), "{found:?}");
+        assert_eq!(found[0].evidence[0], "9 of the last 12 requests failed");
+        assert_eq!(found[0].output, ["line"]);
+        assert_eq!(found[0].remedy.command, None);
+    }
+}
+
+#[test]
+fn known_cause_replaces_the_problem() {
+    let found = problems(|_, report, task| {
+        report.tasks.symptoms.insert(task, Symptoms { is_paused: true, ..Symptoms::default() });
+    });
+
+    assert!(found.iter().any(|it| it.is(Kind::ContainerPaused)));
+    assert!(!found.iter().any(|it| it.is(Kind::RequestsFailing)));
+}
+
+#[test]
+fn only_the_load_remains_once_the_failing_version_is_replaced() {
+    let found = problems(|failing, _, _| failing.last_versions = [99].into());
+
+    assert!(found.len() == 1 && found[0].is(Kind::Overloaded), "{found:?}");
+}
