@@ -34,6 +34,7 @@ mod docker_client;
 mod encryption;
 mod endpoints;
 mod engine_api;
+mod exposure;
 mod failed_deployments;
 mod failing_replicas;
 mod first_steps;

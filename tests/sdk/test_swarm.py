@@ -70,8 +70,10 @@ class Swarm(TestCase):
         }
         send(manager, "POST", "/services/create", json=spec)
         routes = send(manager, "GET", "/drover/routes").json()
+        entry_points = send(manager, "GET", "/drover/services/routed/exposure").json()
         send(manager, "DELETE", "/services/routed")
 
+        self.assertEqual([(it["TargetPath"], it["Restrictions"]) for it in entry_points], [("/api", [])])
         listed = [(route["URL"], route["Weight"], route["Problems"]) for route in routes]
         self.assertEqual(listed, [("http://shop.test/api", 3, ["no task is running"])])
 

@@ -4,6 +4,7 @@ use flags::shell_words;
 
 use crate::base_directory::BaseDirectory;
 use crate::location::{Diagnostics, Problem};
+use crate::schema::route::ROUTE;
 use crate::schema::{Table, ValueSyntax};
 use crate::yaml::{Entry, Map, Node, Tag, Text, Value};
 
@@ -219,6 +220,11 @@ fn normalize_fields(
             continue;
         }
         match table.find(&name) {
+            Some(_) if node.value == Value::Null && node.tag != Tag::Reset && needs_value(&name, table) => {
+                diagnostics
+                    .errors
+                    .push(at.problem(format!("`{name}` has no value: give it one, or remove the key")));
+            }
             Some(key) => {
                 let node = normalize(node, key.syntax, base_dir, diagnostics);
                 known_fields.insert(name, Entry { at, node });
@@ -227,6 +233,22 @@ fn normalize_fields(
         }
     }
     Node { value: Value::Map(known_fields), ..node }
+}
+
+/// Returns `true` for a key that restricts who has access, or when a service runs. Its last value may have been
+/// commented out, which must not lift the restriction.
+fn needs_value(name: &str, table: &Table) -> bool {
+    const OF_ROUTES: [&str; 8] = [
+        "allow",
+        "basic_auth",
+        "body_limit",
+        "deny",
+        "forward_auth",
+        "forward_auth_headers",
+        "rate_limit",
+        "use",
+    ];
+    matches!(name, "schedule" | "host_ip") || std::ptr::eq(table, &ROUTE) && OF_ROUTES.contains(&name)
 }
 
 fn unknown(name: &str, table: &Table) -> String {

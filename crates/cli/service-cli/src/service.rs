@@ -2,6 +2,7 @@
 
 pub(crate) mod converge;
 mod create;
+mod exposure;
 mod history;
 pub(crate) mod image;
 mod inspect;
@@ -32,6 +33,8 @@ use engine_json::{Service, ServiceSpec, ServiceUpdated};
 pub enum Command {
     /// Create a service
     Create(Box<create::Arguments>),
+    /// List the routes and published ports of a service, with their restrictions
+    Exposure(exposure::Arguments),
     /// List the revisions of a service
     History(history::Arguments),
     /// Display detailed information on services
@@ -64,6 +67,7 @@ impl Command {
     pub async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Create(arguments) => create::run(context, *arguments).await,
+            Self::Exposure(arguments) => exposure::run(context, arguments).await,
             Self::History(arguments) => history::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
             Self::Logs(arguments) => logs::run(context, arguments).await,

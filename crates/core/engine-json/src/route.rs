@@ -21,3 +21,20 @@ pub struct RouteSummary {
     /// What keeps the route from working, or makes it unsafe.
     pub problems: Vec<String>,
 }
+
+/// A route or a published port of a service, with the restrictions that are in effect.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct EntryPoint {
+    /// A URL, or `PORT/PROTOCOL`.
+    pub address: String,
+    /// `route`, `ingress` or `host`.
+    pub kind: String,
+    pub target_port: u16,
+    /// The path that replicas get for that of the URL; empty for a port.
+    pub target_path: String,
+    pub restrictions: Vec<String>,
+    pub bound_sets: Vec<String>,
+    /// The other services with the same URL.
+    pub shared_with: Vec<String>,
+}

@@ -75,8 +75,10 @@ risks! {
     OlderCopy = "older-copy",
     /// A rollback returns to a secret that may have been revoked.
     ReplacedSecret = "replaced-secret",
-    /// A rollback removes or changes a restriction of a route.
+    /// A write removes a restriction of an entry point, or a rollback changes one.
     RemovedRestriction = "removed-restriction",
+    /// An entry point lacks the protection that another one has for the same port and path.
+    OpenEntryPoint = "open-entry-point",
 }
 
 impl Risk {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::{Definitions, ServiceId};
-use route::Reference;
+use route::{BoundSet, Reference};
 use store::{Object, View};
 
 use crate::members::chains;
@@ -64,4 +64,23 @@ pub fn dependents<'v>(
         }
     }
     services
+}
+
+/// Returns the services on the hosts whose bound sets the write of an object changes.
+pub fn dependents_of_bound_sets(
+    view: &View,
+    before: Option<&Object>,
+    after: Option<&Object>,
+) -> Vec<ServiceId> {
+    let (old, new) = (bound_sets(before), bound_sets(after));
+    if old == new {
+        return Vec::new();
+    }
+    let changed = old.iter().chain(new).filter(|set| !old.contains(set) || !new.contains(set));
+    view.services_with_routes_on(changed.flat_map(|set| &set.hosts)).iter().map(|it| it.id).collect()
+}
+
+fn bound_sets(object: Option<&Object>) -> &[BoundSet] {
+    let Some(Object::Cluster(cluster)) = object else { return &[] };
+    &cluster.spec.labels.extensions().bound_sets
 }

@@ -5,12 +5,14 @@
 //! * [`dependents`] finds the services that a change of definitions concerns.
 //! * [`bind`] and the stage [`plan`] store the origin of each middleware that a service uses. Its routes then take the
 //!   middleware from that origin or are closed.
+//! * [`Exposure`] lists the entry points of a service with their restrictions, and compares them.
 //! * [`preview()`] warns about the effects of a write.
 //!
 //! A reference that cannot be resolved stays in its route, which the proxy then closes. The crate does no I/O.
 
 mod binding;
 mod dependents;
+mod exposure;
 mod lookup;
 mod members;
 mod preview;
@@ -19,7 +21,8 @@ mod scope;
 mod stage;
 
 pub use binding::bind;
-pub use dependents::{changed_definitions, dependents};
+pub use dependents::{changed_definitions, dependents, dependents_of_bound_sets};
+pub use exposure::{Address, Comparison, EntryPoint, Exposure, Gap, missing_in_share, restriction_name};
 pub use lookup::Unresolved;
 pub use preview::preview;
 pub use resolution::{Resolution, assigned_routes, routes};

@@ -114,6 +114,7 @@ impl Options {
             port,
             weight: self.weight,
             certificate_secrets,
+            bound_sets: Vec::new(),
             policy,
             priority: None,
             conditions: Vec::new(),

@@ -7,6 +7,7 @@
 //!
 //! It does no I/O, and matches no requests: that is done by the crate `router`.
 
+mod bound_set;
 mod condition;
 mod error;
 mod htpasswd;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 
 use traefik::Mode;
 
+pub use bound_set::BoundSet;
 pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
 pub use htpasswd::{HashScheme, User, UserError};

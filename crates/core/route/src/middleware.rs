@@ -119,6 +119,11 @@ impl Middleware {
         )
     }
 
+    /// Returns `true` for a list of allowed addresses that has a range with the prefix length 0.
+    pub fn allows_everyone(&self) -> bool {
+        matches!(self, Self::Allow(ranges) if ranges.iter().any(AddressRange::is_all))
+    }
+
     /// Returns the memory that it takes.
     pub fn size_bytes(&self) -> usize {
         let owned = match self {

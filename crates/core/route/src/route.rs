@@ -5,13 +5,13 @@ use std::fmt;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::{Condition, HTTP_PORT, HTTPS_PORT, Policy};
+use crate::{BoundSet, Condition, HTTP_PORT, HTTPS_PORT, Policy};
 
 /// The requests that go to one port of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Route {
     pub scheme: Scheme,
-    #[serde(alias = "conditional_host")]
+    #[serde(alias = "conditional_host", alias = "bound_host")]
     pub host: Host,
     pub path: PathMatch,
     /// The port inside the containers.
@@ -28,6 +28,9 @@ pub struct Route {
     /// What else must hold for a request. Only routes with a priority have any.
     #[serde(default)]
     pub conditions: Vec<Condition>,
+    /// The sets that are bound to some of its hosts: see [`Route::on_host`]. Labels have none.
+    #[serde(default)]
+    pub bound_sets: Vec<BoundSet>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -123,11 +126,26 @@ impl Route {
 
 impl Serialize for Route {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { scheme, host, path, port, weight, certificate_secrets, policy, priority, conditions } =
-            self;
+        let Self {
+            scheme,
+            host,
+            path,
+            port,
+            weight,
+            certificate_secrets,
+            policy,
+            priority,
+            conditions,
+            bound_sets,
+        } = self;
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("scheme", scheme)?;
-        if conditions.is_empty() {
+        if !bound_sets.is_empty() {
+            // A build that would skip the sets cannot read this.
+            map.serialize_entry("bound_host", host)?;
+            map.serialize_entry("bound_sets", bound_sets)?;
+            map.serialize_entry("conditions", conditions)?;
+        } else if conditions.is_empty() {
             map.serialize_entry("host", host)?;
         } else {
             // An older build would skip the conditions and serve the route to all. Without `host`, it cannot read it.

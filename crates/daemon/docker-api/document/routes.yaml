@@ -9,6 +9,19 @@ paths:
           description: The routes, ordered by host and path.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/RouteSummary'}}}}
 
+  /drover/services/{id}/exposure:
+    get:
+      operationId: listEntryPoints
+      summary: List the entry points of a service with their restrictions
+      x-drover-extension: true
+      responses:
+        '200':
+          description: Its routes, except for redirects, and its published ports.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/EntryPoint'}}}}
+        '404':
+          description: The service is unknown.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+
   /drover/certificates/{name}:
     get:
       operationId: inspectCertificate
@@ -68,6 +81,19 @@ components:
         OrderError: {type: string, description: 'Why the last order has failed, until the next one is due.'}
         RevocationPending: {type: boolean}
         RevocationError: {type: string, description: Why the latest pending revocation has failed.}
+
+    EntryPoint:
+      type: object
+      description: A route or a published port of a service.
+      required: [Address, Kind, TargetPort, TargetPath, Restrictions, BoundSets, SharedWith]
+      properties:
+        Address: {type: string, description: 'A URL, or `PORT/PROTOCOL`, with `*` for a port that each node chooses.'}
+        Kind: {type: string, enum: [route, ingress, host]}
+        TargetPort: {type: integer, description: The port inside the containers.}
+        TargetPath: {type: string, description: The path that replicas get for that of the URL; empty for a port.}
+        Restrictions: {type: array, items: {type: string}, description: 'The options that refuse requests, or `closed`.'}
+        BoundSets: {type: array, items: {type: string}, description: The option sets that are bound to its host.}
+        SharedWith: {type: array, items: {type: string}, description: The other services with the same URL.}
 
     RouteSummary:
       type: object

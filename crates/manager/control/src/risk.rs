@@ -3,6 +3,7 @@
 mod deployment;
 mod directory;
 mod enforcement;
+mod exposure;
 mod placement;
 mod project_mount;
 mod report;
@@ -18,7 +19,8 @@ use store::View;
 
 pub use deployment::deployment_report;
 pub(crate) use enforcement::with_acceptance;
-pub(crate) use rollback::{is_restriction, opened_routes};
+pub use exposure::exposure_warnings;
+pub(crate) use exposure::{is_restriction, opens_routes, route_warnings, unprotected_share};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -108,6 +110,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
+    found.extend(exposure::risks(view, spec, facts));
     found.extend(placement::risks(view, spec));
     found.extend(written_path::risks(view, spec));
     if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
@@ -168,7 +171,11 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         Risk::ReplacedSecret => {
             parts = spec.task.container.secrets.iter().map(|it| it.name.clone()).collect()
         }
-        Risk::RemovedRestriction => parts = vec![spec.route_labels_hash()],
+        Risk::RemovedRestriction => {
+            let ports = spec.ports_with_host_ips();
+            parts = ports.map(|it| format!("{} {}", it.target, it.is_restricted())).collect();
+            parts.push(spec.route_labels_hash());
+        }
         Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],
         Risk::AbandonedData | Risk::MissingDirectory => {
             let binds = directory::binds(spec).filter(|it| !it.read_only || risk == Risk::MissingDirectory);
@@ -194,6 +201,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::TwoWriters
         | Risk::UnfencedVolume
         | Risk::SplitDirectory
+        | Risk::OpenEntryPoint
         | Risk::OlderCopy => return None,
     }
     parts.sort();

@@ -10,7 +10,7 @@ use route_resolution::Resolution;
 use store::View;
 
 use crate::certificate_source::WITHHELD;
-use crate::route_warning::missing_password;
+use crate::risk::unprotected_share;
 use crate::routes::{describe_conflict, read_certificate};
 use crate::traefik_warning::ServiceRoute;
 use crate::{CertificateFault, CertificateSource, CertificateSources, RouteFault, RouteProblem};
@@ -82,8 +82,25 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
 fn closure(view: &View, service: &Service, route: &Route) -> Option<String> {
     match route.policy.is_closed() {
         true => Some(format!("closed: {}", Resolution::of(view, &service.spec).failure(route)?)),
-        false => crate::route_auth::problem(view, &route.policy),
+        false if route.bound_sets.is_empty() => crate::route_auth::problem(view, &route.policy),
+        false => route.distinct_hosts().into_iter().find_map(|host| closure_on_host(view, route, host)),
     }
+}
+
+/// Does the same for one of its hosts, with the sets that are bound to that.
+fn closure_on_host(view: &View, route: &Route, host: &Host) -> Option<String> {
+    let policy = route.on_host(host).policy;
+    if policy.is_closed() {
+        return Some(format!(
+            "closed: the option sets that are bound to {host} are missing, or too large for this route"
+        ));
+    }
+    if route.scheme == Scheme::Tls && policy.is_protected() {
+        return Some(format!(
+            "closed: an option set protects {host}, and cannot apply to TLS passthrough: use https://"
+        ));
+    }
+    crate::route_auth::problem(view, &policy)
 }
 
 /// Returns for each route its conflict with another service, which two managers can accept at the same moment, or
@@ -102,8 +119,9 @@ fn conflicts(routes: &[(&Service, Route)]) -> Vec<Option<RouteProblem>> {
             if let Some(text) = describe_conflict(route, existing, &other.spec.name) {
                 return Some(RouteProblem::new(RouteFault::Conflict, text));
             }
-            let text = missing_password((route, &service.spec.name), (existing, &other.spec.name))?;
-            Some(RouteProblem::new(RouteFault::Unsafe, text))
+            let [own, others] = [route, existing].map(|it| it.on_host(&it.host));
+            let risk = unprotected_share((&own, &service.spec.name), (&others, &other.spec.name))?;
+            Some(RouteProblem::new(RouteFault::Unsafe, format!("unsafe: {}: {}", risk.text, risk.remedy)))
         })
     };
     routes.iter().map(conflict).collect()

@@ -22,7 +22,7 @@ const REPLICAS_MAX: u64 = 1_000_000;
 /// Returns the warnings about a spec that is about to be stored, without its risks.
 pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     [
-        crate::route_warning::route_warnings(view, spec),
+        crate::risk::route_warnings(view, spec),
         crate::route_references::warnings(view, spec),
         scaling::warnings(view, spec),
         crate::schedule_spec::warnings(view, spec),

@@ -12,14 +12,14 @@ use crate::{Fields, Reply, Request, Target, host, path};
 
 /// The reason for which the path of a request is refused.
 #[derive(Debug, Clone, Copy)]
-enum PathRefusal {
+pub(crate) enum PathRefusal {
     Invalid,
     Ambiguous,
     DotSegmentsWithForwardAuth,
 }
 
 impl PathRefusal {
-    fn reply(self) -> Reply {
+    pub(crate) fn reply(self) -> Reply {
         let text = match self {
             Self::Invalid => "the path has . or .. segments, or NUL\n",
             Self::Ambiguous => "a backend may take this path for that of a route with other restrictions\n",
@@ -146,7 +146,9 @@ impl<U> Router<U> {
     /// Returns the targets to which the TLS connections of a host are passed through.
     pub fn select_passthrough(&self, server_name: &str) -> Option<&Targets<U>> {
         let found = self.candidates(server_name.as_bytes()).eligible(Scheme::Tls).next();
-        found.filter(|group| group.scheme == Scheme::Tls)
+        found.filter(|group| {
+            group.scheme == Scheme::Tls && group.iter().all(|it| it.may_pass_through(server_name))
+        })
     }
 
     fn candidates(&self, host: &[u8]) -> Candidates<'_, U> {

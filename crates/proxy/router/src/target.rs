@@ -2,21 +2,54 @@
 
 use std::sync::Arc;
 
-use route::{Budget, Middleware, Redirect, Route, Scheme};
+use route::{Budget, Host, Middleware, Redirect, Route, Scheme};
 
 use crate::middleware::{Chain, redirect, rewrite};
-use crate::{AdmittedRequest, AuthTransport, Client, Fields, Reply, Request, RequestHead};
+use crate::router::PathRefusal;
+use crate::{AdmittedRequest, AuthTransport, Client, Fields, Reply, Request, RequestHead, host, path};
 
 /// A route and its upstream.
 pub struct Target<U> {
     pub route: Route,
     pub upstream: Arc<U>,
     chain: Chain,
+    /// The targets with the bound sets of each host, the most specific first. Empty if no set is bound.
+    by_host: Vec<(Host, Arc<Target<U>>)>,
 }
 
 impl<U> Target<U> {
     pub(crate) fn new(route: Route, upstream: Arc<U>, previous: Option<&Self>) -> Target<U> {
-        Target { chain: Chain::new(&route.policy, previous.map(|it| &it.chain)), route, upstream }
+        let hosts = if route.bound_sets.is_empty() { Vec::new() } else { route.distinct_hosts() };
+        let with_sets = |host: &Host| {
+            let previous = previous.and_then(|it| it.by_host.iter().find(|(known, _)| known == host));
+            let target = Target::new(route.on_host(host), upstream.clone(), previous.map(|(_, it)| &**it));
+            (host.clone(), Arc::new(target))
+        };
+        let by_host = hosts.into_iter().map(with_sets).collect();
+        Target { chain: Chain::new(&route.policy, previous.map(|it| &it.chain)), route, upstream, by_host }
+    }
+
+    /// Returns the target that admits a request: this one, with the sets that are bound to the host of the request.
+    pub fn with_bound_sets<F>(self: Arc<Self>, request: &Request<'_, F>) -> Result<Arc<Self>, Reply> {
+        if self.by_host.is_empty() {
+            return Ok(self);
+        }
+        let target = self.of_host(request.host()).unwrap_or(&self);
+        if target.route.policy.ignores_dot_segments_option() && path::normalize(request.target).is_none() {
+            return Err(PathRefusal::DotSegmentsWithForwardAuth.reply());
+        }
+        Ok(target.clone())
+    }
+
+    /// Returns `false` if a set protects the host, since no option applies to a connection that is passed through.
+    pub(crate) fn may_pass_through(&self, server_name: &str) -> bool {
+        self.of_host(server_name.as_bytes()).is_none_or(|it| !it.route.policy.is_protected())
+    }
+
+    fn of_host(&self, name: &[u8]) -> Option<&Arc<Self>> {
+        let name = host::normalize(name);
+        let name = String::from_utf8_lossy(&name);
+        self.by_host.iter().find(|(host, _)| host.includes(&name)).map(|(_, target)| target)
     }
 
     /// Returns the tasks that the sticky cookies of a request name.

@@ -30,7 +30,7 @@ pub enum Command {
 pub struct SetArguments {
     /// The name of the set
     name: String,
-    /// The options of the set, as routes have them. Repeat one for several headers, rules or addresses
+    /// The options of the set, as routes have them; `hosts` binds it to hosts. Repeat one for several headers, rules or addresses
     #[arg(required_unless_present = "rm", value_name = "OPTION=VALUE")]
     options: Vec<String>,
     /// Remove an option from the set

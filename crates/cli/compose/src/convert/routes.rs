@@ -70,12 +70,29 @@ mod tests {
     }
 
     #[test]
+    fn restriction_without_a_value_is_refused_in_an_override_unless_it_is_reset() {
+        let [base, empty, reset] = ["192.0.2.1", "null", "!reset null"]
+            .map(|value| file(&format!("    routes: [{{url: a.test, allow: {value}}}]")));
+
+        let error = stack(&[("compose.yaml", &base), ("prod.yaml", &empty)]).unwrap_err().to_string();
+
+        assert!(error.contains("prod.yaml:4:"), "{error}");
+        stack(&[("compose.yaml", &base), ("prod.yaml", &reset)]).unwrap();
+    }
+
+    #[test]
     fn errors_name_their_line() {
         for (keys, expected) in [
             (
                 "    routes:\n      - a.test\n      - {url: b.test, rate_limit: fast}",
                 [":6:", "a rate such as"],
             ),
+            (
+                "    routes:\n      - url: a.test\n        allow:\n        # - ::1",
+                [":6:", "`allow` has no value"],
+            ),
+            ("    x-a: &a\n      use:\n    routes: [{<<: *a, url: a.test}]", [":5:", "`use` has no value"]),
+            ("    deploy:\n      schedule:", [":5:", "`schedule` has no value"]),
             ("    routes:\n      - {port: 80}", [":5:", "needs its `url`"]),
             ("    routes: [a.test]\n    deploy: {labels: [drover.route=b.test]}", [":4:", "use either"]),
         ] {

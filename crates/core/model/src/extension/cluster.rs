@@ -36,6 +36,8 @@ pub struct ClusterExtensions {
     /// The subnet in which tasks see the ingress proxies, if the user has chosen one.
     pub proxy_subnet: Option<Subnet>,
     pub option_sets: Definitions,
+    /// Those of them that are bound to hosts, in the order in which they apply.
+    pub bound_sets: Vec<route::BoundSet>,
     pub encrypts_data_path: bool,
     /// The UDP port of WireGuard, if the user has chosen one.
     pub tunnel_port: Option<u16>,
@@ -49,6 +51,7 @@ impl Extensions for ClusterExtensions {
     const OBJECT: label::Object = label::Object::Cluster;
 
     fn read(reader: &mut Reader<'_>) -> Self {
+        let option_sets = definitions::read_sets(reader);
         Self {
             name: reader.value(&label::CLUSTER_NAME, cluster_name),
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
@@ -61,7 +64,8 @@ impl Extensions for ClusterExtensions {
                 ..reader.value(&label::TRUSTED_PROXIES, TrustedProxies::parse).unwrap_or_default()
             },
             proxy_subnet: reader.value(&label::PROXY_SUBNET, proxy_subnet),
-            option_sets: definitions::read_sets(reader),
+            bound_sets: definitions::read_bound_sets(reader, &option_sets),
+            option_sets,
             encrypts_data_path: reader.boolean(&label::DATA_PATH_ENCRYPTION),
             tunnel_port: reader.value(&label::DATA_PATH_ENCRYPTION_PORT, unprivileged_port),
             holds_format: reader

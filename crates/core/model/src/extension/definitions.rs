@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use route::{LabelFormat, Middleware, Reference};
+use route::{BoundSet, LabelFormat, Middleware, Reference};
 
 use super::Reader;
 use crate::{LabelError, Labels, ServiceSpec};
@@ -20,7 +20,9 @@ pub(super) fn read_sets(reader: &mut Reader<'_>) -> Definitions {
     let mut size_bytes = 0;
     for (label, text) in label::reserved(reader.labels) {
         if let Some((name, option)) = label::split_option_set(label) {
-            sets.entry(name).or_default().insert(option.to_owned(), text.to_owned());
+            if option != BoundSet::OPTION {
+                sets.entry(name).or_default().insert(option.to_owned(), text.to_owned());
+            }
             size_bytes += label.len() + text.len();
         }
     }
@@ -32,6 +34,25 @@ pub(super) fn read_sets(reader: &mut Reader<'_>) -> Definitions {
             Some((Reference::Set(name.to_owned()), reader.record(parse_set(name, &options))?))
         })
         .collect()
+}
+
+/// Returns the sets that are bound to hosts. What cannot be read closes those hosts.
+pub(super) fn read_bound_sets(reader: &mut Reader<'_>, sets: &Definitions) -> Vec<BoundSet> {
+    let mut bound = Vec::new();
+    for (label, text) in label::reserved(reader.labels) {
+        let Some((name, BoundSet::OPTION)) = label::split_option_set(label) else { continue };
+        let mut set = BoundSet::closed(name);
+        let hosts = BoundSet::parse_hosts(text)
+            .map_err(|error| LabelError::OptionSet { name: name.to_owned(), error: error.into() });
+        if let Some(hosts) = reader.record(hosts) {
+            set.hosts = hosts;
+            if let Some(middlewares) = sets.get(&Reference::Set(name.to_owned())) {
+                set.middlewares.clone_from(middlewares);
+            }
+        }
+        bound.push(set);
+    }
+    bound
 }
 
 fn parse_set(name: &str, options: &Labels) -> Result<Vec<Middleware>, LabelError> {

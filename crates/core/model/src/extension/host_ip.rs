@@ -76,10 +76,19 @@ impl fmt::Display for HostIps {
 impl ServiceSpec {
     /// Gives the ports the addresses in the labels. [`Self::validate`] refuses a spec in which the two differ.
     pub fn with_host_ips(mut self) -> Self {
-        for port in self.endpoint.ports.iter_mut().filter(|port| port.host_ips.is_empty()) {
-            port.host_ips = restriction(self.labels.extensions().host_ips.get(&port.target), port);
-        }
+        let ports = self.ports_with_host_ips().collect();
+        self.endpoint.ports = ports;
         self
+    }
+
+    /// Returns the ports as [`Self::with_host_ips`] writes them.
+    pub fn ports_with_host_ips(&self) -> impl Iterator<Item = PortSpec> {
+        self.endpoint.ports.iter().cloned().map(move |mut port| {
+            if port.host_ips.is_empty() {
+                port.host_ips = restriction(self.labels.extensions().host_ips.get(&port.target), &port);
+            }
+            port
+        })
     }
 }
 

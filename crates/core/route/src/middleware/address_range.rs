@@ -22,6 +22,11 @@ impl AddressRange {
         values::bounded_list(values::words(text), RANGES_MAX, str::parse)
     }
 
+    /// Returns `true` if it has all addresses of IPv4 or of IPv6.
+    pub fn is_all(&self) -> bool {
+        self.0.prefix_len() == 0
+    }
+
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())
     }

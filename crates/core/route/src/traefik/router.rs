@@ -77,6 +77,7 @@ impl Router {
             port: self.port.or(default_port).unwrap_or(scheme.default_target_port()),
             weight: None,
             certificate_secrets: Vec::new(),
+            bound_sets: Vec::new(),
             policy: self.policy_for(scheme),
             priority: (mode == Mode::Strict).then_some(self.priority),
             conditions,

@@ -8,11 +8,21 @@ use problem::{Kind, ObjectKind};
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
-use crate::request::{App, RouteResult};
+use crate::request::{App, Name, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().get(Permission::Read(Content::Shared), "/drover/routes", list)
+    Routes::default().get(Permission::Read(Content::Shared), "/drover/routes", list).get(
+        Permission::Read(Content::Shared),
+        "/drover/services/{id}/exposure",
+        exposure,
+    )
+}
+
+async fn exposure(app: App, Name(id): Name) -> RouteResult {
+    let view = app.control()?.linearizable_view().await?;
+    let service = control::find::service(&view, &id)?;
+    Ok(respond::ok(&control::entry_points(&view, service)))
 }
 
 async fn list(app: App) -> RouteResult {

@@ -9,7 +9,7 @@ use store::View;
 
 use super::edit::is_valid;
 use super::step;
-use crate::risk::opened_routes;
+use crate::risk::opens_routes;
 
 /// Reduces the rollback of a stack to the changes of a failed release, and of the superseded ones before it.
 pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) {
@@ -70,6 +70,6 @@ fn with_restrictions(view: &View, service: &Service, restored: &ServiceSpec) -> 
     }
     [tuning.apply(restored), rerouted].into_iter().find(|spec| {
         // The refusal of a stored spec is reported as the failure of the rollback.
-        (spec == restored || is_valid(view, service, spec)) && opened_routes(&service.spec, spec).is_empty()
+        (spec == restored || is_valid(view, service, spec)) && !opens_routes(view, service, spec)
     })
 }

@@ -2,14 +2,13 @@
 
 use model::{RevisionOutcome, Risk, RiskFinding, SecretId, ServiceSpec};
 use orchestrator::revision::{replaced_mounts, replaced_secrets};
-use route::{Middleware, Route};
 use store::View;
 
 use super::RiskFacts;
 use crate::volume_name::short_list;
 
 /// It is also shown after the rollback.
-const REMEDY: &str =
+pub(super) const REMEDY: &str =
     "deploy the newer settings again if they are needed; a rollback of a stack with --images-only keeps them";
 
 /// Adds the risks of a rollback to those that an update to the same spec has.
@@ -31,11 +30,9 @@ pub(super) fn add(
     let secrets = secrets.into_iter().map(|(new, old)| {
         format!("secret {} is replaced by {}, which may have been revoked", new.name, old.name)
     });
-    for (risk, causes) in [
-        (Risk::AbandonedData, mounts.collect()),
-        (Risk::ReplacedSecret, secrets.collect()),
-        (Risk::RemovedRestriction, opened_routes(present, restored)),
-    ] {
+    for (risk, causes) in
+        [(Risk::AbandonedData, mounts.collect::<Vec<_>>()), (Risk::ReplacedSecret, secrets.collect())]
+    {
         found.extend(short_list(causes).map(|text| RiskFinding::new(risk, text, REMEDY)));
     }
 }
@@ -44,33 +41,4 @@ fn has_succeeded_with(view: &View, secret: SecretId) -> bool {
     let successes =
         view.revisions().filter(|it| it.outcome() == RevisionOutcome::Succeeded && !it.action.is_removal());
     successes.flat_map(|it| &it.spec.task.container.secrets).any(|it| it.id == secret)
-}
-
-pub(crate) fn opened_routes(present: &ServiceSpec, restored: &ServiceSpec) -> Vec<String> {
-    // A spec from a client has no format yet.
-    let mut restored = restored.clone();
-    restored.endpoint.route_format = restored.endpoint.route_format.or(present.endpoint.route_format);
-    let (before, after) = (present.routes(), restored.routes());
-    let is_opened = |route: &&Route| {
-        let covering =
-            after.iter().filter(|it| it.host == route.host && route.path.path.starts_with(&it.path.path));
-        let successor = covering.max_by_key(|it| {
-            (it.path.path.len(), it.scheme == route.scheme, it.conditions == route.conditions)
-        });
-        let mut restrictions = route.policy.middlewares.iter().filter(|it| is_restriction(it));
-        successor.is_some_and(|next| restrictions.any(|it| !next.policy.middlewares.contains(it)))
-    };
-    before
-        .iter()
-        .filter(is_opened)
-        .map(|route| format!("a restriction of {route} is removed or changed"))
-        .collect()
-}
-
-pub(crate) fn is_restriction(middleware: &Middleware) -> bool {
-    use Middleware::{Allow, BasicAuth, BodyLimit, Deny, ForwardAuth, RateLimit, Reference};
-    matches!(
-        middleware,
-        Allow(_) | BasicAuth(_) | BodyLimit(_) | Deny(_) | ForwardAuth(_) | RateLimit(_) | Reference(_)
-    )
 }

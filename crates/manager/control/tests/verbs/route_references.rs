@@ -216,3 +216,21 @@ async fn option_set_is_validated_and_stays_while_it_is_used() {
     }
     check(&cluster, &format!("{:?}", Middleware::BodyLimit(7)));
 }
+
+#[tokio::test]
+async fn bound_set_stays_until_its_hosts_are_removed_with_a_warning() {
+    let cluster = start().await;
+    create(&cluster, "shop_web", "routers.r.rule=Host(`a`)").await;
+    set(&cluster, "options.office.hosts", Some("*")).await.unwrap_err();
+    set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
+    set(&cluster, "options.office.hosts", Some("a/b")).await.unwrap_err();
+    set(&cluster, "options.office.hosts", Some("*")).await.unwrap();
+    let bound = cluster.view();
+
+    let refusal = set(&cluster, "options.office.allow", None).await.unwrap_err().to_string();
+    set(&cluster, "options.office.hosts", None).await.unwrap();
+
+    assert!(refusal.contains("is bound to hosts"), "{refusal}");
+    let warnings = control::exposure_warnings(&bound, &cluster.view()).concat();
+    assert!(warnings.contains("risk removed-restriction: the option allow of https://a"), "{warnings}");
+}

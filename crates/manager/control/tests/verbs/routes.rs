@@ -374,14 +374,14 @@ async fn share_of_a_url_without_its_password_is_reported() {
         let mut warnings = Vec::new();
 
         for spec in specs {
-            warnings.extend(control::spec_warnings(&cluster.view(), &spec));
+            warnings.extend(control::risk_warnings(&cluster.view(), &spec, &control::RiskFacts::default()));
             cluster.control.create_service(spec).await.unwrap();
         }
 
         assert!(
             matches!(&warnings[..], [only] if only.contains("'b' serves https://x.test without the password of 'a'"))
         );
-        assert!(problems().contains(&warnings[0]));
+        assert!(problems().contains(warnings[0].split_once("risk open-entry-point: ").unwrap().1));
         update(&cluster, labeled("b", &protected)).await.unwrap();
         assert!(!problems().contains("unsafe"));
     }

@@ -114,6 +114,8 @@ impl<'a> Collector<'a> {
         let definitions = route_resolution::changed_definitions(old, new);
         let dependents = route_resolution::dependents(&self.after.view, definitions);
         self.keys.proxies.extend(dependents.into_iter().map(ItemKey::Routes));
+        let bound = route_resolution::dependents_of_bound_sets(&self.after.view, old, new);
+        self.keys.proxies.extend(bound.into_iter().map(ItemKey::Routes));
         for object in [old, new].into_iter().flatten() {
             match object {
                 Object::Task(task) => self.add_task(task, old.is_none()),

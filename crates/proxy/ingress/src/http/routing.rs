@@ -150,12 +150,13 @@ fn select<F: Fields>(
         }
         found => found?,
     };
-    Ok(select_sticky(targets, request.fields).or_else(|| select_bound(targets, affinity)).unwrap_or_else(
-        || {
+    let selection = select_sticky(targets, request.fields)
+        .or_else(|| select_bound(targets, affinity))
+        .unwrap_or_else(|| {
             let target = targets.choose(|port| port.upstream.accepts_clients()).clone();
             Selection { target, sticky: None, pinned: None }
-        },
-    ))
+        });
+    Ok(Selection { target: selection.target.with_bound_sets(request)?, ..selection })
 }
 
 fn select_sticky(targets: &Targets<Port>, fields: &impl Fields) -> Option<Selection> {

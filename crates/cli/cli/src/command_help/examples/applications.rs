@@ -152,6 +152,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Show what revision 3 has changed", "drover service history --revision 3 web")],
     },
     Examples {
+        commands: &["service exposure"],
+        lines: &[("Show who can reach web", "drover service exposure web")],
+    },
+    Examples {
         commands: &["service why"],
         lines: &[("Explain why web has fewer replicas than it should", "drover service why web")],
     },
@@ -162,7 +166,13 @@ pub(super) const EXAMPLES: &[Examples] = &[
     },
     Examples {
         commands: &["route options set"],
-        lines: &[("Admit only one network", "drover route options set office allow=192.0.2.0/24")],
+        lines: &[
+            ("Admit only one network", "drover route options set office allow=192.0.2.0/24"),
+            (
+                "Apply the set to all requests for a host",
+                "drover route options set office hosts=admin.example.com",
+            ),
+        ],
     },
     Examples {
         commands: &["route options ls"],

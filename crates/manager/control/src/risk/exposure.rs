@@ -1,0 +1,204 @@
+//! The risks and warnings that follow from the exposure of a service.
+
+use std::borrow::Cow;
+
+use model::{LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
+use route::{Middleware, Reference, Route};
+use route_resolution::{Comparison, Exposure, Gap, missing_in_share, restriction_name};
+use store::View;
+
+use super::{RiskFacts, rollback};
+use crate::route_references::shares_middlewares;
+use crate::routes::label_format;
+use crate::volume_name::short_list;
+
+/// The limit of the warnings of one kind for one write.
+const WARNINGS_MAX: usize = 20;
+const RESTORE: &str = "add it again; no deployment removes an option set that is bound to the host";
+const ALLOWS_EVERYONE: &str =
+    "has a range with /0, which admits everyone: a single address needs no prefix length";
+
+pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
+    let spec = with_format(view, spec);
+    let after = Exposure::of(view, &spec);
+    let mut found = open_entry_points(&after, &spec.name);
+    let Some(service) = view.service_by_name(&spec.name) else { return found };
+    let (present, comparison, remedy) = match facts.is_rollback {
+        true => (&service.spec, Comparison::Values, rollback::REMEDY),
+        false => (service.requested_spec(), Comparison::Options, RESTORE),
+    };
+    if !has_same_entry_points(present, &spec) {
+        let mut causes = removals(&Exposure::of(view, present), &after, comparison);
+        causes.extend(removals_of_dependents(view, service, &spec, comparison));
+        found.extend(short_list(causes).map(|text| RiskFinding::new(Risk::RemovedRestriction, text, remedy)));
+    }
+    found
+}
+
+/// Returns the warnings about what a change of the option sets of the cluster opens.
+pub fn exposure_warnings(before: &View, after: &View) -> Vec<String> {
+    let [Some(old), Some(new)] =
+        [before, after].map(|view| view.cluster().map(|it| it.spec.labels.extensions()))
+    else {
+        return Vec::new();
+    };
+    if (&old.option_sets, &old.bound_sets) == (&new.option_sets, &new.bound_sets) {
+        return Vec::new();
+    }
+    let mut warnings = Vec::new();
+    for (set @ (Reference::Set(name) | Reference::Middleware(name)), options) in &new.option_sets {
+        if old.option_sets.get(set) != Some(options) && options.iter().any(Middleware::allows_everyone) {
+            warnings.push(format!("the option allow of the set {name} {ALLOWS_EVERYONE}"));
+        }
+    }
+    let of_services =
+        after.services().flat_map(|service| warnings_of_service([before, after], &service.spec));
+    warnings.extend(of_services.take(WARNINGS_MAX));
+    warnings
+}
+
+fn warnings_of_service(views: [&View; 2], spec: &ServiceSpec) -> Vec<String> {
+    let [old, new] = views.map(|view| Exposure::of(view, spec));
+    if old.entry_points == new.entry_points {
+        return Vec::new();
+    }
+    let [known, mut found] = [&old, &new].map(|it| open_entry_points(it, &spec.name));
+    found.retain(|it| !known.contains(it));
+    let removed = short_list(removals(&old, &new, Comparison::Options));
+    found.extend(
+        removed.map(|text| RiskFinding::new(Risk::RemovedRestriction, text, "restore the option set")),
+    );
+    let closed = new.entry_points.iter().filter(|it| it.is_closed() && !old.entry_points.contains(it));
+    let closed = closed.map(|it| format!("service {}: {it} is closed: see `drover route ls`", spec.name));
+    found.iter().map(|it| it.warning(&spec.name)).chain(closed).collect()
+}
+
+/// Returns the warnings about the routes of a spec that is about to be stored.
+pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let spec = with_format(view, spec);
+    let after = Exposure::of(view, &spec);
+    let unlimited = after.entry_points.iter().filter(|entry| {
+        entry.route().is_some_and(|it| it.policy.middlewares.iter().any(Middleware::allows_everyone))
+    });
+    let mut warnings: Vec<String> = unlimited
+        .map(|it| format!("the option allow of {it} {ALLOWS_EVERYONE}"))
+        .take(WARNINGS_MAX)
+        .collect();
+    if let Some(service) = view.service_by_name(&spec.name) {
+        let before = Exposure::of(view, service.requested_spec());
+        let is_replaced = after.entry_points.iter().any(|it| !before.has_address_of(it));
+        let removed = before.entry_points.iter().filter(|it| {
+            !is_replaced && it.is_protected() && it.bound_sets.is_empty() && !after.has_address_of(it)
+        });
+        warnings.extend(removed.take(WARNINGS_MAX).map(|it| {
+            format!("the route {it} is removed with its restrictions: repeat them if you add it again")
+        }));
+    }
+    if spec.endpoint.route_format == Some(LabelFormat::StrictTraefik) {
+        warnings.extend(route::traefik_warnings(&spec.labels));
+    }
+    warnings
+}
+
+/// Returns the risk if the first route gets a share of the requests that the second one protects. Each comes with the
+/// name of its service.
+pub(crate) fn unprotected_share(
+    (open, name): (&Route, &str),
+    (protected, other): (&Route, &str),
+) -> Option<RiskFinding> {
+    let missing = missing_in_share(open, protected)?;
+    let what = match missing {
+        Middleware::BasicAuth(_) => "password",
+        Middleware::ForwardAuth(_) => "authentication",
+        Middleware::Allow(_) | Middleware::Deny(_) => "address list",
+        _ => "options",
+    };
+    let text = format!("service '{name}' serves {open} without the {what} of '{other}'");
+    Some(RiskFinding::new(Risk::OpenEntryPoint, text, format!("give both {}", restriction_name(&missing)?)))
+}
+
+/// Returns `true` if a rollback to a spec removes or changes a restriction of a route.
+pub(crate) fn opens_routes(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
+    let spec = with_format(view, spec);
+    let (before, after) = (Exposure::of(view, &service.spec), Exposure::of(view, &spec));
+    let removed = after.removed_restrictions(&before, Comparison::Values);
+    removed.iter().any(|gap| gap.restricted.route().is_some())
+        || !removals_of_dependents(view, service, &spec, Comparison::Values).is_empty()
+}
+
+pub(crate) fn is_restriction(middleware: &Middleware) -> bool {
+    restriction_name(middleware).is_some()
+}
+
+/// A spec from a client has no format yet.
+fn with_format<'s>(view: &View, spec: &'s ServiceSpec) -> Cow<'s, ServiceSpec> {
+    let service = view.service_by_name(&spec.name).map(|it| &**it);
+    let mut spec = Cow::Borrowed(spec);
+    if spec.endpoint.route_format.is_none()
+        && let Some(format) = label_format(view, &spec, service)
+    {
+        spec.to_mut().endpoint.route_format = Some(format);
+    }
+    spec
+}
+
+fn has_same_entry_points(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    one.labels == other.labels && one.endpoint == other.endpoint
+}
+
+fn open_entry_points(exposure: &Exposure<'_>, service: &str) -> Vec<RiskFinding> {
+    let describe = |Gap { open, restricted, option }: Gap<'_>| {
+        let text =
+            format!("{open} leads to the same port and path as {restricted}, without its option {option}");
+        let remedy = match open.route() {
+            Some(_) => "remove that route, or give it the same restrictions",
+            None => "remove that port, or publish it on a private host address",
+        };
+        RiskFinding::new(Risk::OpenEntryPoint, text, remedy)
+    };
+    let mut found: Vec<RiskFinding> = exposure.open_entry_points().into_iter().map(describe).collect();
+    for entry in &exposure.entry_points {
+        let Some(route) = entry.route() else { continue };
+        for (name, shared) in exposure.shares(entry) {
+            let (own, other) = ((route, service), (&shared, name));
+            found.extend(unprotected_share(own, other).or_else(|| unprotected_share(other, own)));
+        }
+    }
+    found.truncate(WARNINGS_MAX);
+    found
+}
+
+fn removals(before: &Exposure<'_>, after: &Exposure<'_>, comparison: Comparison) -> Vec<String> {
+    let verb = match comparison {
+        Comparison::Options => "removed",
+        Comparison::Values => "removed or changed",
+    };
+    let describe =
+        |Gap { open, restricted, option }: Gap<'_>| match open.to_string() == restricted.to_string() {
+            true => format!("the option {option} of {restricted} is {verb}"),
+            false => format!("{open} gets requests of {restricted} without its option {option}"),
+        };
+    after.removed_restrictions(before, comparison).into_iter().map(describe).collect()
+}
+
+/// Returns what other services lose through the middlewares that a spec defines.
+fn removals_of_dependents(
+    view: &View,
+    service: &Service,
+    spec: &ServiceSpec,
+    comparison: Comparison,
+) -> Vec<String> {
+    let defined = service.spec.middlewares();
+    if defined.is_empty() || defined == spec.middlewares() {
+        return Vec::new();
+    }
+    let mut next = Service { spec: spec.clone(), ..service.clone() };
+    next.spec.endpoint.shares_middlewares |= shares_middlewares(view, spec, Some(service));
+    let (after, _) = route_resolution::preview(view, next, 0);
+    let others =
+        route_resolution::dependents(view, defined.keys()).into_iter().filter(|id| *id != service.id);
+    others
+        .filter_map(|id| view.service(id))
+        .flat_map(|it| removals(&Exposure::of(view, &it.spec), &Exposure::of(&after, &it.spec), comparison))
+        .collect()
+}
