@@ -125,7 +125,7 @@ pub use resources::{
 };
 pub use revision::{DEPLOYMENT_HEADER, Revision, RollbackPlan, RollbackStarted, RollbackStep};
 pub use risk::{ReportedRisk, ReportedRisks, RiskAssessment, ServiceRisk};
-pub use route::{EntryPoint, RouteSummary};
+pub use route::{EntryPoint, RouteSummary, SettingsUpdated};
 pub use schedule::{Run, RunCreated, ScheduleStatus};
 pub use secret::{ConfigReference, FileTarget, Secret, SecretCreated, SecretReference, SecretSpec};
 pub use service::{

@@ -38,3 +38,11 @@ pub struct EntryPoint {
     /// The other services with the same URL.
     pub shared_with: Vec<String>,
 }
+
+/// The response to a change of the settings of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct SettingsUpdated {
+    /// The routes that a change of option sets opens or closes.
+    pub warnings: Vec<String>,
+}

@@ -107,3 +107,10 @@ components:
         Weight: {type: integer, description: 'The share of requests, relative to other services with the same URL.'}
         CertificateExpiresAt: {type: string, description: The end of the validity of the certificate.}
         Problems: {type: array, items: {type: string}, description: 'What keeps the route from working, or makes it unsafe.'}
+
+    SettingsUpdated:
+      type: object
+      description: The response to a change of the settings of the cluster.
+      required: [Warnings]
+      properties:
+        Warnings: {type: array, items: {type: string}, description: The routes that a change of option sets opens or closes.}

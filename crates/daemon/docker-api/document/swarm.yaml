@@ -54,7 +54,9 @@ paths:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterSettings'}}}
       responses:
-        '200': {description: The settings are stored.}
+        '200':
+          description: The settings are stored.
+          content: {application/json: {schema: {$ref: '#/components/schemas/SettingsUpdated'}}}
 
   /swarm/update:
     post:

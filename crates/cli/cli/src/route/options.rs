@@ -59,7 +59,7 @@ pub struct RemoveArguments {
 
 impl Command {
     pub(super) async fn run(self, context: &mut Context) -> Result<()> {
-        let (spec, names) = match &self {
+        let ((spec, warnings), names) = match &self {
             Self::Ls(arguments) => {
                 let Swarm { spec, .. } = context.engine.get(Route::new("/swarm")).await?;
                 return Ok(context.console.write(&list(&spec.labels, arguments)?)?);
@@ -79,6 +79,9 @@ impl Command {
                 (stored.await?, names.clone())
             }
         };
+        for warning in warnings {
+            context.console.write_error_line(&format!("WARNING: {warning}"));
+        }
         let labels = ClusterLabels::from(spec.labels);
         for name in &names {
             if let Some(service) = missing_auth_service(context, &labels, name).await {

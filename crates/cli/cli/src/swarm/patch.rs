@@ -2,32 +2,34 @@
 
 use anyhow::{Result, bail, ensure};
 use client::{Context, Route};
-use engine_json::{ClusterSettings, Labels, Swarm, SwarmSpec};
+use engine_json::{ClusterSettings, Labels, SettingsUpdated, Swarm, SwarmSpec};
 use model::FormatVersion;
 
 use super::Rotate;
 
 pub(super) const PATH: &str = "/drover/swarm/settings";
 
-/// Stores the settings that `edit` changes, and returns the new spec. It tries again if the cluster was written meanwhile.
+/// Stores the settings that `edit` changes, and returns the new spec with the warnings of the daemon. It tries again
+/// if the cluster was written meanwhile.
 pub(crate) async fn store(
     context: &Context,
     edit: impl Fn(&mut SwarmSpec) -> Result<()>,
-) -> Result<SwarmSpec> {
-    client::retry_on_conflict(async || -> Result<SwarmSpec> {
+) -> Result<(SwarmSpec, Vec<String>)> {
+    client::retry_on_conflict(async || -> Result<(SwarmSpec, Vec<String>)> {
         let Swarm { spec: current, version, .. } = context.engine.get(Route::new("/swarm")).await?;
         let mut next = current.clone();
         edit(&mut next)?;
         let route = Route::new(PATH).with("version", version.index.to_string());
+        let mut updated = SettingsUpdated::default();
         match context.engine.post_raw(route, &ClusterSettings::patch(&current, &next)).await {
-            Ok(_) => {}
+            Ok(body) => updated = serde_json::from_slice(&body).unwrap_or_default(),
             Err(error) if error.is_not_found() && is_older_daemon(context).await => {
                 check_for_older_daemon(&current.labels, &next.labels)?;
                 context.engine.post_raw(Rotate::Nothing.route(version.index), &next).await?;
             }
             Err(error) => return Err(error.into()),
         }
-        Ok(next)
+        Ok((next, updated.warnings))
     })
     .await
 }

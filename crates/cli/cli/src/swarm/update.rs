@@ -41,6 +41,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             Ok(())
         })
         .await?
+        .0
     };
     trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     // The response has no body in which the daemon could report them.

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use control::{Control, ErrorKind, Rotation};
-use engine_json::{ClusterSettings, SwarmSpec};
+use engine_json::{ClusterSettings, SettingsUpdated, SwarmSpec};
 use http::{HeaderMap, header};
 use model::{Cluster, ClusterSpec, Version};
 
@@ -67,9 +67,21 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
         let spec = patch.apply_to(cluster.spec.clone())?;
         let unlock_key = (spec.autolock && !cluster.spec.autolock).then(|| app.backend.new_unlock_key());
         let rotate = Rotation { unlock_key, ..Rotation::default() };
+        let warnings = warnings(&control, &cluster, &spec).await?;
         match write(&control, (&cluster, version.unwrap_or(cluster.meta.version)), spec, rotate).await {
             Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
-            result => return Ok(result?),
+            result => {
+                let mut response = respond::ok(&SettingsUpdated { warnings });
+                response.extensions_mut().extend(result?.into_parts().0.extensions);
+                return Ok(response);
+            }
         }
     }
+}
+
+async fn warnings(control: &Control, current: &Cluster, spec: &ClusterSpec) -> Result<Vec<String>, ApiError> {
+    let before = control.linearizable_view().await?;
+    let mut draft = store::Draft::new(store::View::clone(&before));
+    draft.put(Cluster { spec: spec.clone(), ..current.clone() });
+    Ok(control::exposure_warnings(&before, draft.view()))
 }
