@@ -20,6 +20,9 @@ pub struct Explanation {
     /// The entries of `/drover/problems` that affect the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<problem::Problem>,
+    /// Its open problems that do not count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silenced: Vec<problem::SilencedProblem>,
     /// The reason why problems may be missing.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub incomplete: String,

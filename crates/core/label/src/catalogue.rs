@@ -153,6 +153,17 @@ catalogue! {
         example: "two-writers",
         summary: "the accepted [risks](../risks.md)",
     };
+    SILENCE = Label {
+        name: "drover.silence",
+        object: Object::Service,
+        value: Type::Text("at most 32 problems as `KIND` or `KIND/KEY`, between commas"),
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: Some("deploy.silence"),
+        example: "name-unresolved",
+        summary: "[silences](../operate/problems.md#silences) these problems of the service and its routes",
+    };
     PORT_HOST_IP = Label {
         name: "drover.port.PORT.host_ip",
         object: Object::Service,
@@ -419,6 +430,23 @@ catalogue! {
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
         Type::Credential("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
         "receives [notifications](../operate/problems.md#notifications) of problems");
+    WEBHOOK_FORMAT = cluster_setting!("drover.webhook.format", "--webhook-format", V5,
+        Type::Choice(&["json", "slack", "discord", "ntfy", "alertmanager"]), "slack",
+        "the format of notifications; `json` by default");
+    WEBHOOK_SEVERITY = cluster_setting!("drover.webhook.severity", "--webhook-severity", V5,
+        Type::Choice(&["warning", "critical"]), "critical",
+        "the lowest severity that is notified; `warning` by default");
+    SILENCES = Label {
+        name: "drover.silenced_problems",
+        object: Object::Cluster,
+        value: Type::List("at most 100 entries `END ID COMMENT` between commas"),
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "2030-01-01T00:00:00Z backup-failing/cluster",
+        summary: "the [silences](../operate/problems.md#silences) that `drover why silence` stores",
+    };
     RELEASE_FAILURE_ACTION = cluster_setting!("drover.release.failure_action", "--release-failure-action", V5,
         Type::Choice(&["pause", "rollback"]), "rollback",
         "what happens to a stack whose [release](../releases.md) fails");

@@ -16,8 +16,10 @@ pub(crate) mod port;
 mod reader;
 pub(crate) mod routes;
 pub(crate) mod service;
+pub(crate) mod silence;
 pub(crate) mod task;
 pub(crate) mod traffic;
+pub(crate) mod webhook;
 
 use std::fmt;
 use std::ops::Deref;

@@ -106,8 +106,10 @@ pub use extension::job_schedule::{JobSchedule, OverlapPolicy, ScheduleSettings};
 pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtocolVersion};
 pub use extension::routes::{RouteCache, RouteLabels, STACK_LABEL};
 pub use extension::service::{ServiceExtensions, ServiceLabels};
+pub use extension::silence::Silence;
 pub use extension::task::{TaskExtensions, TemplateLabels};
 pub use extension::traffic::TrafficPolicy;
+pub use extension::webhook::WebhookFormat;
 pub use format_version::FormatVersion;
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,

@@ -8,7 +8,7 @@ use crate::{Mode, ServiceSpec};
 use restriction::Restriction;
 
 /// The labels of which each change is tuning.
-const LABELS: [&label::Label; 15] = [
+const LABELS: [&label::Label; 16] = [
     &label::AUTOSCALE,
     &label::AUTOSCALE_TARGET,
     &label::AUTOSCALE_DOWN_DELAY,
@@ -24,6 +24,7 @@ const LABELS: [&label::Label; 15] = [
     &label::DRAIN_IDLE_TIMEOUT,
     &label::SCHEDULE_PAUSED,
     &label::ACCEPT_RISKS,
+    &label::SILENCE,
 ];
 
 /// A change of the number of replicas, of how the load is distributed, or of the restrictions of routes. The removal of

@@ -13,10 +13,14 @@ mod kind;
 mod list;
 pub mod node_report;
 mod remedy;
+mod silence;
 mod subject;
+mod trial;
 
 pub use detected::{Detected, milliseconds, name_some};
 pub use entry::{Object, ObjectKind, Problem, Severity};
 pub use kind::Kind;
 pub use list::{ManagerEntry, ProblemList};
 pub use remedy::{Remedy, command_line};
+pub use silence::{SilenceEntry, SilencedProblem};
+pub use trial::TrialResult;

@@ -3,7 +3,7 @@
 use model::ServiceId;
 use serde::{Deserialize, Serialize};
 
-use crate::{Kind, ObjectKind, Problem};
+use crate::{Kind, ObjectKind, Problem, SilencedProblem};
 
 /// The open problems, and how much the answering manager knows.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -11,6 +11,9 @@ use crate::{Kind, ObjectKind, Problem};
 pub struct ProblemList {
     /// Sorted by severity, then by the kind and name of the object.
     pub problems: Vec<Problem>,
+    /// Further open problems, which count for no state, exit status or notification.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub silenced: Vec<SilencedProblem>,
     /// The number of further problems, for which the list has no room.
     pub omitted: usize,
     /// The reason why the list may lack problems or have outdated ones; empty if it is current.
@@ -26,6 +29,11 @@ pub struct ProblemList {
 }
 
 impl ProblemList {
+    /// Returns the problems, including the silenced ones.
+    pub fn all(&self) -> impl Iterator<Item = &Problem> {
+        self.problems.iter().chain(self.silenced.iter().map(|it| &it.problem))
+    }
+
     /// Returns `true` if the cluster is known to have no problem other than risks.
     pub fn is_healthy(&self) -> bool {
         self.problems.iter().all(Problem::is_risk) && self.is_complete()
@@ -42,6 +50,7 @@ impl ProblemList {
         if let Some(problem) = unreported.filter(|_| self.incomplete.is_empty()) {
             self.incomplete.clone_from(&problem.cause);
         }
+        self.silenced.retain(|it| is_kept(&it.problem));
         self.problems.retain(is_kept);
     }
 
@@ -61,7 +70,7 @@ impl ProblemList {
 
     /// Returns the list with nothing but the lost quorum, for a user who may have been removed meanwhile.
     pub fn only_quorum(&self) -> Self {
-        let mut list = Self { omitted: 0, last_backup: None, ..self.clone() };
+        let mut list = Self { omitted: 0, silenced: Vec::new(), last_backup: None, ..self.clone() };
         list.problems.retain(|problem| problem.is(Kind::QuorumLost));
         list
     }

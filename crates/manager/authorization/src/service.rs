@@ -123,6 +123,7 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         checks_requests: _,
         update_probes: _,
         accepted_risks: _,
+        silenced: _,
         ports: _,
         host_ips: _,
         // Checked by `routes`.

@@ -89,6 +89,12 @@ const DEPLOY_KEYS: &[Key] = &[
         "as `--accept-risk` ([risks](risks.md)); `docker` needs the label",
     ),
     supported(
+        "silence",
+        ValueSyntax::Scalars,
+        "[name-unresolved]",
+        "[silences](operate/problems.md#silences) these problems; `docker` needs the label",
+    ),
+    supported(
         "rebalance",
         ValueSyntax::Boolean,
         "true",

@@ -64,6 +64,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
         wanted,
         findings,
         problems,
+        silenced: _,
         incomplete: _,
         autoscaling,
         schedule_status,

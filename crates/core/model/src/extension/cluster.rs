@@ -5,7 +5,7 @@ use route::{ProxyHeader, TrustedProxies};
 
 use super::definitions::{self, Definitions};
 use super::{Extensions, ParsedLabels, Reader};
-use crate::{AcmeSettings, ReleaseFailureAction, Subnet};
+use crate::{AcmeSettings, ReleaseFailureAction, Silence, Subnet, WebhookFormat};
 
 /// The labels of the cluster.
 pub type ClusterLabels = ParsedLabels<ClusterExtensions>;
@@ -28,6 +28,11 @@ pub struct ClusterExtensions {
     pub refuses_risks: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
+    pub webhook_format: WebhookFormat,
+    /// Set if the webhook gets no warnings.
+    pub notifies_only_critical: bool,
+    /// Expired ones remain until the next change of silences.
+    pub silences: Vec<Silence>,
     /// Set if a version that answers worse fails its update, unless its service has a setting of its own.
     pub checks_requests: bool,
     /// The action of releases that name none.
@@ -76,6 +81,13 @@ impl Extensions for ClusterExtensions {
                 .value(&label::RELEASE_FAILURE_ACTION, ReleaseFailureAction::parse)
                 .unwrap_or_default(),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
+            webhook_format: reader.value(&label::WEBHOOK_FORMAT, WebhookFormat::parse).unwrap_or_default(),
+            notifies_only_critical: reader
+                .value(&label::WEBHOOK_SEVERITY, |text| {
+                    matches!(text, "warning" | "critical").then_some(text == "critical")
+                })
+                .unwrap_or_default(),
+            silences: reader.value(&label::SILENCES, super::silence::parse).unwrap_or_default(),
             checks_requests: reader.boolean(&label::CHECK_REQUESTS),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }

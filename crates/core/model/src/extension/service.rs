@@ -34,6 +34,8 @@ pub struct ServiceExtensions {
     pub update_probes: Vec<String>,
     /// `None` without the label, in which case an update keeps those of the service.
     pub accepted_risks: Option<std::collections::BTreeSet<Risk>>,
+    /// The silenced problems, as `KIND` or `KIND/KEY`.
+    pub silenced: Vec<String>,
     /// The ports of the containers that have options.
     pub ports: BTreeMap<u16, PortOptions>,
     /// By port of the containers. Read through [`PortSpec::host_ips`](crate::PortSpec::host_ips).
@@ -72,6 +74,7 @@ impl Extensions for ServiceExtensions {
             accepted_risks: reader.parse(&label::ACCEPT_RISKS, |text| {
                 Risk::parse_list(text).map_err(|reason| LabelError::Risks { reason })
             }),
+            silenced: reader.value(&label::SILENCE, super::silence::parse_patterns).unwrap_or_default(),
             schedule: job_schedule::read(reader),
             routes: RouteCache::default(),
             middlewares: OnceLock::new(),
