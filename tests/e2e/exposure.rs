@@ -35,5 +35,11 @@ fn opened_route_is_named_and_a_bound_set_survives_deployments() {
     wait_for(node, "--header Host:b.localhost http://notes.test/", "service: notes_web");
     check(run("service exposure notes_web"), ["http://a.localhost", "allow=192.0.2.1/32"]);
     check(run("route options rm office"), ["is bound to hosts", "status 1"]);
+    check(run("route options set --refuse-risks --rm hosts office"), ["removed-restriction", "status 1"]);
     check(run("route options set --rm hosts office"), ["removed-restriction", "status 0"]);
+
+    check(deploy(", allow: 192.0.2.1"), ["open-entry-point", "status 0"]);
+    lab.drover("m1", "service update --detach --route-rm http://notes.test notes_web").success();
+    let added = run("service update --detach --route-add http://notes.test notes_web");
+    check(added, ["http://notes.test lacks the option allow", "status 0"]);
 }

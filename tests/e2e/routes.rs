@@ -124,6 +124,26 @@ fn one_order_serves_five_nodes_and_no_request_fails_during_changes() {
 }
 
 #[test]
+fn challenges_are_answered_on_hosts_with_a_bound_set() {
+    let lab = Lab::start("acme-bound", 1, 0);
+    let (pebble, node) = (Pebble::start(&lab, "m1", 86_400), lab.address("m1"));
+    let challenges = ["http-01", "tls-alpn-01"];
+    for name in challenges {
+        add_name(&lab, &format!("{name}.test"), node);
+    }
+    lab.drover("m1", &format!("swarm update --acme-email ops@example.com {}", pebble.flags)).success();
+    lab.drover("m1", "route options set office allow=192.0.2.1 hosts=http-01.test,tls-alpn-01.test")
+        .success();
+
+    for name in challenges {
+        lab.drover("m1", &format!("swarm update --acme-challenge {name}")).success();
+        Service::create(&lab, "m1", name, &format!("--route https://{name}.test {WHOAMI}"));
+
+        wait_for(node, &format!("--include --cacert {} https://{name}.test/", pebble.root()), " 403 ");
+    }
+}
+
+#[test]
 fn failed_orders_report_the_reason() {
     let lab = Lab::start("acme-errors", 1, 0);
     let pebble = Pebble::start(&lab, "m1", 86_400);

@@ -3,6 +3,7 @@
 mod entry_point;
 mod gap;
 mod selection;
+mod succession;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use store::View;
 
 pub use entry_point::{Address, EntryPoint, restriction_name};
 pub use gap::{Comparison, Gap, missing_in_share};
+pub use succession::Loss;
 
 /// The entry points of a service.
 pub struct Exposure<'v> {
@@ -38,7 +40,7 @@ impl<'v> Exposure<'v> {
     /// The request has the scheme of the entry point. A pattern as `host` stands for a name that nothing else mentions.
     pub fn forwards(&self, entry: &EntryPoint, host: &str, path: &str) -> Option<String> {
         let Address::Route { route, host: own } = &entry.address else { return Some(path.to_owned()) };
-        if !own.includes(host) || !route.path.matches(path.as_bytes()) {
+        if !self.may_select(entry, host, path) {
             return None;
         }
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}")).unwrap_or_default();
@@ -49,17 +51,33 @@ impl<'v> Exposure<'v> {
         if is_own { entry.target_path(host, path) } else { None }
     }
 
+    /// Returns `false` if the service's own routes show that a request does not select an entry point. Unlike
+    /// [`Self::forwards`], its cost does not grow with the services on the host.
+    fn may_select(&self, entry: &EntryPoint, host: &str, path: &str) -> bool {
+        let Address::Route { route, host: own } = &entry.address else { return true };
+        let candidates = self.routes.iter().filter(|it| it.host.includes(host));
+        own.includes(host)
+            && route.path.matches(path.as_bytes())
+            && (route.priority.is_some()
+                || selection::select(candidates, route, host, path).is_some_and(|it| is_same_url(it, route)))
+    }
+
     /// Returns the other services that get a share of the requests of an entry point, with their routes.
     pub fn shares(&self, entry: &EntryPoint) -> Vec<(&str, Route)> {
         let Address::Route { route, host } = &entry.address else { return Vec::new() };
         if route.weight.is_none() {
             return Vec::new();
         }
-        let others = self.routes_on(route.host.as_str()).iter().filter(|(name, _)| *name != self.service);
-        others
-            .filter(|(_, it)| is_same_url(it, route))
-            .map(|(name, it)| (name.as_str(), it.on_host(host)))
-            .collect()
+        let mut shares = Vec::new();
+        for other in self.view.services_with_routes_on([&route.host]) {
+            let spec = &other.spec;
+            if spec.name != self.service && spec.routes().iter().any(|it| is_same_url(it, route)) {
+                let routes = crate::routes(self.view, spec);
+                let shared = routes.iter().filter(|it| is_same_url(it, route));
+                shares.extend(shared.map(|it| (spec.name.as_str(), it.on_host(host))));
+            }
+        }
+        shares
     }
 
     fn routes_on(&self, pattern: &str) -> &[(String, Route)] {

@@ -22,7 +22,9 @@ mod stage;
 
 pub use binding::bind;
 pub use dependents::{changed_definitions, dependents, dependents_of_bound_sets};
-pub use exposure::{Address, Comparison, EntryPoint, Exposure, Gap, missing_in_share, restriction_name};
+pub use exposure::{
+    Address, Comparison, EntryPoint, Exposure, Gap, Loss, missing_in_share, restriction_name,
+};
 pub use lookup::Unresolved;
 pub use preview::preview;
 pub use resolution::{Resolution, assigned_routes, routes};

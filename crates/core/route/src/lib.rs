@@ -43,7 +43,7 @@ pub use policy::{MIDDLEWARES_MAX, Policy};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
 pub use traefik::{
     MiddlewareLists, RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares,
-    has_traefik_routes, strict_traefik_routes, traefik_middlewares, traefik_warnings,
+    has_traefik_routes, strict_traefik_routes, traefik_constraint, traefik_middlewares, traefik_warnings,
 };
 pub use trusted_proxies::{ProxyHeader, TrustedProxies};
 pub use url::UrlError;

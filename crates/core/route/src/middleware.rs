@@ -119,9 +119,9 @@ impl Middleware {
         )
     }
 
-    /// Returns `true` for a list of allowed addresses that has a range with the prefix length 0.
+    /// Returns `true` for a list of allowed addresses that has all of IPv4 or of IPv6.
     pub fn allows_everyone(&self) -> bool {
-        matches!(self, Self::Allow(ranges) if ranges.iter().any(AddressRange::is_all))
+        matches!(self, Self::Allow(ranges) if AddressRange::are_all(ranges))
     }
 
     /// Returns the memory that it takes.

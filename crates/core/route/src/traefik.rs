@@ -112,6 +112,17 @@ fn keys(labels: &Labels) -> impl Iterator<Item = (String, &str, &str)> {
         .filter_map(|(label, value)| Some((strip_prefix(label)?.to_ascii_lowercase(), &**label, &**value)))
 }
 
+/// Returns the label that customarily assigns a service to one of several instances of Traefik, unless it names the
+/// public one.
+pub fn traefik_constraint(labels: &Labels) -> Option<String> {
+    let is_public = |tag: &str| matches!(tag.trim(), "public" | "traefik-public" | "traefik_public");
+    keys(labels)
+        .find(|(key, _, value)| {
+            matches!(key.as_str(), "constraint-label" | "tags") && !value.split(',').any(is_public)
+        })
+        .map(|(_, label, value)| format!("{label}={}", shorten(value)))
+}
+
 /// Returns warnings about the labels that a strict cluster accepts without effect.
 pub fn traefik_warnings(labels: &Labels) -> Vec<String> {
     const NAMES_MAX: usize = 20;

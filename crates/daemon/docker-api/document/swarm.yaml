@@ -50,6 +50,8 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: version, in: query, schema: {type: integer}, description: Fails unless the cluster has this version.}
+        - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
+        - {name: refuseRisks, in: query, schema: {type: boolean}, description: Fails if a change of option sets adds another risk.}
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterSettings'}}}

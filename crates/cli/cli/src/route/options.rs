@@ -36,6 +36,8 @@ pub struct SetArguments {
     /// Remove an option from the set
     #[arg(long, value_name = "OPTION")]
     rm: Vec<String>,
+    #[command(flatten)]
+    risks: patch::RiskOptions,
 }
 
 /// Arguments of `route options ls`.
@@ -64,8 +66,8 @@ impl Command {
                 let Swarm { spec, .. } = context.engine.get(Route::new("/swarm")).await?;
                 return Ok(context.console.write(&list(&spec.labels, arguments)?)?);
             }
-            Self::Set(SetArguments { name, options, rm }) => {
-                let stored = patch::store(context, |spec| {
+            Self::Set(SetArguments { name, options, rm, risks }) => {
+                let stored = patch::store_with(context, risks, |spec| {
                     rm.iter().try_for_each(|option| unset(&mut spec.labels, name, option))?;
                     spec.labels.extend(to_labels(name, options)?);
                     Ok(())

@@ -3,11 +3,22 @@
 use anyhow::{Result, bail, ensure};
 use client::{Context, Route};
 use engine_json::{ClusterSettings, Labels, SettingsUpdated, Swarm, SwarmSpec};
-use model::FormatVersion;
+use model::{FormatVersion, Risk};
 
 use super::Rotate;
 
 pub(super) const PATH: &str = "/drover/swarm/settings";
+
+/// What a change of option sets does with its risks.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct RiskOptions {
+    /// Accept these comma-separated risks for this change
+    #[arg(long, value_name = "RISK", value_delimiter = ',')]
+    accept_risk: Vec<Risk>,
+    /// Change nothing if that adds a risk that is not accepted
+    #[arg(long)]
+    refuse_risks: bool,
+}
 
 /// Stores the settings that `edit` changes, and returns the new spec with the warnings of the daemon. It tries again
 /// if the cluster was written meanwhile.
@@ -15,15 +26,31 @@ pub(crate) async fn store(
     context: &Context,
     edit: impl Fn(&mut SwarmSpec) -> Result<()>,
 ) -> Result<(SwarmSpec, Vec<String>)> {
+    store_with(context, &RiskOptions::default(), edit).await
+}
+
+/// Does the same, and accepts or refuses risks.
+pub(crate) async fn store_with(
+    context: &Context,
+    risks: &RiskOptions,
+    edit: impl Fn(&mut SwarmSpec) -> Result<()>,
+) -> Result<(SwarmSpec, Vec<String>)> {
     client::retry_on_conflict(async || -> Result<(SwarmSpec, Vec<String>)> {
         let Swarm { spec: current, version, .. } = context.engine.get(Route::new("/swarm")).await?;
         let mut next = current.clone();
         edit(&mut next)?;
-        let route = Route::new(PATH).with("version", version.index.to_string());
+        let mut route = Route::new(PATH).with("version", version.index.to_string());
+        if !risks.accept_risk.is_empty() {
+            route = route.with("acceptRisks", Risk::join(&risks.accept_risk));
+        }
+        if risks.refuse_risks {
+            route = route.with("refuseRisks", "true");
+        }
         let mut updated = SettingsUpdated::default();
         match context.engine.post_raw(route, &ClusterSettings::patch(&current, &next)).await {
             Ok(body) => updated = serde_json::from_slice(&body).unwrap_or_default(),
             Err(error) if error.is_not_found() && is_older_daemon(context).await => {
+                ensure!(!risks.refuse_risks, "this daemon would ignore --refuse-risks: upgrade it first");
                 check_for_older_daemon(&current.labels, &next.labels)?;
                 context.engine.post_raw(Rotate::Nothing.route(version.index), &next).await?;
             }

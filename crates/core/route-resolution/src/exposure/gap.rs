@@ -1,7 +1,7 @@
 //! Compares entry points: those of one exposure, and those before and after a write.
 
 use model::Protocol;
-use route::{Middleware, Route};
+use route::{AddressRange, Middleware, Route};
 
 use super::entry_point::restrictions;
 use super::{Address, EntryPoint, Exposure, is_same_url, restriction_name};
@@ -20,7 +20,7 @@ pub struct Gap<'e> {
 /// What counts as the same restriction after a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
-    /// The same option with any value, which the user has just written.
+    /// The same option with any value that admits no greater number of addresses.
     Options,
     /// The same value. An earlier one may have a revoked password or address.
     Values,
@@ -39,6 +39,27 @@ pub fn missing_in_share(open: &Route, protected: &Route) -> Option<Middleware> {
 fn is_kept(restriction: &Middleware, before: &[Middleware], after: &[Middleware]) -> bool {
     let name = restriction_name(restriction);
     after.iter().any(|it| it == restriction || restriction_name(it) == name && !before.contains(it))
+}
+
+/// Returns `true` if the successors of a list of addresses admit a greater number of them.
+fn is_weakened(restriction: &Middleware, before: &[Middleware], after: &[Middleware]) -> bool {
+    let has_more = |one: &[AddressRange], other: &[AddressRange]| {
+        AddressRange::count(one).into_iter().zip(AddressRange::count(other)).any(|(a, b)| a > b)
+    };
+    if after.contains(restriction) {
+        return false;
+    }
+    if let Middleware::Allow(old) = restriction {
+        let mut successors = after.iter().filter(|it| !before.contains(it));
+        return !successors.any(|it| matches!(it, Middleware::Allow(new) if !has_more(new, old)));
+    }
+    matches!(restriction, Middleware::Deny(_)) && has_more(&denied(before), &denied(after))
+}
+
+fn denied(restrictions: &[Middleware]) -> Vec<AddressRange> {
+    let lists =
+        restrictions.iter().filter_map(|it| if let Middleware::Deny(list) = it { Some(list) } else { None });
+    lists.flatten().copied().collect()
 }
 
 impl Exposure<'_> {
@@ -83,18 +104,18 @@ impl Exposure<'_> {
     pub fn has_address_of(&self, entry: &EntryPoint) -> bool {
         self.entry_points.iter().any(|it| have_same_address(it, entry))
     }
+}
 
-    /// Returns `true` if some request to an entry point reaches the replicas with this path.
-    fn reaches(&self, entry: &EntryPoint, target: &str) -> bool {
-        // A rewrite may have replaced the path of the route by any number of segments.
-        let rests = target.match_indices('/').map(|(at, _)| &target[at..]);
-        let prefix = entry.path().trim_end_matches('/');
-        let mut paths = [target, entry.path()]
-            .map(str::to_owned)
-            .into_iter()
-            .chain(rests.map(|rest| format!("{prefix}{rest}")));
-        paths.any(|path| self.forwards(entry, entry.host(), &path).as_deref() == Some(target))
-    }
+/// Returns the paths of the requests that an entry point may forward with this path.
+fn sources(entry: &EntryPoint, target: &str) -> Vec<String> {
+    // A rewrite may have replaced the path of the route by any number of segments.
+    let rests = target.match_indices('/').map(|(at, _)| &target[at..]);
+    let prefix = entry.path().trim_end_matches('/');
+    let paths = [target, entry.path()]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(rests.map(|rest| format!("{prefix}{rest}")));
+    paths.filter(|path| entry.target_path(entry.host(), path).as_deref() == Some(target)).collect()
 }
 
 /// Two entry points, each with its exposure.
@@ -109,7 +130,7 @@ fn bypassed_option(open: &EntryPoint, restricted: &EntryPoint) -> Option<&'stati
     others.iter().find(|it| it.is_protection() && !is_kept(it, others, own)).and_then(restriction_name)
 }
 
-fn removed_option(
+pub(super) fn removed_option(
     open: &EntryPoint,
     restricted: &EntryPoint,
     comparison: Comparison,
@@ -120,7 +141,10 @@ fn removed_option(
     let (before, after) = (&restricted.restrictions, &open.restrictions);
     let removed = before.iter().find(|it| match comparison {
         // Nothing is known about a name that has no definition.
-        Comparison::Options => !matches!(it, Middleware::Reference(_)) && !is_kept(it, before, after),
+        Comparison::Options => {
+            !matches!(it, Middleware::Reference(_))
+                && (!is_kept(it, before, after) || is_weakened(it, before, after))
+        }
         Comparison::Values => !after.contains(it),
     });
     removed.and_then(restriction_name)
@@ -163,5 +187,11 @@ fn have_same_target(sides: Sides<'_>) -> bool {
         return port.protocol == Protocol::Tcp && !port.is_restricted();
     }
     let mut targets = [restricted, open].into_iter().filter_map(|it| it.target_path(it.host(), it.path()));
-    targets.any(|target| sides.iter().all(|(all, it)| all.reaches(it, &target)))
+    targets.any(|target| {
+        let sides = sides.map(|(all, it)| (all, it, sources(it, &target)));
+        sides.iter().all(|(all, it, paths)| paths.iter().any(|path| all.may_select(it, it.host(), path)))
+            && sides
+                .iter()
+                .all(|(all, it, paths)| paths.iter().any(|path| all.forwards(it, it.host(), path).is_some()))
+    })
 }

@@ -22,9 +22,24 @@ impl AddressRange {
         values::bounded_list(values::words(text), RANGES_MAX, str::parse)
     }
 
-    /// Returns `true` if it has all addresses of IPv4 or of IPv6.
-    pub fn is_all(&self) -> bool {
-        self.0.prefix_len() == 0
+    /// Returns the numbers of different addresses of IPv4 and of IPv6 in some ranges, at most `u128::MAX`.
+    pub fn count(ranges: &[Self]) -> [u128; 2] {
+        let mut networks: Vec<IpNet> = ranges.iter().map(|it| it.0).collect();
+        networks.sort_by_key(|it| (it.addr(), it.prefix_len()));
+        networks.dedup_by(|next, kept| kept.contains(&next.addr()));
+        let mut counts = [0_u128; 2];
+        for network in networks {
+            let size = 2_u128.saturating_pow(u32::from(network.max_prefix_len() - network.prefix_len()));
+            let count = &mut counts[usize::from(network.addr().is_ipv6())];
+            *count = count.saturating_add(size);
+        }
+        counts
+    }
+
+    /// Returns `true` if they have all addresses of IPv4 or of IPv6.
+    pub fn are_all(ranges: &[Self]) -> bool {
+        let [v4, v6] = Self::count(ranges);
+        v4 > u128::from(u32::MAX) || v6 == u128::MAX
     }
 
     pub fn contains(&self, address: IpAddr) -> bool {

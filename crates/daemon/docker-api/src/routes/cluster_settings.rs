@@ -1,10 +1,12 @@
 //! Routes that read and change the settings of the cluster.
 
+use std::collections::BTreeSet;
+
 use axum::body::Body;
 use control::{Control, ErrorKind, Rotation};
 use engine_json::{ClusterSettings, SettingsUpdated, SwarmSpec};
 use http::{HeaderMap, header};
-use model::{Cluster, ClusterSpec, Version};
+use model::{Cluster, ClusterSpec, Risk, Version};
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -51,7 +53,8 @@ async fn inspect(app: App) -> RouteResult {
 }
 
 async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
-    let control = app.control()?;
+    let accepted = Risk::parse_list(query.text("acceptRisks"))?;
+    let control = app.control()?.with_accepted_risks(accepted.clone());
     let version = query.number("version")?.map(Version);
     let media_type =
         headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
@@ -67,7 +70,12 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
         let spec = patch.apply_to(cluster.spec.clone())?;
         let unlock_key = (spec.autolock && !cluster.spec.autolock).then(|| app.backend.new_unlock_key());
         let rotate = Rotation { unlock_key, ..Rotation::default() };
-        let warnings = warnings(&control, &cluster, &spec).await?;
+        let before = control.linearizable_view().await?;
+        let next = Cluster { spec: spec.clone(), ..cluster.clone() };
+        if query.strict_flag("refuseRisks")? {
+            control.refuse_risks_of_sets(&before, &next)?;
+        }
+        let warnings = warnings(&before, next, &accepted);
         match write(&control, (&cluster, version.unwrap_or(cluster.meta.version)), spec, rotate).await {
             Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
             result => {
@@ -79,9 +87,8 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
     }
 }
 
-async fn warnings(control: &Control, current: &Cluster, spec: &ClusterSpec) -> Result<Vec<String>, ApiError> {
-    let before = control.linearizable_view().await?;
-    let mut draft = store::Draft::new(store::View::clone(&before));
-    draft.put(Cluster { spec: spec.clone(), ..current.clone() });
-    Ok(control::exposure_warnings(&before, draft.view()))
+fn warnings(before: &store::View, next: Cluster, accepted: &BTreeSet<Risk>) -> Vec<String> {
+    let mut draft = store::Draft::new(before.clone());
+    draft.put(next);
+    control::exposure_warnings(before, draft.view(), accepted)
 }

@@ -1,76 +1,129 @@
 //! The risks and warnings that follow from the exposure of a service.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use model::{LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
+use model::{Cluster, LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
 use route::{Middleware, Reference, Route};
-use route_resolution::{Comparison, Exposure, Gap, missing_in_share, restriction_name};
-use store::View;
+use route_resolution::{Comparison, Exposure, Gap, Loss, missing_in_share, restriction_name};
+use store::{Draft, View};
 
 use super::{RiskFacts, rollback};
 use crate::route_references::shares_middlewares;
 use crate::routes::label_format;
 use crate::volume_name::short_list;
+use crate::{Control, Error, ErrorKind};
 
 /// The limit of the warnings of one kind for one write.
 const WARNINGS_MAX: usize = 20;
 const RESTORE: &str = "add it again; no deployment removes an option set that is bound to the host";
 const ALLOWS_EVERYONE: &str =
-    "has a range with /0, which admits everyone: a single address needs no prefix length";
+    "admits everyone: /0 stands for all addresses, and a single one needs no prefix length";
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
     let spec = with_format(view, spec);
     let after = Exposure::of(view, &spec);
-    let mut found = open_entry_points(&after, &spec.name);
-    let Some(service) = view.service_by_name(&spec.name) else { return found };
+    let mut found = open_entry_points(&after, &spec);
+    let service = view.service_by_name(&spec.name);
     let (present, comparison, remedy) = match facts.is_rollback {
-        true => (&service.spec, Comparison::Values, rollback::REMEDY),
-        false => (service.requested_spec(), Comparison::Options, RESTORE),
+        true => (service.map(|it| &it.spec), Comparison::Values, rollback::REMEDY),
+        false => (service.map(|it| it.requested_spec()), Comparison::Options, RESTORE),
     };
-    if !has_same_entry_points(present, &spec) {
-        let mut causes = removals(&Exposure::of(view, present), &after, comparison);
-        causes.extend(removals_of_dependents(view, service, &spec, comparison));
-        found.extend(short_list(causes).map(|text| RiskFinding::new(Risk::RemovedRestriction, text, remedy)));
+    if present.is_some_and(|it| has_same_entry_points(it, &spec)) {
+        return found;
     }
+    let mut causes = Vec::new();
+    for Loss { entry, option, service } in after.losses_of_added_urls(&spec) {
+        causes.push(format!("{entry} lacks the option {option} that it had in service '{service}'"));
+    }
+    if let Some((service, present)) = service.zip(present) {
+        let before = Exposure::of(view, present);
+        causes.extend(removals(&before, &after, comparison));
+        causes.extend(removals_of_dependents(view, service, &spec, comparison));
+        for Loss { entry, option, service } in before.losses_of_removed_urls(&after) {
+            // Another program does not have the protected pages.
+            if view.service_by_name(&service).is_some_and(|it| repository(&it.spec) == repository(present)) {
+                causes.push(format!(
+                    "service '{service}' gets requests of {entry} without its option {option}"
+                ));
+            }
+        }
+    }
+    found.extend(short_list(causes).map(|text| RiskFinding::new(Risk::RemovedRestriction, text, remedy)));
     found
 }
 
+/// Returns the image of a service without its tag and digest.
+fn repository(spec: &ServiceSpec) -> &str {
+    let name = spec.task.container.image.split('@').next().unwrap_or_default();
+    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
+}
+
+impl Control {
+    /// Fails if the option sets of the `next` cluster add a risk that is not accepted.
+    pub fn refuse_risks_of_sets(&self, view: &View, next: &Cluster) -> Result<(), Error> {
+        let mut draft = Draft::new(view.clone());
+        draft.put(next.clone());
+        let refused: Vec<String> = changed_exposures([view, draft.view()])
+            .flat_map(|(spec, sides)| added_risks(spec, &sides, &self.accepted_risks))
+            .take(WARNINGS_MAX)
+            .collect();
+        if refused.is_empty() {
+            return Ok(());
+        }
+        let text = format!(
+            "{}. Risks are refused: accept them with `drover route options set --accept-risk NAME`",
+            refused.join("; ")
+        );
+        Err(Error::new(ErrorKind::FailedPrecondition, text))
+    }
+}
+
 /// Returns the warnings about what a change of the option sets of the cluster opens.
-pub fn exposure_warnings(before: &View, after: &View) -> Vec<String> {
+pub fn exposure_warnings(before: &View, after: &View, accepted: &BTreeSet<Risk>) -> Vec<String> {
     let [Some(old), Some(new)] =
         [before, after].map(|view| view.cluster().map(|it| it.spec.labels.extensions()))
     else {
         return Vec::new();
     };
-    if (&old.option_sets, &old.bound_sets) == (&new.option_sets, &new.bound_sets) {
-        return Vec::new();
-    }
     let mut warnings = Vec::new();
     for (set @ (Reference::Set(name) | Reference::Middleware(name)), options) in &new.option_sets {
         if old.option_sets.get(set) != Some(options) && options.iter().any(Middleware::allows_everyone) {
             warnings.push(format!("the option allow of the set {name} {ALLOWS_EVERYONE}"));
         }
     }
-    let of_services =
-        after.services().flat_map(|service| warnings_of_service([before, after], &service.spec));
+    let of_services = changed_exposures([before, after]).flat_map(|(spec, sides)| {
+        let mut lines = added_risks(spec, &sides, accepted);
+        let [old, new] = &sides;
+        let closed = new.entry_points.iter().filter(|it| it.is_closed() && !old.entry_points.contains(it));
+        lines
+            .extend(closed.map(|it| format!("service {}: {it} is closed: see `drover route ls`", spec.name)));
+        lines
+    });
     warnings.extend(of_services.take(WARNINGS_MAX));
     warnings
 }
 
-fn warnings_of_service(views: [&View; 2], spec: &ServiceSpec) -> Vec<String> {
-    let [old, new] = views.map(|view| Exposure::of(view, spec));
-    if old.entry_points == new.entry_points {
-        return Vec::new();
-    }
-    let [known, mut found] = [&old, &new].map(|it| open_entry_points(it, &spec.name));
-    found.retain(|it| !known.contains(it));
-    let removed = short_list(removals(&old, &new, Comparison::Options));
+/// Returns the services whose exposure differs between the option sets of two views, with both exposures.
+fn changed_exposures(views: [&View; 2]) -> impl Iterator<Item = (&ServiceSpec, [Exposure<'_>; 2])> {
+    let [old, new] = views.map(|view| {
+        view.cluster().map(|it| it.spec.labels.extensions()).map(|it| (&it.option_sets, &it.bound_sets))
+    });
+    let services = (old != new).then_some(views[1]).into_iter().flat_map(|view| view.services());
+    services
+        .map(move |it| (&it.spec, views.map(|view| Exposure::of(view, &it.spec))))
+        .filter(|(_, [old, new])| old.entry_points != new.entry_points)
+}
+
+fn added_risks(spec: &ServiceSpec, [old, new]: &[Exposure<'_>; 2], accepted: &BTreeSet<Risk>) -> Vec<String> {
+    let [known, mut found] = [old, new].map(|it| open_entry_points(it, spec));
+    // The label of a service does not decide about the removal of an administrator's restriction.
+    found.retain(|it| !known.contains(it) && !Risk::accepted_in(&spec.labels).contains(&it.risk));
+    let removed = short_list(removals(old, new, Comparison::Options));
     found.extend(
         removed.map(|text| RiskFinding::new(Risk::RemovedRestriction, text, "restore the option set")),
     );
-    let closed = new.entry_points.iter().filter(|it| it.is_closed() && !old.entry_points.contains(it));
-    let closed = closed.map(|it| format!("service {}: {it} is closed: see `drover route ls`", spec.name));
-    found.iter().map(|it| it.warning(&spec.name)).chain(closed).collect()
+    found.iter().filter(|it| !accepted.contains(&it.risk)).map(|it| it.warning(&spec.name)).collect()
 }
 
 /// Returns the warnings about the routes of a spec that is about to be stored.
@@ -84,16 +137,6 @@ pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         .map(|it| format!("the option allow of {it} {ALLOWS_EVERYONE}"))
         .take(WARNINGS_MAX)
         .collect();
-    if let Some(service) = view.service_by_name(&spec.name) {
-        let before = Exposure::of(view, service.requested_spec());
-        let is_replaced = after.entry_points.iter().any(|it| !before.has_address_of(it));
-        let removed = before.entry_points.iter().filter(|it| {
-            !is_replaced && it.is_protected() && it.bound_sets.is_empty() && !after.has_address_of(it)
-        });
-        warnings.extend(removed.take(WARNINGS_MAX).map(|it| {
-            format!("the route {it} is removed with its restrictions: repeat them if you add it again")
-        }));
-    }
     if spec.endpoint.route_format == Some(LabelFormat::StrictTraefik) {
         warnings.extend(route::traefik_warnings(&spec.labels));
     }
@@ -146,7 +189,17 @@ fn has_same_entry_points(one: &ServiceSpec, other: &ServiceSpec) -> bool {
     one.labels == other.labels && one.endpoint == other.endpoint
 }
 
-fn open_entry_points(exposure: &Exposure<'_>, service: &str) -> Vec<RiskFinding> {
+/// Returns the risk of open routes that only an internal instance of Traefik may have served.
+fn ignored_constraint(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Option<RiskFinding> {
+    spec.endpoint.route_format.filter(|it| *it != LabelFormat::Drover)?;
+    let label = route::traefik_constraint(&spec.labels)?;
+    let open = exposure.entry_points.iter().find(|it| it.route().is_some() && !it.is_protected())?;
+    let text = format!("all nodes serve {open} to everyone, since {label} has no effect");
+    let remedy = "add the middleware ipallowlist, or remove that label if the service is public";
+    Some(RiskFinding::new(Risk::OpenEntryPoint, text, remedy))
+}
+
+fn open_entry_points(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let describe = |Gap { open, restricted, option }: Gap<'_>| {
         let text =
             format!("{open} leads to the same port and path as {restricted}, without its option {option}");
@@ -160,17 +213,18 @@ fn open_entry_points(exposure: &Exposure<'_>, service: &str) -> Vec<RiskFinding>
     for entry in &exposure.entry_points {
         let Some(route) = entry.route() else { continue };
         for (name, shared) in exposure.shares(entry) {
-            let (own, other) = ((route, service), (&shared, name));
+            let (own, other) = ((route, spec.name.as_str()), (&shared, name));
             found.extend(unprotected_share(own, other).or_else(|| unprotected_share(other, own)));
         }
     }
+    found.extend(ignored_constraint(exposure, spec));
     found.truncate(WARNINGS_MAX);
     found
 }
 
 fn removals(before: &Exposure<'_>, after: &Exposure<'_>, comparison: Comparison) -> Vec<String> {
     let verb = match comparison {
-        Comparison::Options => "removed",
+        Comparison::Options => "removed or weakened",
         Comparison::Values => "removed or changed",
     };
     let describe =

@@ -1,5 +1,5 @@
 use control::{Error, Rotation, RouteFault, route_statuses};
-use model::{Labels, STACK_LABEL, ServiceSpec, Timestamp, User, UserRole};
+use model::{Labels, Risk, STACK_LABEL, ServiceSpec, Timestamp, User, UserRole};
 use route::Middleware;
 use store::Change;
 
@@ -231,6 +231,64 @@ async fn bound_set_stays_until_its_hosts_are_removed_with_a_warning() {
     set(&cluster, "options.office.hosts", None).await.unwrap();
 
     assert!(refusal.contains("is bound to hosts"), "{refusal}");
-    let warnings = control::exposure_warnings(&bound, &cluster.view()).concat();
+    let warnings = control::exposure_warnings(&bound, &cluster.view(), &[].into()).concat();
     assert!(warnings.contains("risk removed-restriction: the option allow of https://a"), "{warnings}");
+}
+
+#[tokio::test]
+async fn cluster_that_refuses_risks_refuses_a_wider_set() {
+    let cluster = start().await;
+    set(&cluster, "options.office.allow", Some("::/64")).await.unwrap();
+    refer(&cluster, "office@file").await;
+    set(&cluster, "refuse_risks", Some("true")).await.unwrap();
+    let wide = cluster.view().cluster().unwrap().spec.clone();
+    set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
+
+    let refusal = set(&cluster, "options.office.allow", Some("::/64")).await.unwrap_err().to_string();
+
+    assert!(refusal.contains("risk removed-restriction"), "{refusal}");
+    let version = cluster.view().cluster().unwrap().meta.version;
+    let control = cluster.control.clone().with_accepted_risks([Risk::RemovedRestriction].into());
+    control.update_cluster(version, wide, Rotation::default()).await.unwrap();
+}
+
+/// Returns the risks of a service of the stack `shop` with these labels.
+fn risks(cluster: &Cluster, name: &str, labels: &str) -> String {
+    let labels = labels.split(' ').filter_map(|it| it.split_once('=')).chain([(STACK_LABEL, "shop")]);
+    let labels: Labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let spec = ServiceSpec { labels: labels.into(), ..spec(name) };
+    control::risk_warnings(&cluster.view(), &spec, &control::RiskFacts::default()).concat()
+}
+
+#[tokio::test]
+async fn url_that_another_service_gets_without_its_restriction_is_a_risk() {
+    let cluster = start().await;
+    set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
+    create(&cluster, "shop_web", "routers.r.rule=Host(`a`)").await;
+    let admin = "routers.s.rule=Host(`a`)&&PathPrefix(`/admin`) routers.s.middlewares=office@file";
+    create(&cluster, "shop_admin", admin).await;
+
+    let removed = risks(&cluster, "shop_admin", "");
+    cluster.control.remove_service("shop_admin").await.unwrap();
+    let renamed = risks(&cluster, "shop_new", "drover.routes.r=a/admin");
+
+    assert!(removed.contains("'shop_web' gets requests of https://a/admin"), "{removed}");
+    assert!(renamed.contains("allow that it had in service 'shop_admin'"), "{renamed}");
+    assert_eq!(risks(&cluster, "shop_new", "drover.routes.r=a/admin drover.routes.r.use=office"), "");
+}
+
+#[tokio::test]
+async fn open_route_for_an_internal_traefik_is_a_risk() {
+    let cluster = start().await;
+    set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
+    let labels = "traefik.enable=true traefik.http.routers.r.rule=Host(`a`) traefik.constraint-label";
+    for (rest, is_risk) in [
+        ("internal", true),
+        ("traefik-public", false),
+        ("internal traefik.http.routers.r.middlewares=office@file", false),
+    ] {
+        let found = risks(&cluster, "shop_web", &format!("{labels}={rest}"));
+
+        assert_eq!(found.contains("open-entry-point"), is_risk, "{rest}: {found}");
+    }
 }

@@ -1,0 +1,88 @@
+//! The restrictions that a URL loses when it returns, or when another service gets its requests.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use model::{Revision, ServiceSpec};
+use route::Route;
+use store::View;
+
+use super::gap::removed_option;
+use super::{Comparison, EntryPoint, Exposure, is_same_url, selection};
+
+/// The limit of the revisions of a stack in which a URL is searched.
+const REVISIONS_MAX: usize = 1000;
+
+/// An option that the requests of an entry point lose, in comparison with a route of the named service.
+#[derive(Debug)]
+pub struct Loss<'e> {
+    pub entry: &'e EntryPoint,
+    pub option: &'static str,
+    pub service: String,
+}
+
+impl Exposure<'_> {
+    /// Returns the URLs that its `spec` adds without a restriction that they had in their last revision.
+    pub fn losses_of_added_urls(&self, spec: &ServiceSpec) -> Vec<Loss<'_>> {
+        let present = self.view.service_by_name(&spec.name).map(|it| it.requested_spec());
+        let added = self.entry_points.iter().filter_map(|it| Some((it, it.route()?)));
+        let added = added.filter(|(it, route)| {
+            !it.is_closed() && present.is_none_or(|spec| !has_url(spec, route)) && self.shares(it).is_empty()
+        });
+        let (mut history, mut losses) = (None, Vec::new());
+        for (entry, route) in added {
+            let specs = history.get_or_insert_with(|| earlier_specs(self.view, spec));
+            let Some(last) = specs.iter().find(|it| has_url(it, route)) else { continue };
+            let (url, former) = (entry.to_string(), Exposure::of(self.view, last).entry_points);
+            let former = former.iter().filter(|it| it.to_string() == url);
+            // Of several routes that differ only in their conditions, an open one counts.
+            let option = former.map(|it| removed_option(entry, it, Comparison::Options)).min().flatten();
+            losses.extend(option.map(|option| Loss { entry, option, service: last.name.clone() }));
+        }
+        losses
+    }
+
+    /// Returns its URLs that are missing `after` a write, and whose requests then go to a less restricted route that
+    /// another service has on the same host.
+    pub fn losses_of_removed_urls(&self, after: &Exposure<'_>) -> Vec<Loss<'_>> {
+        let removed = self.entry_points.iter().filter(|it| it.is_protected() && !after.has_address_of(it));
+        let losses = removed.filter_map(|entry| {
+            let route = entry.route()?;
+            let others =
+                || self.routes_on(route.host.as_str()).iter().filter(|(name, _)| *name != self.service);
+            let own = after.routes.iter().filter(|it| it.host == route.host);
+            let candidates = own.chain(others().map(|(_, it)| it));
+            let selected = selection::select(candidates, route, entry.host(), entry.path())?;
+            let (service, _) = others().find(|(_, it)| it == selected && !is_same_url(it, route))?;
+            let open = EntryPoint::of_route(selected)
+                .into_iter()
+                .find(|it| it.host() == entry.host() && !it.is_closed())?;
+            Some(Loss {
+                entry,
+                option: removed_option(&open, entry, Comparison::Options)?,
+                service: service.clone(),
+            })
+        });
+        losses.collect()
+    }
+}
+
+fn has_url(spec: &ServiceSpec, route: &Route) -> bool {
+    spec.routes()
+        .iter()
+        .any(|it| (it.scheme, &it.host, &it.path.path) == (route.scheme, &route.host, &route.path.path))
+}
+
+/// Returns the specs in the revisions of a service and of its stack, the latest first.
+fn earlier_specs<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v ServiceSpec> {
+    let mut revisions: Vec<&Arc<Revision>> = Vec::new();
+    if let Some(stack) = spec.stack() {
+        revisions.extend(view.revisions_of_stack(stack, 0..=u32::MAX).rev().take(REVISIONS_MAX));
+    }
+    let service = view.service_by_name(&spec.name);
+    revisions.extend(service.into_iter().flat_map(|it| view.revisions_of_service(it.id).rev()));
+    revisions.sort_by_key(|it| Reverse(it.at));
+    // Format 4 has no revisions.
+    let previous = service.and_then(|it| it.previous.as_ref()).map(|it| &it.0);
+    revisions.into_iter().map(|it| &it.spec).chain(previous).collect()
+}
