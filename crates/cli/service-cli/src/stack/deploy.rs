@@ -10,7 +10,7 @@ use super::objects::{self, CreatedIds, KnownObjects};
 use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange};
 use super::prune::{self, WaitPolicy};
 use super::wait::{self, AwaitedStage, ReleaseWait};
-use super::{format4, progress, release};
+use super::{progress, release, separate_writes};
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
@@ -73,7 +73,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         context.console.write_error_line("Another command has changed the stack: planning again");
     };
     let result = match execution {
-        Execution::Client(ids) => format4::deploy(context, &arguments, &plan, ids).await,
+        Execution::Client(ids) => separate_writes::deploy(context, &arguments, &plan, ids).await,
         Execution::Managers(release) => {
             let command = wait::resume_command(&release.stack, &release.id);
             until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
@@ -113,7 +113,7 @@ async fn submit(
         let request = complete_request(request.clone(), arguments, &plan, &ids);
         if !request.remove_first {
             // The managers find the same order, but do not warn if pruning cannot wait.
-            format4::migrations::before_pruning(context, &plan).await?;
+            separate_writes::migrations::before_pruning(context, &plan).await?;
         }
         if let Some(release) = release::create(context, stack, &request).await? {
             return Ok((plan, Execution::Managers(Box::new(release))));

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::{format4, progress, wait};
+use super::{progress, separate_writes, wait};
 use crate::revision::Subject;
 use crate::rollback::{Rollback, RollbackOptions};
 use crate::service::converge::until_interrupted;
@@ -60,7 +60,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         context,
         &format!("drover stack ps {stack}"),
         tokio::signal::ctrl_c(),
-        async |context| format4::until_rolled_back(context, &stack, names, quiet).await,
+        async |context| separate_writes::until_rolled_back(context, &stack, names, quiet).await,
     )
     .await
 }
