@@ -33,6 +33,7 @@ mod replicated;
 mod restart;
 pub mod revision;
 mod rollout;
+mod route_restrictions;
 mod scale;
 mod scheduled_job;
 mod scope;
@@ -57,6 +58,7 @@ pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
     needs_verdict, running_since, start_version,
 };
+pub use crate::route_restrictions::restricted_specs;
 use crate::scope::Scope;
 
 /// Plans the changes after which each service has its desired tasks.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Release, ReleaseState, Service, ServiceSpec, SpecPart, StepAction, Tuning};
+use model::{Release, ReleaseState, Service, ServiceSpec, SpecPart, StepAction};
 use orchestrator::revision::{Action, Rollback};
 use store::View;
 
@@ -58,17 +58,7 @@ fn with_edits(view: &View, release: &Release, service: &Service, restored: &Serv
 
 /// Returns a restored spec with the restrictions in effect, or with all routes in effect if that is not enough.
 fn with_restrictions(view: &View, service: &Service, restored: &ServiceSpec) -> Option<ServiceSpec> {
-    let is_of_route = |name: &str| label::split_route(name).is_some() || name.starts_with("traefik.");
-    let mut tuning = Tuning::between(restored, &service.spec);
-    tuning.retain_labels(is_of_route);
-    let mut rerouted = restored.clone();
-    rerouted.endpoint.route_format = service.spec.endpoint.route_format;
-    for part in SpecPart::between(restored, &service.spec) {
-        if matches!(&part, SpecPart::Label(name) if is_of_route(name)) {
-            part.copy(&service.spec, &mut rerouted);
-        }
-    }
-    [tuning.apply(restored), rerouted].into_iter().find(|spec| {
+    orchestrator::restricted_specs(service, restored).into_iter().find(|spec| {
         // The refusal of a stored spec is reported as the failure of the rollback.
         (spec == restored || is_valid(view, service, spec)) && !opens_routes(view, service, spec)
     })

@@ -1,5 +1,7 @@
 //! Versions that crash, and the targets of their rollbacks.
 
+use model::FormatVersion;
+
 use crate::planned_cluster::PlannedCluster;
 
 #[tokio::test]
@@ -87,5 +89,25 @@ async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
         cluster.run(20).await;
 
         assert!(cluster.status("web").starts_with(expected), "{first}");
+    }
+}
+
+#[tokio::test]
+async fn rollback_of_a_failed_update_keeps_its_restrictions_from_format_5_on() {
+    for (format, other, name) in [
+        (FormatVersion::V5, "drover.route.port=81", "drover.route.allow"),
+        (FormatVersion::V5, "drover.routes.admin=http://a.test/admin", "drover.routes.admin.allow"),
+        (FormatVersion::V4, "drover.route.port=81", "drover.route.allow"),
+    ] {
+        let web = "web drover.route=http://a.test";
+        let mut cluster = PlannedCluster::with_format(format, &[&format!("{web} image=v1")]).await;
+
+        cluster.update(&format!("{web} x2 image=bad on-failure=rollback {other} {name}=::1")).await;
+        cluster.run(40).await;
+
+        let service = cluster.manager.service("web");
+        assert_eq!(cluster.running("web"), "v1", "{name}");
+        assert_eq!(service.spec.labels.contains_key(name), format == FormatVersion::V5, "{name}");
+        assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
     }
 }

@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, RestartCondition, Service, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
+    FailureAction, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskState, Timestamp,
+    UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
 use super::{config_of, image, set_completed, set_status, start};
-use crate::restart;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
+use crate::{restart, route_restrictions};
 
 /// The age up to which the end of a task counts as reported by a node on its return, and not before its silence.
 const LATE_REPORT_AGE_MAX: Duration = Duration::from_secs(2);
@@ -91,7 +92,14 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
             UpdateStatus { state: UpdateState::RollbackPaused, message, image_error: None, ..status },
         );
     } else if config.failure_action == FailureAction::Rollback && service_plan.service.previous.is_some() {
-        roll_back(service_plan, format!("update rolled back {due_to}"));
+        match route_restrictions::rollback_target(service_plan.view(), &service_plan.service) {
+            Some(target) => roll_back(service_plan, target, format!("update rolled back {due_to}")),
+            None => {
+                let message =
+                    format!("update paused {due_to}; a rollback would remove a restriction of a route");
+                set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
+            }
+        }
     } else {
         let message = format!("update paused {due_to}");
         set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
@@ -151,22 +159,20 @@ fn not_listening<'a>(
     })
 }
 
-fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
+fn roll_back(service_plan: &mut ServicePlan<'_, '_>, target: (ServiceSpec, SpecVersion), message: String) {
     let started_at = Some(service_plan.env.now);
     let service = Arc::make_mut(&mut service_plan.service);
-    if let Some(previous) = service.automatic_rollback_target() {
-        let failed = service.clone();
-        (service.spec, service.spec_version) = previous;
-        service.previous = None;
-        service.spec_based_on = service.meta.version;
-        crate::revision::record_automatic_rollback(
-            service_plan.draft,
-            &failed,
-            service,
-            &message,
-            service_plan.env.now,
-        );
-    }
+    let failed = service.clone();
+    (service.spec, service.spec_version) = target;
+    service.previous = None;
+    service.spec_based_on = service.meta.version;
+    crate::revision::record_automatic_rollback(
+        service_plan.draft,
+        &failed,
+        service,
+        &message,
+        service_plan.env.now,
+    );
     let state = UpdateState::RollbackStarted;
     set_status(
         service_plan,
