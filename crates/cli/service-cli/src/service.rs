@@ -13,6 +13,7 @@ mod pretty;
 pub(crate) mod progress;
 mod ps;
 mod rebalance;
+mod restart;
 mod rm;
 mod rollback;
 mod run;
@@ -48,6 +49,8 @@ pub enum Command {
     Ps(ps::Arguments),
     /// Move surplus tasks to nodes that have fewer
     Rebalance(rebalance::Arguments),
+    /// Replace the tasks of a service in a rolling update
+    Restart(restart::Arguments),
     /// Remove services
     #[command(visible_alias = "remove")]
     Rm(rm::Arguments),
@@ -74,6 +77,7 @@ impl Command {
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Ps(arguments) => ps::run(context, arguments).await,
             Self::Rebalance(arguments) => rebalance::run(context, arguments).await,
+            Self::Restart(arguments) => restart::run(context, arguments).await,
             Self::Rm(arguments) => rm::run(context, arguments).await,
             Self::Rollback(arguments) => rollback::run(context, arguments).await,
             Self::Run(arguments) => run::run(context, arguments).await,

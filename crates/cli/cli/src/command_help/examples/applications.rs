@@ -141,6 +141,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Spread web again after a node has returned", "drover service rebalance web")],
     },
     Examples {
+        commands: &["service restart"],
+        lines: &[("Restart the replicas of web", "drover service restart web")],
+    },
+    Examples {
         commands: &["service rollback"],
         lines: &[
             ("Undo the last update of web", "drover service rollback web"),

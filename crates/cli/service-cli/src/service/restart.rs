@@ -1,0 +1,66 @@
+//! `service restart`
+
+use anyhow::{Result, ensure};
+use clap::Args;
+use client::{Context, retry_on_conflict};
+use engine_json::Service;
+
+use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
+
+/// Arguments of `service restart`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// The service's name or id
+    service: String,
+    #[command(flatten)]
+    waiting: ConvergeOptions,
+}
+
+pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let name = &arguments.service;
+    let before = retry_on_conflict(async || force_update(context, name).await).await?;
+    context.console.write_line(name)?;
+    if arguments.waiting.is_detached() {
+        return Ok(());
+    }
+    let replicas = converge::WaitingReplicas::AwaitedIfAdded(&before);
+    converge::wait_after_change(context, name, &before, &arguments.waiting, replicas).await
+}
+
+/// Returns the service as it was before the update.
+async fn force_update(context: &mut Context, name: &str) -> Result<Service> {
+    let service = fetch_existing(context, name).await?;
+    let mut spec = service.spec.clone();
+    let command = if service.schedule_status.is_some() { "run" } else { "update --force" };
+    ensure!(
+        spec.mode.replicated_job.is_none() && spec.mode.global_job.is_none(),
+        "{name} is a job: `drover service {command} {name}` runs it again"
+    );
+    spec.task_template.force_update += 1;
+    submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Suppressed).await?;
+    Ok(service)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::fake::{responses, run};
+
+    #[tokio::test]
+    async fn restart_keeps_the_image_and_runs_no_job() {
+        let manager = |mode: &str| {
+            let spec = json!({"Name": "web", "Mode": {mode: {}}, "TaskTemplate": {"ForceUpdate": 2}});
+            let service = json!({"ID": "abc", "Spec": spec});
+            responses([("GET /services/web", service), ("POST /services/abc/update", json!({}))])
+        };
+
+        let restarted = run("service restart -d web", manager("Global")).await;
+        let refused = run("service restart -d web", manager("GlobalJob")).await;
+
+        let (route, spec) = &restarted.requests[1];
+        assert!(route.ends_with("&resolveImage=false"), "{route}");
+        assert_eq!(spec["TaskTemplate"]["ForceUpdate"], 3);
+        assert_eq!((restarted.code, refused.code, refused.requests.len()), (0, 1, 1));
+    }
+}
