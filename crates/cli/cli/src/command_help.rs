@@ -8,13 +8,14 @@
 mod examples;
 mod groups;
 mod reference;
+mod service_flags;
 
 pub use examples::examples;
 pub use groups::GROUPS;
 pub use reference::reference;
 
-/// Adds the first page and the examples to the definition of the program.
+/// Adds the first page, the headings of flags and the examples to the definition of the program.
 pub fn add_to(program: clap::Command) -> clap::Command {
     let template = groups::help_template(&program);
-    examples::add_below(program, "").help_template(template)
+    examples::add_below(service_flags::add_headings(program), "").help_template(template)
 }

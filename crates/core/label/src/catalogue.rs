@@ -292,8 +292,10 @@ catalogue! {
         example: "https://shop.example.com/api",
         summary: "[routes](../routes.md) on ports 80 and 443",
     };
-    ROUTE_PORT = route_option!("port", V3, Type::Text("a port"), "8080",
-        "the port of the containers");
+    ROUTE_PORT = Label {
+        flag: Some("--route-port"),
+        ..route_option!("port", V3, Type::Text("a port"), "8080", "the port of the containers")
+    };
     ROUTE_WEIGHT = route_option!("weight", V3, Type::Text("0 to 65535"), "10",
         "the share of requests, among services with the same URL");
     ROUTE_CERTIFICATE = route_option!("certificate", V3, Type::Text("names between commas"),

@@ -88,9 +88,12 @@ pub struct CreateFlags {
     #[arg(short, long, value_name = "PORT", value_parser = Ports::parse)]
     publish: Vec<Ports>,
     /// Serve a URL on ports 80 and 443 of every node, such as `https://shop.example.com/api`. Options are labels, such as
-    /// `drover.route.port=8080`
+    /// `drover.route.allow=10.0.0.0/8`
     #[arg(long, value_name = "URL")]
     route: Vec<String>,
+    /// The port of the containers that gets the requests of the routes
+    #[arg(long, value_name = "PORT")]
+    route_port: Option<std::num::NonZeroU16>,
     /// Mount a secret as a file, `NAME` or `source=,target=,uid=,gid=,mode=`
     #[arg(long, value_name = "SECRET", value_parser = secret::secret)]
     secret: Vec<SecretReference>,
@@ -155,6 +158,7 @@ impl CreateFlags {
         let label_flags = self.label.iter().map(|text| pair(text));
         let mut labels = label_flags.chain(self.publish.iter().flat_map(Ports::labels)).collect();
         super::routes::add(&mut labels, &self.route);
+        super::routes::set_port(&mut labels, self.route_port);
         labels
     }
 

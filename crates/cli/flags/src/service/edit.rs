@@ -123,6 +123,9 @@ pub struct ListFlags {
     /// Add a route
     #[arg(long, value_name = "URL")]
     route_add: Vec<String>,
+    /// The port of the containers that gets the requests of the routes
+    #[arg(long, value_name = "PORT")]
+    route_port: Option<std::num::NonZeroU16>,
     /// Remove a route
     #[arg(long, value_name = "URL")]
     route_rm: Vec<String>,
@@ -152,6 +155,7 @@ impl ListFlags {
         self.check(spec)?;
         edit_map(&mut spec.labels, &self.label_rm, &self.label_add);
         self.port_labels(spec);
+        routes::set_port(&mut spec.labels, self.route_port);
         routes::edit(&mut spec.labels, &self.route_rm, &self.route_add)?;
         edit_optional(&mut spec.endpoint_spec, |endpoint| self.ports(&mut endpoint.ports));
         if let Some(endpoint) = &mut spec.endpoint_spec {

@@ -1,5 +1,7 @@
 //! The flags for routes, which edit labels.
 
+use std::num::NonZeroU16;
+
 use engine_json::Labels;
 use label::ROUTE;
 use route::split_urls;
@@ -31,6 +33,11 @@ pub(crate) fn edit(labels: &mut Labels, removed: &[String], added: &[String]) ->
         labels.retain(|name, _| label::split_route(name).is_none_or(|(urls, _)| urls != ROUTE.name));
     }
     Ok(())
+}
+
+/// Sets the port of the containers for the URLs of that label.
+pub(crate) fn set_port(labels: &mut Labels, port: Option<NonZeroU16>) {
+    labels.extend(port.map(|port| (label::ROUTE_PORT.name.to_owned(), port.to_string())));
 }
 
 fn is_same(one: &str, other: &str) -> bool {

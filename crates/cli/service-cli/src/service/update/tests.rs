@@ -108,3 +108,16 @@ async fn change_is_applied_again_after_a_conflict_but_a_rollback_is_not() {
         assert_eq!(outcome.requests.last().unwrap().1["Labels"]["version"], version, "{command}");
     }
 }
+
+#[tokio::test]
+async fn route_port_replaces_its_label() {
+    let service = json!({"ID": "abc", "Spec": {"Name": "web",
+        "Labels": {"drover.route": "http://a.test", "drover.route.port": "80"},
+        "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}}});
+    let responses =
+        fake::responses([("GET /services/web", service), ("POST /services/abc/update", json!({}))]);
+
+    let output = fake::run("service update -d --route-port 81 web", responses).await;
+
+    assert_eq!(output.requests[1].1["Labels"]["drover.route.port"], "81");
+}
