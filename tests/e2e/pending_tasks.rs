@@ -31,7 +31,7 @@ fn pending_tasks_report_the_reason_and_are_scheduled_once_possible() {
         "CPUs free (1000 asked for)",
         "→ lower --reserve-cpu, or add a node with that much free",
         "is full: port 9000/tcp is taken by port.",
-        "has 1 of the service's tasks, and may have 1",
+        "already has 1 of the service's tasks, and the limit per node is 1",
     ] {
         assert!(explanation.contains(expected), "{expected}: {explanation}");
     }

@@ -99,6 +99,8 @@ fn paragraph(finding: &Finding, now: Time) -> String {
         }
         _ => tasks.join(", "),
     };
+    // Swarm's state `ready` precedes the start.
+    let state = if state == "ready" { "not started, prepared" } else { state.as_str() };
     let mut text = format!("{subject}: {state} {age} ago\n");
     if !reason.is_empty() {
         text.push_str(&format!("  {reason}\n"));
@@ -224,5 +226,16 @@ the service: update paused {age}
         let page = run("service why web", responses([("GET /drover/services/web/why", explanation)])).await;
 
         assert_eq!(page.out, "web: 3 of 3 run\n");
+    }
+
+    #[tokio::test]
+    async fn task_before_its_start_is_not_called_ready() {
+        let explanation = json!({"ID": "s1", "Name": "web", "Running": 0, "Wanted": 1, "Findings": [
+            {"Tasks": ["web.1"], "State": "ready", "Since": "2020-01-01T00:00:00Z",
+             "Reason": "", "Help": "", "Nodes": []}]});
+
+        let page = run("service why web", responses([("GET /drover/services/web/why", explanation)])).await;
+
+        assert!(page.out.contains("web.1: not started, prepared "), "{}", page.out);
     }
 }

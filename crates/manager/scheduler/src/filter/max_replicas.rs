@@ -30,7 +30,7 @@ impl Filter for MaxReplicas {
     fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
         Reason::new(
             format!(
-                "has {} of the service's tasks, and may have {}",
+                "already has {} of the service's tasks, and the limit per node is {}",
                 node.service_tasks, request.max_replicas
             ),
             "raise --replicas-max-per-node, or add a node",

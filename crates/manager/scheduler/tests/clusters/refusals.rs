@@ -125,7 +125,9 @@ fn volume_of_a_reachable_node_can_be_moved() {
 fn other_placement_limits_are_reported() {
     says(
         "node a | web max=1 : 1→a running",
-        &["a has 1 of the service's tasks, and may have 1: raise --replicas-max-per-node, or add a node"],
+        &[
+            "a already has 1 of the service's tasks, and the limit per node is 1: raise --replicas-max-per-node, or add a node",
+        ],
     );
     says(
         "node a | web platform=linux/arm64",
