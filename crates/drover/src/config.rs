@@ -13,6 +13,7 @@ mod monitoring;
 mod networks;
 mod ports;
 mod registries;
+mod repeated_keys;
 mod runtime;
 mod volumes;
 

@@ -57,8 +57,7 @@ impl Directories {
                 .filter(|_| args.data_root.is_none() && !exists(Path::new(DATA_ROOT_DEFAULT)))
                 .map(|dir| dir.join(SUBDIRECTORY));
         }
-        let is_set = |dir: &PathBuf| !dir.as_os_str().is_empty();
-        let data_root = file.value("data-root", args.data_root)?.filter(is_set);
+        let data_root = directory(file, "data-root", args.data_root)?;
         let mut data_root = data_root.unwrap_or_else(|| DATA_ROOT_DEFAULT.into());
         let is_of_docker = DOCKER_ENTRIES.iter().any(|name| exists(&data_root.join(name)));
         if !exists(&data_root.join(LOCK_FILE))
@@ -67,13 +66,30 @@ impl Directories {
             data_root.push(SUBDIRECTORY);
             file.warn("data-root", &format!("it is the directory of Docker; using {}", data_root.display()));
         }
-        let exec_root = file.value("exec-root", args.exec_root)?.filter(is_set);
+        let exec_root = directory(file, "exec-root", args.exec_root)?;
         Ok(Self {
             data_root,
             data_root_target,
             exec_root: exec_root.unwrap_or_else(|| EXEC_ROOT_DEFAULT.into()),
         })
     }
+}
+
+/// Returns the directory of a flag, or else that of its key, with a warning if the file has a relative one.
+fn directory(
+    file: &mut ConfigFile,
+    key: &'static str,
+    flag: Option<PathBuf>,
+) -> anyhow::Result<Option<PathBuf>> {
+    let is_from_file = flag.is_none();
+    let dir = file.value(key, flag)?.filter(|dir| !dir.as_os_str().is_empty());
+    if is_from_file && dir.as_deref().is_some_and(Path::is_relative) {
+        file.warn(
+            key,
+            "the path is relative to the daemon's working directory; `~` and variables are not expanded",
+        );
+    }
+    Ok(dir)
 }
 
 fn absolute(dir: PathBuf) -> anyhow::Result<Option<PathBuf>> {
@@ -116,5 +132,17 @@ mod tests {
         let chosen = Directories::read(DirectoryArgs::default(), &mut file, |_| false).unwrap();
 
         assert_eq!(chosen.exec_root, Path::new(EXEC_ROOT_DEFAULT));
+    }
+
+    #[test]
+    fn relative_directory_is_used_with_a_warning() {
+        for (dir, warning_count) in [("~/x", 1), ("$HOME/x", 1), ("/x", 0)] {
+            let mut file = ConfigFile::from_json(&format!(r#"{{"data-root": "{dir}"}}"#));
+
+            let chosen = Directories::read(DirectoryArgs::default(), &mut file, |_| false).unwrap();
+
+            assert_eq!(chosen.data_root, Path::new(dir));
+            assert_eq!(file.finish().unwrap().len(), warning_count, "{dir}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, anyhow, bail};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::docker_keys;
+use super::{docker_keys, repeated_keys};
 
 /// A key that is this close to a known one is a typing error, and not a key of a later version of Docker.
 const TYPO_DISTANCE_MAX: usize = 2;
@@ -40,7 +40,11 @@ impl ConfigFile {
 
     fn from_bytes(path: &Path, bytes: &[u8]) -> anyhow::Result<Self> {
         let keys = parse_object(bytes).with_context(|| format!("{} cannot be used", path.display()))?;
-        Ok(Self { path: path.to_owned(), keys, ..Self::default() })
+        let mut file = Self { path: path.to_owned(), keys, ..Self::default() };
+        for key in repeated_keys::find(bytes) {
+            file.warn(&key, "the key is repeated; only its last value applies");
+        }
+        Ok(file)
     }
 
     #[cfg(test)]
@@ -203,6 +207,17 @@ mod tests {
         assert_eq!(
             finish(r#"{"key-of-tomorrow": 1}"#).unwrap(),
             [r#"daemon.json: "key-of-tomorrow": unknown key, without effect"#]
+        );
+    }
+
+    #[test]
+    fn repeated_key_has_its_last_value_and_one_warning() {
+        let mut file = ConfigFile::from_json(r#"{"mtu": 1, "mtu": 2, "mtu": 3}"#);
+
+        assert_eq!(file.take::<u8>("mtu").unwrap(), Some(3));
+        assert_eq!(
+            file.finish().unwrap(),
+            [r#"daemon.json: "mtu": the key is repeated; only its last value applies"#]
         );
     }
 }
