@@ -81,7 +81,7 @@ paths:
           description: Without `node`, a manager that lacks the volume exports the bound copy, or the only one.
       responses:
         '200':
-          description: The files. The header `Drover-Warning` says if replicas use another copy.
+          description: The files. The header `Drover-Warning` says if replicas use another copy, or can write to this one.
           content: {application/x-tar: {}}
 
   /drover/volumes/{name}/state:

@@ -30,26 +30,33 @@ pub(super) fn routes() -> Routes {
 
 async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
     let (node, may_locate) = (query.text("node"), query.flag("locate"));
-    if let Some(remote) = find_remote_volume(&app, &name, node).await? {
-        return Ok(respond::archive("application/x-tar", app.backend.export_remote_volume(&remote).await?));
-    }
+    let remote = find_remote_volume(&app, &name, node).await?;
     let membership = app.backend.membership();
     // The view of this manager suffices, so that a backup is possible without a quorum.
-    let cluster =
-        membership.control.map(|control| control.view()).zip(membership.node).filter(|_| node.is_empty());
-    let (archive, warning) = match (app.engine.export_volume(&name).await, cluster) {
-        (Ok(archive), cluster) => {
-            (archive, cluster.and_then(|(view, own)| volume_choice::export_warning(&view, &name, own)))
-        }
-        (Err(error), Some((view, own))) if may_locate && error.kind() == ErrorKind::NotFound => {
-            let node = volume_choice::locate(&view, &name, own)?.ok_or(error)?;
-            let remote = RemoteVolume { name, node: node.id, node_name: node.name() };
-            (app.backend.export_remote_volume(&remote).await?, None)
-        }
-        (Err(error), _) => return Err(error.into()),
+    let view = membership.control.map(|control| control.view());
+    let cluster = view.as_ref().zip(membership.node).filter(|_| node.is_empty());
+    let mut warnings: Vec<String> = Vec::new();
+    let (archive, source) = match remote {
+        Some(remote) => (app.backend.export_remote_volume(&remote).await?, Some(remote.node)),
+        None => match (app.engine.export_volume(&name).await, cluster) {
+            (Ok(archive), cluster) => {
+                warnings
+                    .extend(cluster.and_then(|(view, own)| volume_choice::export_warning(view, &name, own)));
+                (archive, membership.node)
+            }
+            (Err(error), Some((view, own))) if may_locate && error.kind() == ErrorKind::NotFound => {
+                let node = volume_choice::locate(view, &name, own)?.ok_or(error)?;
+                let remote = RemoteVolume { name: name.clone(), node: node.id, node_name: node.name() };
+                (app.backend.export_remote_volume(&remote).await?, Some(node.id))
+            }
+            (Err(error), _) => return Err(error.into()),
+        },
     };
+    warnings.extend(
+        view.as_ref().zip(source).and_then(|(view, node)| volume_choice::writer_warning(view, &name, node)),
+    );
     let mut response = respond::archive("application/x-tar", archive);
-    if let Some(value) = warning.and_then(|warning| HeaderValue::try_from(warning).ok()) {
+    if let Some(value) = HeaderValue::try_from(warnings.join("; ")).ok().filter(|it| !it.is_empty()) {
         response.headers_mut().insert(WARNING_HEADER, value);
     }
     Ok(response)
