@@ -236,3 +236,25 @@ async fn partial_spec_keeps_the_settings_and_audit_records_name_the_changes() {
     let first = r#"UnlockKey rotated, Autolock=true, WebhookUrl="***""#;
     assert_eq!(details, [first, "JoinTokens", "WorkerToken rotated, Labels.team"]);
 }
+
+/// Earlier releases of the drover client remove a setting by sending all other labels.
+#[tokio::test]
+async fn only_the_drover_client_removes_a_setting_by_omission() {
+    let host = Host::manager().await;
+    let patch = json!({"WebhookUrl": "https://a.test/hook"});
+    assert_eq!(host.post("/drover/swarm/settings", &patch).await.status, 200);
+
+    for (agent, is_kept) in [("Docker-Client/28.0.0 (linux)", true), ("Drover-Client/0.1.0", false)] {
+        let mut swarm = host.get("/swarm").await.json();
+        swarm["Spec"]["Labels"] = json!({});
+        let request =
+            http::Request::post(format!("/v1.50/swarm/update?version={}", swarm["Version"]["Index"]))
+                .header("Content-Type", "application/json")
+                .header("User-Agent", agent);
+
+        assert_eq!(host.send(request, swarm["Spec"].to_string()).await.status, 200);
+
+        let after = host.get("/swarm").await.json();
+        assert_eq!(after["Spec"]["Labels"]["drover.webhook.url"].is_string(), is_kept, "{agent}");
+    }
+}
