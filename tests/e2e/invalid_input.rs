@@ -26,6 +26,7 @@ fn invalid_input_is_refused_with_helpful_errors() {
     dockerfiles(&lab, dir.path());
     compose_files(&lab, dir.path());
     sizes(&lab, dir.path());
+    large_plan(&lab, dir.path());
     large_stack(&lab, dir.path());
 }
 
@@ -222,6 +223,14 @@ fn sizes(lab: &Lab, dir: &Path) {
     ] {
         limited(lab, dir, &args).fails_with(&[expected]);
     }
+}
+
+fn large_plan(lab: &Lab, dir: &Path) {
+    let file = "services: {a: {image: drover/whoami, deploy: {replicas: 1000000}}}";
+    std::fs::write(dir.join("million.yaml"), file).expect("the directory is writable");
+
+    limited(lab, dir, "stack plan -c million.yaml million")
+        .prints(&["create service million_a", "placement is not forecast"]);
 }
 
 /// A stack above 2 MiB is not checked as a whole, so that the services before a refused one are created.

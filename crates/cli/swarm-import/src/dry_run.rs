@@ -80,6 +80,9 @@ impl Service {
         for warning in list(result, "/Warnings") {
             self.findings.add(Level::Warning, text(warning, ""));
         }
+        if result["PlacementUnknown"] == true {
+            return;
+        }
         let stops =
             self.running > 0 && entries(result, "/Nodes").next().is_none() && !advice::is_cronjob(&self.spec);
         if stops {

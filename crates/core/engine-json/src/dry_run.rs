@@ -42,4 +42,7 @@ pub struct DryRunResult {
     /// The warnings that the change of the service would return, and the replicas that it would lose with a node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// `true` if the forecast has exceeded its budget. `nodes` and `waiting` are then empty, and a warning says why.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub placement_unknown: bool,
 }

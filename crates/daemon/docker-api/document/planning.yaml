@@ -351,6 +351,7 @@ components:
       required: [Name, Nodes, Waiting]
       properties:
         Name: {type: string}
+        PlacementUnknown: {type: boolean, description: 'The forecast has exceeded its budget. Nodes and Waiting are empty, and a warning says why.'}
         Nodes:
           type: object
           additionalProperties: {type: integer}

@@ -19,6 +19,7 @@ mod disk_usage;
 mod drain_forecast;
 mod drain_progress;
 mod dry_run;
+mod dry_run_pool;
 mod events;
 mod exec;
 mod explanation;

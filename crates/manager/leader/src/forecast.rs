@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Availability, KeeperState, KeptImage, Node, NodeState, Service, Task, TaskState, Timestamp, UpdateConfig,
+    Availability, KeeperState, KeptImage, Mode, Node, NodeState, Service, Task, TaskState, Timestamp,
+    UpdateConfig,
 };
 use store::{Change, Env, Touched, View, Wakeups};
 
@@ -13,11 +14,29 @@ use crate::stages;
 /// The maximum number of passes. A cluster needs a handful until nothing changes; the limit ends the simulation of
 /// one that never gets there.
 const PASSES_MAX: u32 = 100;
+/// The maximum number of tasks that a forecast creates. They take about 100 MB.
+const NEW_TASKS_MAX: u64 = 100_000;
+
+/// The reason why a forecast has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ForecastError {
+    #[error("placement is not forecast: the cluster would create more than {NEW_TASKS_MAX} tasks")]
+    TooManyTasks,
+    #[error("placement is not forecast: the simulation takes too long")]
+    Interrupted,
+}
 
 /// Returns the state of the cluster once every task that can run or complete has done so. The planning stages decide
 /// as on the leader, and available nodes immediately reach the desired state of their tasks. Updates replace all
-/// tasks at the same time.
-pub fn forecast(mut view: View, mut now: Timestamp) -> View {
+/// tasks at the same time. `should_stop` is called before each pass.
+pub fn forecast(
+    mut view: View,
+    mut now: Timestamp,
+    should_stop: &dyn Fn() -> bool,
+) -> Result<View, ForecastError> {
+    if view.services().map(|service| new_task_count(&view, service)).sum::<u64>() > NEW_TASKS_MAX {
+        return Err(ForecastError::TooManyTasks);
+    }
     remove_update_delays(&mut view);
     pause_schedules(&mut view);
     let mut last_id = 0;
@@ -27,6 +46,9 @@ pub fn forecast(mut view: View, mut now: Timestamp) -> View {
     };
     let (mut touched, mut wakeups) = (Touched::Everything, Wakeups::default());
     for _ in 0..PASSES_MAX {
+        if should_stop() {
+            return Err(ForecastError::Interrupted);
+        }
         let initial_view = view.clone();
         let plan = stages::plan(&view, &touched, &mut Env::new(now, &mut next_id));
         plan.changes.iter().for_each(|change| view.apply_unchecked(change));
@@ -44,7 +66,24 @@ pub fn forecast(mut view: View, mut now: Timestamp) -> View {
         touched = Touched::between(&initial_view, &view);
         touched.merge(wakeups.due(now));
     }
-    view
+    Ok(view)
+}
+
+/// Estimates the tasks that a service gets in a forecast. A single pass may create all of them.
+fn new_task_count(view: &View, service: &Service) -> u64 {
+    let desired = |mode: &Mode| match *mode {
+        Mode::Replicated { replicas } => replicas,
+        Mode::Global | Mode::GlobalJob => view.node_count() as u64,
+        Mode::ReplicatedJob { max_concurrent: _, total_completions } => total_completions,
+    };
+    let is_drained = |node| view.node(node).is_some_and(|node| node.spec.availability == Availability::Drain);
+    let kept = view.tasks_of_service(service.id).filter(|task| {
+        task.spec_version == service.spec_version
+            && !task.desired_state.is_stop()
+            && !task.node.is_some_and(is_drained)
+    });
+    let pending = service.pending.as_ref().map_or(0, |pending| desired(&pending.spec.mode));
+    desired(&service.spec.mode).saturating_sub(kept.count() as u64) + pending
 }
 
 /// Returns the reason why a task of a forecast waits, if its volume is on a node that takes no tasks. The scheduler
@@ -135,7 +174,7 @@ mod tests {
 
     /// Checks the final placement and state of current tasks, with the reasons why others wait.
     fn check(cluster: &str, expected: &[&str]) {
-        let view = forecast(notation::parse(cluster), notation::NOW);
+        let view = forecast(notation::parse(cluster), notation::NOW, &|| false).unwrap();
 
         let mut task_states: Vec<String> = Vec::new();
         for service in view.services() {
@@ -153,6 +192,33 @@ mod tests {
         }
         task_states.sort();
         assert_eq!(task_states, expected, "{cluster}");
+    }
+
+    #[test]
+    fn all_services_share_a_budget_of_new_tasks() {
+        for services in ["web x1000000", "web x60000 | api x60000", "sums job=1000000/1000000"] {
+            let view = notation::parse(&format!("node a | {services}"));
+
+            assert_eq!(forecast(view, notation::NOW, &|| false).err(), Some(ForecastError::TooManyTasks));
+        }
+    }
+
+    #[test]
+    fn tasks_that_stay_use_no_budget() {
+        let view = notation::parse(
+            "node a | node b drain | web x4 v2 : 1→a running v2, 2→a running v1, 3→b running v2",
+        );
+
+        assert_eq!(new_task_count(&view, view.services().next().unwrap()), 3);
+    }
+
+    #[test]
+    fn forecast_stops_between_passes() {
+        let has_started = std::cell::Cell::new(false);
+
+        let result = forecast(notation::parse("node a | web"), notation::NOW, &|| has_started.replace(true));
+
+        assert_eq!(result.err(), Some(ForecastError::Interrupted));
     }
 
     #[test]

@@ -91,11 +91,14 @@ fn steps(
             step["Fields"] = differences.iter().map(field).collect();
             step["Restarts"] = tasks.iter().filter(is_replaced).map(|task| names.task(task)).collect();
         }
-        if let Some(DryRunResult { name: _, nodes, waiting, warnings }) =
+        if let Some(DryRunResult { name: _, nodes, waiting, warnings, placement_unknown }) =
             dry_run_results.iter().find(|result| result.name == spec.name)
         {
             step["Nodes"] = json!(nodes);
             step["Waiting"] = json!(waiting);
+            if *placement_unknown {
+                step["PlacementUnknown"] = json!(true);
+            }
             if !warnings.is_empty() {
                 step["Warnings"] = json!(warnings);
             }

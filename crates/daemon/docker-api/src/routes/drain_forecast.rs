@@ -12,7 +12,13 @@ use super::dry_run::dry_run_result;
 const REASONS_MAX: usize = 3;
 
 /// Returns the effects on services of the drain of a node, which is drained in the view but still has its tasks.
-pub(super) fn of_node(view: &View, node: NodeId, mode: DrainMode, now: Timestamp) -> DrainForecast {
+pub(super) fn of_node(
+    view: &View,
+    node: NodeId,
+    mode: DrainMode,
+    now: Timestamp,
+    should_stop: &dyn Fn() -> bool,
+) -> DrainForecast {
     let mut affected = affected_services(view, &[node]);
     let jobs = jobs_on_drained(view, &[node]);
     if mode == DrainMode::Graceful {
@@ -20,13 +26,19 @@ pub(super) fn of_node(view: &View, node: NodeId, mode: DrainMode, now: Timestamp
             view.service(*id).is_some_and(|service| jobs.iter().all(|(name, _)| *name != service.spec.name))
         });
     }
-    let settled = leader::forecast(view.clone(), now);
-    let wait_reasons = diagnosis::waiting_services(&settled, now);
     let mut forecast = DrainForecast::default();
-    for result in results(&settled, &affected, |service| dry_run_result(&settled, service, &wait_reasons)) {
-        let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
-        forecast.changes.extend(available.and_then(|service| change(view, service, mode)));
-        forecast.warnings.extend(result.warnings);
+    match leader::forecast(view.clone(), now, should_stop) {
+        Ok(settled) => {
+            let wait_reasons = diagnosis::waiting_services(&settled, now);
+            for result in
+                results(&settled, &affected, |service| dry_run_result(&settled, service, &wait_reasons))
+            {
+                let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
+                forecast.changes.extend(available.and_then(|service| change(view, service, mode)));
+                forecast.warnings.extend(result.warnings);
+            }
+        }
+        Err(error) => forecast.warnings.push(error.to_string()),
     }
     for (_, job) in jobs {
         match mode {
@@ -150,7 +162,7 @@ mod tests {
     fn drain(cluster: &str) -> Vec<String> {
         let view = notation::parse(cluster);
         let affected = affected_services(&view, &[NodeId::from_bits(notation::id_bits("a"))]);
-        let forecast = leader::forecast(view, notation::NOW);
+        let forecast = leader::forecast(view, notation::NOW, &|| false).unwrap();
         let result_of = |service: &Service| dry_run_result(&forecast, service, &BTreeMap::new());
         let results = results(&forecast, &affected, result_of).into_iter();
         let summary = |result: DryRunResult| match result.warnings.first() {
@@ -186,8 +198,9 @@ mod tests {
             format!("service {name} moves; each replica is unavailable until its replacement is ready")
         };
 
-        let [graceful, immediate] = [DrainMode::Graceful, DrainMode::Immediate]
-            .map(|mode| of_node(&view, NodeId::from_bits(notation::id_bits("a")), mode, notation::NOW));
+        let [graceful, immediate] = [DrainMode::Graceful, DrainMode::Immediate].map(|mode| {
+            of_node(&view, NodeId::from_bits(notation::id_bits("a")), mode, notation::NOW, &|| false)
+        });
 
         assert_eq!(graceful.warnings, [""; 0]);
         assert_eq!(

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use engine_json as json;
 use model::{Service, ServiceId, TaskState};
 use store::View;
+use tokio_util::sync::CancellationToken;
 
 use super::route_table::Routes;
-use super::{drain_forecast, network, risk, service};
+use super::{drain_forecast, dry_run_pool, network, risk, service};
 use crate::permission::Permission;
 use crate::request::{App, Json, RouteResult, Version};
-use crate::respond;
+use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default().post(Permission::Validate, "/drover/forecast", dry_run).post(
@@ -20,11 +21,32 @@ pub(super) fn routes() -> Routes {
     )
 }
 
-async fn dry_run(
-    app: App,
+async fn dry_run(app: App, version: Version, Json(request): Json<json::DryRunRequest>) -> RouteResult {
+    let trial = app.control()?.dry_run().await?;
+    let applied = dry_run_pool::validate(move |token| apply(trial, request, version, &token)).await??;
+    // A request without services to return only validates, which needs no simulation of the whole cluster.
+    if applied.names.is_empty() && applied.affected.is_empty() {
+        return Ok(respond::ok(&Vec::<json::DryRunResult>::new()));
+    }
+    let results = dry_run_pool::forecast(move |should_stop| forecast(applied, should_stop)).await?;
+    Ok(respond::ok(&results))
+}
+
+/// The state after the changes of a request, before any planning.
+struct AppliedRequest {
+    view: View,
+    names: Vec<String>,
+    /// The services on changed nodes, with the number of their replicas.
+    affected: BTreeMap<ServiceId, u64>,
+    warnings: BTreeMap<String, Vec<String>>,
+}
+
+fn apply(
+    mut trial: control::DryRun,
+    request: json::DryRunRequest,
     Version(version): Version,
-    Json(request): Json<json::DryRunRequest>,
-) -> RouteResult {
+    token: &CancellationToken,
+) -> Result<AppliedRequest, ApiError> {
     let json::DryRunRequest {
         removed,
         networks,
@@ -34,7 +56,6 @@ async fn dry_run(
         names,
         deployment: _,
     } = request;
-    let mut trial = app.control()?.dry_run().await?;
     for name in &removed {
         trial.remove_service(name)?;
     }
@@ -43,6 +64,9 @@ async fn dry_run(
     }
     let mut warnings = BTreeMap::new();
     for spec in services {
+        if token.is_cancelled() {
+            return Err(ApiError::internal("the client has disconnected"));
+        }
         let label_warnings = spec.label_warnings();
         let spec: model::ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         if !names.is_empty() {
@@ -78,12 +102,16 @@ async fn dry_run(
             warnings.entry(name).or_default().push(warning);
         }
     }
-    // A request without services to return only validates, which needs no simulation of the whole cluster.
-    if names.is_empty() && affected.is_empty() {
-        return Ok(respond::ok(&Vec::<json::DryRunResult>::new()));
-    }
+    Ok(AppliedRequest { view: trial.into_view(), names, affected, warnings })
+}
+
+fn forecast(applied: AppliedRequest, should_stop: &dyn Fn() -> bool) -> Vec<json::DryRunResult> {
     let now = json::Time::now().into();
-    let view = leader::forecast(trial.into_view(), now);
+    let view = match leader::forecast(applied.view.clone(), now, should_stop) {
+        Ok(view) => view,
+        Err(error) => return without_placement(applied, error),
+    };
+    let AppliedRequest { view: _, names, affected, mut warnings } = applied;
     let wait_reasons = diagnosis::waiting_services(&view, now);
     let mut result = |service: &Service| json::DryRunResult {
         warnings: warnings.remove(&service.spec.name).unwrap_or_default(),
@@ -94,7 +122,23 @@ async fn dry_run(
     results.extend(
         requested.filter(|service| !affected.contains_key(&service.id)).map(|service| result(service)),
     );
-    Ok(respond::ok(&results))
+    results
+}
+
+fn without_placement(applied: AppliedRequest, error: leader::ForecastError) -> Vec<json::DryRunResult> {
+    let AppliedRequest { view, names, affected, mut warnings } = applied;
+    let requested = names.iter().filter_map(|name| view.service_by_name(name));
+    let others = requested.filter(|service| !affected.contains_key(&service.id));
+    let services = affected.keys().filter_map(|id| view.service(*id)).chain(others);
+    services
+        .map(|service| json::DryRunResult {
+            name: service.spec.name.clone(),
+            warnings: [warnings.remove(&service.spec.name).unwrap_or_default(), vec![error.to_string()]]
+                .concat(),
+            placement_unknown: true,
+            ..json::DryRunResult::default()
+        })
+        .collect()
 }
 
 /// Counts the tasks of a service by node, and pending ones by reason.

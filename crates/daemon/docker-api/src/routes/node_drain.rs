@@ -6,7 +6,7 @@ use model::{Availability, DrainMode, Node, NodeState};
 use store::View;
 
 use super::route_table::Routes;
-use super::{drain_forecast, drain_progress};
+use super::{drain_forecast, drain_progress, dry_run_pool};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
@@ -68,7 +68,11 @@ async fn forecast(app: App, Name(id): Name, query: Query) -> RouteResult {
     let view = trial.into_view();
     control::check_drain_mode(&view, mode)?;
     let node = find::node(&view, &id)?;
-    let mut forecast = drain_forecast::of_node(&view, node.id, mode, json::Time::now().into());
+    let (drained, node_id) = (view.clone(), node.id);
+    let mut forecast = dry_run_pool::forecast(move |should_stop| {
+        drain_forecast::of_node(&drained, node_id, mode, json::Time::now().into(), should_stop)
+    })
+    .await?;
     forecast.warnings.extend(container_warnings(&app, node).await);
     forecast.warnings.extend(quorum_warning(control.quorum_without(&view, node.id)));
     Ok(respond::ok(&forecast))

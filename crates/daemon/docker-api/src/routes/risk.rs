@@ -78,6 +78,8 @@ pub(super) async fn assess(
     }
     let mut steps = Vec::new();
     for spec in request.services {
+        // Lets the server end the request if its client has disconnected.
+        tokio::task::yield_now().await;
         let spec: ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         let before = trial.view().clone();
         let is_allowed = trial.put_service(spec.clone()).is_ok();
@@ -92,6 +94,7 @@ pub(super) async fn assess(
     let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
     let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
     for (step, facts) in steps.iter().zip(found) {
+        tokio::task::yield_now().await;
         let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
         let facts =
             RiskFacts { deployment: deployment.clone(), abandoned, is_rollback: step.is_rollback, ..facts };

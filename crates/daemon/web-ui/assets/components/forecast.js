@@ -3,7 +3,7 @@
 import { plural } from "../core/format.js";
 
 /**
- * @typedef {{ Name: string, Nodes: Record<string, number>, Waiting: Record<string, number>, Warnings?: string[] }} DryRunResult
+ * @typedef {{ Name: string, Nodes: Record<string, number>, Waiting: Record<string, number>, Warnings?: string[], PlacementUnknown?: boolean }} DryRunResult
  */
 
 /**
@@ -12,6 +12,7 @@ import { plural } from "../core/format.js";
  * @param {DryRunResult | undefined} result
  */
 function placement(result) {
+  if (result?.PlacementUnknown) return [];
   const nodes = Object.entries(result?.Nodes ?? {}).map(([node, count]) => `${plural(count, "task")} on ${node}`);
   const waiting = Object.entries(result?.Waiting ?? {}).map(([reason, count]) => `${plural(count, "task")} would wait: ${reason}`);
   return nodes.length + waiting.length > 0 ? [...nodes, ...waiting] : ["No task would run."];
