@@ -28,7 +28,7 @@ pub struct Arguments {
 pub struct RevokeArguments {
     #[command(flatten)]
     arguments: Arguments,
-    /// Tell the authority that the key has leaked
+    /// Tell the authority that the key has leaked, and also revoke the replaced certificates of the host
     #[arg(long)]
     key_compromise: bool,
 }

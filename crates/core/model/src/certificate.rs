@@ -6,6 +6,8 @@ use crate::{CertificateId, Meta, SecretData, Timestamp};
 
 /// The validity below which a certificate is short-lived.
 const SHORT_VALIDITY: Duration = Duration::from_secs(10 * 24 * 3600);
+/// Each has a whole chain. Regular renewals need one or two.
+const REPLACED_MAX: usize = 8;
 
 /// The certificate of a host, and the state of its order. Written by: `acme`, and `control` for requests of users.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub struct Certificate {
     /// Set by a user, until an order succeeds.
     pub is_renewal_requested: bool,
     pub revocations: Vec<Revocation>,
+    /// The predecessors of `issued` that can still be revoked, the latest first. Nodes do not receive them.
+    pub replaced: Vec<IssuedCertificate>,
 }
 
 /// A TXT record.
@@ -121,7 +125,17 @@ impl Certificate {
             finalized: None,
             is_renewal_requested: false,
             revocations: Vec::new(),
+            replaced: Vec::new(),
         }
+    }
+
+    /// Adds the present certificate to `replaced` before its successor is stored, and removes those that no client accepts.
+    pub fn keep_for_revocation(&mut self, successor: &IssuedCertificate) {
+        if let Some(present) = self.issued.clone().filter(|present| present != successor) {
+            self.replaced.insert(0, present);
+        }
+        self.replaced.retain(|it| it.not_after > successor.received_at && !it.is_staging());
+        self.replaced.truncate(REPLACED_MAX);
     }
 
     /// Returns the server for the next order. While a staging server is tried, a valid certificate stays with its issuer.
@@ -164,5 +178,29 @@ fn is_staging(directory: &str) -> bool {
 impl CertificateId {
     pub fn of_host(host: &str) -> Self {
         Self::from_bits(crate::id::bits_of_name(host))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latest_replaced_certificates_are_kept_until_they_expire() {
+        for (validity, expected) in [(3, 2), (100, REPLACED_MAX)] {
+            let mut certificate = Certificate::new("a.org");
+
+            for time in 0..20 {
+                let (received_at, not_after) = (Timestamp(time), Timestamp(time + validity));
+                let issued = IssuedCertificate { received_at, not_after, ..Default::default() };
+                certificate.keep_for_revocation(&issued);
+                certificate.issued = Some(issued);
+            }
+
+            assert_eq!(
+                (certificate.replaced.len(), certificate.replaced[0].received_at),
+                (expected, Timestamp(18))
+            );
+        }
     }
 }

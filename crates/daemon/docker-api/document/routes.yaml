@@ -54,7 +54,7 @@ paths:
       summary: Request the revocation and the replacement of a certificate
       x-drover-extension: true
       parameters:
-        - {name: key_compromise, in: query, schema: {type: boolean}, description: Tells the issuer that the key has leaked.}
+        - {name: key_compromise, in: query, schema: {type: boolean}, description: Tells the issuer that the key has leaked. Also revokes the replaced certificates.}
       responses:
         '204': {description: The request is stored.}
         '404':

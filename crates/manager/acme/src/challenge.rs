@@ -117,6 +117,9 @@ impl<'a> Solver<'a> {
     pub fn explain(&self, error: Error) -> Error {
         let (Some(provider), Error::Validation(problem)) = (&self.provider, &error) else { return error };
         let advice = match &self.propagation_error {
+            Some(error @ dns_provider::Error::Alias { target }) => {
+                format!("{error}; set record_name={target} in a secret for the provider of that zone")
+            }
             Some(error) => {
                 format!("{}; check it, or raise propagation_timeout", error::describe_chain(error))
             }

@@ -11,6 +11,7 @@ mod connector;
 mod diagnosis;
 mod error;
 mod order;
+mod order_inputs;
 mod plan;
 mod renewal_info;
 mod retry;
@@ -30,6 +31,7 @@ use tokio::sync::{Mutex, watch};
 
 pub use crate::connector::{Connector, HttpClient, HttpError, HttpsConnector};
 use crate::error::Error;
+use crate::order_inputs::OrderInputs;
 use crate::plan::{Job, OrderRequest, Plan};
 use crate::renewal_info::Suggestions;
 use crate::transport::Transport;
@@ -85,6 +87,7 @@ impl CertificateController {
         while self.proposer.read_linearizable().await.is_err() {
             tokio::time::sleep(STORE_BACKOFF).await;
         }
+        let mut inputs = OrderInputs::default();
         let mut views = self.proposer.views();
         let (mut jobs, mut hosts_in_progress) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
@@ -92,8 +95,9 @@ impl CertificateController {
             views.mark_unchanged();
             // Unlike the watched view, this one has the result of an order that has just ended.
             let view = self.proposer.view();
+            inputs.observe(&view);
             let Plan { due, unused, wake_at } =
-                plan::plan(&view, now, &hosts_in_progress, &suggestions.borrow_and_update());
+                plan::plan(&view, now, &hosts_in_progress, &inputs, &suggestions.borrow_and_update());
             let startable = due.into_iter().filter(|job| hosts_in_progress.insert(job.host().clone()));
             for job in startable.take(CONCURRENT_JOBS_MAX - jobs.len()) {
                 jobs.push(self.execute(job));
@@ -147,6 +151,9 @@ impl CertificateController {
             certificate.key_authorization = None;
             certificate.failure = result.as_ref().err().cloned();
             if let Ok(issued) = &result {
+                if self.proposer.view().format() >= model::FormatVersion::V5 {
+                    certificate.keep_for_revocation(issued);
+                }
                 certificate.issued = Some(issued.clone());
                 certificate.finalized = None;
                 certificate.is_renewal_requested = false;

@@ -9,6 +9,7 @@ use model::{AcmeSettings, Certificate, CertificateId, Revocation, Timestamp, Ver
 use store::View;
 
 use crate::error::BACKOFF;
+use crate::order_inputs::OrderInputs;
 use crate::renewal_info::Suggestions;
 
 #[derive(Debug, Default)]
@@ -68,19 +69,20 @@ pub(crate) fn plan(
     view: &View,
     now: Timestamp,
     in_progress: &BTreeSet<String>,
+    inputs: &OrderInputs,
     suggestions: &Suggestions,
 ) -> Plan {
-    let Some((cluster, settings)) = view.cluster().zip(view.acme_settings()) else { return Plan::default() };
+    let Some(settings) = view.acme_settings() else { return Plan::default() };
     let (settings, sources) = (Arc::new(settings.clone()), CertificateSources::new(view, now));
     let idle = || view.certificates().filter(|certificate| !in_progress.contains(&certificate.host));
     let mut jobs: Vec<(Timestamp, Job)> = idle().flat_map(|certificate| revocations(certificate)).collect();
     let mut ordered = BTreeSet::new();
-    for (host, service_version) in sources.ordered().filter(|(host, _)| !in_progress.contains(*host)) {
+    for host in sources.ordered().filter(|host| !in_progress.contains(*host)) {
         let Ok(configured) = settings.directory_for(host) else { continue };
         ordered.insert(host);
         let certificate = view.certificate(CertificateId::of_host(host));
         let directory = certificate.map_or(configured, |it| it.next_directory(configured, now));
-        let changed = cluster.meta.version.max(service_version);
+        let changed = inputs.version(host);
         let time = certificate.map(|it| due_at(it, directory, changed, suggestions)).unwrap_or_default();
         let obsolete_at = certificate.and_then(|it| failure_ends_at(it, directory, changed));
         if let Some(obsolete_at) = obsolete_at.filter(|at| now.max(*at) < time) {
@@ -112,7 +114,7 @@ fn revocations(certificate: &Certificate) -> impl Iterator<Item = (Timestamp, Jo
     })
 }
 
-/// Returns the time of the next order. `changed` is the latest version of the settings and services that concern it.
+/// Returns the time of the next order. `changed` is the latest version of the settings and routes that concern it.
 fn due_at(
     certificate: &Certificate,
     directory: &str,
@@ -264,7 +266,13 @@ mod tests {
             ];
             view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
 
-            let plan = plan(&view, Timestamp::from_seconds(now), &BTreeSet::new(), &Suggestions::default());
+            let plan = plan(
+                &view,
+                Timestamp::from_seconds(now),
+                &BTreeSet::new(),
+                &OrderInputs::default(),
+                &Suggestions::default(),
+            );
 
             let hosts: Vec<&str> = plan.due.iter().map(|job| job.host().as_str()).collect();
             assert_eq!(
@@ -291,8 +299,15 @@ mod tests {
         ];
         view.apply(view.index() + 1, Timestamp(0), objects.map(Change::Put)).unwrap();
 
-        let [valid, expired] = [100, 901]
-            .map(|now| plan(&view, Timestamp::from_seconds(now), &BTreeSet::new(), &Suggestions::default()));
+        let [valid, expired] = [100, 901].map(|now| {
+            plan(
+                &view,
+                Timestamp::from_seconds(now),
+                &BTreeSet::new(),
+                &OrderInputs::default(),
+                &Suggestions::default(),
+            )
+        });
 
         assert_eq!((valid.due.len(), expired.due.len()), (0, 2));
         assert_eq!(valid.unused.iter().map(|it| &it.host).collect::<Vec<_>>(), ["old.a.org"]);
@@ -317,7 +332,13 @@ mod tests {
         view.apply(view.index() + 1, Timestamp(0), [web.into(), gone.into()].map(Change::Put)).unwrap();
 
         let [early, late] = [899, 901].map(|now| {
-            plan(&view, Timestamp::from_seconds(now), &["b.org".to_owned()].into(), &Suggestions::default())
+            plan(
+                &view,
+                Timestamp::from_seconds(now),
+                &["b.org".to_owned()].into(),
+                &OrderInputs::default(),
+                &Suggestions::default(),
+            )
         });
 
         assert_eq!(early.due.iter().map(Job::host).collect::<Vec<_>>(), ["a.org"]);

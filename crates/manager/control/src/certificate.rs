@@ -88,6 +88,14 @@ fn with_revocation(
         )));
     }
     certificate.revocations.push(Revocation { issued, reason, failure: None });
+    // The leaked key may be that of a certificate that was renewed since.
+    if reason == RevocationReason::KeyCompromise {
+        for issued in std::mem::take(&mut certificate.replaced) {
+            if issued.not_after > now && certificate.revocations.iter().all(|it| it.issued != issued) {
+                certificate.revocations.push(Revocation { issued, reason, failure: None });
+            }
+        }
+    }
     certificate.request_renewal(now);
     Ok(certificate)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Certificate, CertificateId, IssuedCertificate, STACK_LABEL, Service, Timestamp, Version};
+use model::{Certificate, CertificateId, IssuedCertificate, STACK_LABEL, Service, Timestamp};
 use route::{Host, Route, Scheme};
 use store::View;
 
@@ -25,8 +25,8 @@ pub enum CertificateSource<'a> {
 pub struct CertificateSources<'v> {
     view: &'v View,
     now: Timestamp,
-    /// Those without secrets, each with the latest version of its services.
-    wanted: BTreeMap<String, Version>,
+    /// Those without secrets.
+    wanted: BTreeSet<String>,
     provided: BTreeSet<String>,
     /// Those for which a provided certificate is valid, each with the pattern of that certificate.
     covered: BTreeMap<String, String>,
@@ -37,17 +37,14 @@ pub struct CertificateSources<'v> {
 impl<'v> CertificateSources<'v> {
     pub fn new(view: &'v View, now: Timestamp) -> Self {
         let wildcards = view.acme_settings().into_iter().flat_map(|settings| settings.wildcards());
-        let mut wanted: BTreeMap<_, _> = wildcards.map(|name| (name, Version::default())).collect();
+        let mut wanted: BTreeSet<String> = wildcards.collect();
         let services = view.services().filter(|service| service.spec.endpoint.route_format.is_some());
         let parsed: Vec<_> = services.map(|service| (&**service, service.spec.routes())).collect();
         let routes = parsed.iter().flat_map(|(service, routes)| routes.iter().map(|route| (*service, route)));
         let (without_secrets, with_secrets): (Vec<_>, Vec<_>) = routes
             .filter(|(_, route)| route.scheme == Scheme::Https)
             .partition(|(_, route)| route.certificate_secrets.is_empty());
-        for (service, route) in &without_secrets {
-            let version = wanted.entry(route.host.to_string()).or_default();
-            *version = service.meta.version.max(*version);
-        }
+        wanted.extend(without_secrets.iter().map(|(_, route)| route.host.to_string()));
         let provided: BTreeMap<_, _> = with_secrets.into_iter().map(|it| (it.1.host.as_str(), it)).collect();
         let covered = covered_hosts(view, now, &without_secrets, &provided);
         let overlapping_wildcards = provided
@@ -61,23 +58,21 @@ impl<'v> CertificateSources<'v> {
     }
 
     pub fn contains(&self, host: &str) -> bool {
-        self.wanted.contains_key(host) || self.provided.contains(host)
+        self.wanted.contains(host) || self.provided.contains(host)
     }
 
     pub fn source<'a>(&'a self, host: &'a str) -> CertificateSource<'a> {
         if let Some(pattern) = self.provided_for(host) {
             return CertificateSource::Provided(pattern);
         }
-        let wildcard = self.wanted.get_key_value(&wildcard_of(host)).map(|(name, _)| name.as_str());
+        let wildcard = self.wanted.get(&wildcard_of(host)).map(String::as_str);
         CertificateSource::Ordered(wildcard.filter(|wildcard| self.can_share(host, wildcard)).unwrap_or(host))
     }
 
-    /// Returns the names that need their own order, each with the latest version of its services.
-    pub fn ordered(&self) -> impl Iterator<Item = (&str, Version)> {
-        let all = self.wanted.iter().map(|(name, version)| (name.as_str(), *version));
-        all.filter(|(name, _)| {
-            self.source(name) == CertificateSource::Ordered(name) && !self.is_withheld(name)
-        })
+    /// Returns the names that need their own order.
+    pub fn ordered(&self) -> impl Iterator<Item = &str> {
+        let all = self.wanted.iter().map(String::as_str);
+        all.filter(|name| self.source(name) == CertificateSource::Ordered(name) && !self.is_withheld(name))
     }
 
     /// Returns `true` if a name would get a certificate of a staging server that nodes prefer to a valid one.

@@ -20,6 +20,8 @@ pub enum Error {
     Cloudflare { status: http::StatusCode, messages: String },
     #[error("the name server {0} does not have it")]
     NotPropagated(String),
+    #[error("it is a CNAME for {target}")]
+    Alias { target: String },
     #[error("/etc/resolv.conf names no resolver: set name_servers")]
     NoResolver,
 }

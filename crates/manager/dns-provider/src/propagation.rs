@@ -35,7 +35,15 @@ async fn check(server: &NameServer, Record { name, value }: Record<'_>) -> Resul
     let has_value =
         |data: &RData| matches!(data, RData::TXT(text) if text.txt_data.concat() == value.as_bytes());
     let is_present = server.lookup(name, RecordType::TXT).await?.iter().any(has_value);
-    if is_present { Ok(()) } else { Err(Error::NotPropagated(server.to_string())) }
+    if is_present {
+        return Ok(());
+    }
+    // A server ignores a record that is added beside a CNAME, and reports success (RFC 2136, section 3.4.2.2).
+    let aliases = server.lookup(name, RecordType::CNAME).await.unwrap_or_default();
+    if let Some(RData::CNAME(target)) = aliases.first() {
+        return Err(Error::Alias { target: target.0.to_ascii().trim_end_matches('.').to_owned() });
+    }
+    Err(Error::NotPropagated(server.to_string()))
 }
 
 async fn name_servers(config: &Config, name: &str) -> Result<Vec<NameServer>, Error> {
@@ -67,10 +75,40 @@ fn first_resolver(resolv_conf: &str) -> Option<NameServer> {
 
 #[cfg(test)]
 mod tests {
+    use hickory_proto::op::Message;
+    use hickory_proto::rr::{self, rdata};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::name_server::absolute;
+
+    #[tokio::test]
+    async fn cname_in_place_of_the_record_is_named() {
+        let name = "_acme-challenge.shop.test";
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = NameServer::parse(&listener.local_addr().unwrap().to_string()).unwrap();
+        let alias = RData::CNAME(rdata::CNAME(absolute("shop.acme.test").unwrap()));
+        let mut response = Message::query();
+        response.answers.push(rr::Record::from_rdata(absolute(name).unwrap(), 60, alias));
+        let response = response.to_vec().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = vec![0; stream.read_u16().await.unwrap().into()];
+                stream.read_exact(&mut request).await.unwrap();
+                stream.write_u16(response.len().try_into().unwrap()).await.unwrap();
+                stream.write_all(&response).await.unwrap();
+            }
+        });
+
+        let error = check(&server, Record { name, value: "a" }).await.unwrap_err();
+
+        assert_eq!(error.to_string(), "it is a CNAME for shop.acme.test");
+    }
+
     #[test]
     fn first_resolver_of_the_host_is_asked() {
         let text = "#nameserver 192.0.2.1\nsearch a\nnameserver\t192.0.2.2 # own\nnameserver 192.0.2.3";
 
-        assert_eq!(super::first_resolver(text).unwrap().to_string(), "192.0.2.2:53");
+        assert_eq!(first_resolver(text).unwrap().to_string(), "192.0.2.2:53");
     }
 }

@@ -21,6 +21,7 @@ impl From<&Certificate> for pb::Certificate {
             finalized,
             is_renewal_requested,
             revocations,
+            replaced,
         } = certificate;
         Self {
             id: Some((*id).into()),
@@ -33,6 +34,7 @@ impl From<&Certificate> for pb::Certificate {
             finalized: to_optional_message(finalized),
             is_renewal_requested: *is_renewal_requested,
             revocations: revocations.iter().map(Into::into).collect(),
+            replaced: replaced.iter().map(Into::into).collect(),
         }
     }
 }
@@ -52,6 +54,7 @@ impl TryFrom<pb::Certificate> for Certificate {
             finalized,
             is_renewal_requested,
             revocations,
+            replaced,
         } = certificate;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -64,6 +67,7 @@ impl TryFrom<pb::Certificate> for Certificate {
             finalized: finalized.map(Into::into),
             is_renewal_requested,
             revocations: revocations.into_iter().map(Into::into).collect(),
+            replaced: replaced.into_iter().map(Into::into).collect(),
         })
     }
 }

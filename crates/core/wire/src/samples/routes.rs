@@ -61,10 +61,11 @@ pub(super) fn certificate() -> impl Strategy<Value = Certificate> {
         reason,
         failure,
     });
-    let order = (maybe(text()), maybe(failure()), maybe(record), maybe(finalized)).boxed();
+    let order =
+        (maybe(text()), maybe(failure()), maybe(record), maybe(finalized), vec(issued(), 0..2)).boxed();
     (meta(), text(), maybe(issued()), order, any::<bool>(), vec(revocation, 0..2)).prop_map(
         |(meta, host, issued, order, is_renewal_requested, revocations)| {
-            let (key_authorization, failure, dns_record, finalized) = order;
+            let (key_authorization, failure, dns_record, finalized, replaced) = order;
             Certificate {
                 meta,
                 issued,
@@ -74,6 +75,7 @@ pub(super) fn certificate() -> impl Strategy<Value = Certificate> {
                 finalized,
                 is_renewal_requested,
                 revocations,
+                replaced,
                 ..Certificate::new(&host)
             }
         },

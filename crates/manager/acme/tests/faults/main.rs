@@ -224,3 +224,19 @@ async fn failure_is_removed_once_its_order_is_no_longer_needed() {
 
     assert_eq!(cluster.wait("a", |it| it.failure.is_none()).await.issued, first);
 }
+
+#[tokio::test]
+async fn key_compromise_also_revokes_a_replaced_certificate() {
+    let cluster = Cluster::new().await;
+    cluster.lead();
+    let first = cluster.result("a").await.issued;
+    cluster.manager.control.renew_certificate("a").await.unwrap();
+    let second = cluster.wait("a", |it| it.issued != first).await.issued;
+
+    cluster.manager.control.revoke_certificate("a", RevocationReason::KeyCompromise).await.unwrap();
+
+    cluster.wait("a", |it| it.issued != second && it.revocations.is_empty()).await;
+    assert_eq!(cluster.fields("revoke", "reason"), json!([1, 1]));
+    let certificates = cluster.fields("revoke", "certificate");
+    assert_ne!(certificates[0], certificates[1]);
+}

@@ -80,7 +80,7 @@ async fn staging_wildcard_does_not_replace_a_provided_certificate() {
 
         let sources = CertificateSources::new(&view, clock());
 
-        assert_eq!(sources.ordered().map(|(name, _)| name).collect::<Vec<_>>(), [expected]);
+        assert_eq!(sources.ordered().collect::<Vec<_>>(), [expected]);
     }
     is_refused(cluster.control.renew_certificate("*.own.org").await, "staging server");
 }
