@@ -92,6 +92,14 @@ fn ineffective_settings(spec: &ServiceSpec, schedule: &JobSchedule) -> impl Iter
             "a step that exceeds its field matches only the first value: use an interval, such as @every 90m",
         ),
         (
+            schedule.times.expression().has_step_to_sunday(),
+            "the step in the day of week includes Sunday, unlike in swarm-cronjob: list the days, such as MON,WED,FRI",
+        ),
+        (
+            schedule.times.expression().has_ambiguous_days(),
+            "the job is due if either day field matches, while Vixie cron requires both after */N: write the step with a range, or set one field to *",
+        ),
+        (
             restart.is_some_and(|policy| policy.max_attempts == 0),
             "the tasks of a scheduled job are retried only with --restart-max-attempts",
         ),

@@ -54,6 +54,32 @@ impl Expression {
         fields.any(|(field, size)| field.split(',').filter_map(step).any(|step| step > size))
     }
 
+    /// Returns `true` if a step without an end reaches the day of week 7, as `1/2` does. swarm-cronjob ends at 6.
+    pub fn has_step_to_sunday(&self) -> bool {
+        let reaches_sunday = |part: &str| {
+            let (start, step) = part.split_once('/')?;
+            let mut days = (1_u32..).zip(["MON", "TUE", "WED", "THU", "FRI", "SAT"]);
+            let (day, _) = days
+                .find(|(day, name)| start.parse::<u32>() == Ok(*day) || start.eq_ignore_ascii_case(name))?;
+            Some((7 - day).is_multiple_of(step.parse::<u32>().ok()?))
+        };
+        self.text
+            .rsplit(' ')
+            .next()
+            .unwrap_or_default()
+            .split(',')
+            .any(|part| reaches_sunday(part) == Some(true))
+    }
+
+    /// Returns `true` if both day fields are restricted, one of them by `*/N`. Vixie cron then requires both to match.
+    pub fn has_ambiguous_days(&self) -> bool {
+        let text = with_plain_wildcards(&self.text);
+        let fields: Vec<&str> = text.split(' ').collect();
+        let [.., of_month, _, of_week] = fields[..] else { return false };
+        let days = [of_month, of_week];
+        !days.contains(&"*") && days.iter().any(|field| field.starts_with("*/"))
+    }
+
     pub(crate) fn next_after(&self, time: i64, zone: &Zone) -> Option<i64> {
         match &self.kind {
             Kind::Interval { seconds } => time.checked_add(seconds - time.rem_euclid(*seconds)),

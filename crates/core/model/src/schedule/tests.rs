@@ -101,3 +101,22 @@ fn zones_are_names_of_the_database() {
         assert_eq!(name.parse::<Zone>(), Err(Error::Zone), "{name}");
     }
 }
+
+#[test]
+fn days_that_other_programs_read_differently_are_recognized() {
+    for (text, expected) in [
+        ("0 0 * * 1/2", (true, false)),
+        ("0 0 * * mon/3", (true, false)),
+        ("0 0 * * 2/2", (false, false)),
+        ("0 0 * * 1-6/2", (false, false)),
+        ("0 0 */2 * MON", (false, true)),
+        ("0 0 */2 * *", (false, false)),
+        ("0 0 */1 * MON", (false, false)),
+        ("0 0 1 * MON", (false, false)),
+        ("@daily", (false, false)),
+    ] {
+        let expression: Expression = text.parse().unwrap();
+
+        assert_eq!((expression.has_step_to_sunday(), expression.has_ambiguous_days()), expected, "{text}");
+    }
+}
