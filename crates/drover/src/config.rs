@@ -69,6 +69,9 @@ pub struct Args {
     /// The port of localhost at which this host serves an image registry; 0 disables it [default: 5000].
     #[arg(long, value_name = "PORT")]
     registry_port: Option<u16>,
+    /// Refuses writes at the port of the registry, so that a push needs access to the daemon.
+    #[arg(long)]
+    registry_port_read_only: bool,
     /// Removes unused images, least recently used first, once the disk is fuller than this; 100 disables it [default: 85].
     #[arg(long, value_name = "PERCENT")]
     image_gc_high_threshold: Option<u8>,
@@ -118,6 +121,7 @@ pub struct Config {
     pub generic_resources: Vec<GenericResource>,
     /// The port of localhost at which this host serves an image registry; `None` disables it.
     pub registry_port: Option<u16>,
+    pub is_registry_port_read_only: bool,
     /// The disk usage at which unused images are removed, and at which that stops.
     pub watermark: Watermark,
     /// Lets clients of the Engine API replace the binary.
@@ -175,6 +179,8 @@ impl Config {
             labels: labels.into_iter().collect(),
             generic_resources: resources.unwrap_or_default(),
             registry_port: Some(registry_port).filter(|port| *port != 0),
+            is_registry_port_read_only: file
+                .switch("registry-port-read-only", args.registry_port_read_only)?,
             watermark: watermark.with_context(|| file.locate("image-gc-high-threshold"))?,
             allows_remote_upgrade: file.value("remote-upgrade", args.remote_upgrade)?.unwrap_or(true),
             monitoring: MonitoringConfig::read(args.monitoring, &mut file, dockerd, registries.proxies())?,

@@ -159,7 +159,11 @@ fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
     // Daemons may share the run directory, and the path of a socket has to be short.
     let suffix: String = engine_id.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
     let socket = config.exec_root.join(format!("registry-{suffix}.sock"));
-    config.registry_port.map(|port| LocalRegistry { port, socket })
+    config.registry_port.map(|port| LocalRegistry {
+        port,
+        socket,
+        is_port_read_only: config.is_registry_port_read_only,
+    })
 }
 
 fn controller_resources(config: &Config) -> ControllerResources {

@@ -147,6 +147,7 @@ pub async fn listen(
     };
     let port = listen_on_port(local.port, &network).await.inspect_err(log).ok();
     let registry = registry.with_audit(Arc::new(RegistryAudit(audit_log)));
+    let registry = if local.is_port_read_only { registry.with_read_only_port() } else { registry };
     Some(RegistryServer { registry, tags, socket: (local.socket, socket), port, network })
 }
 

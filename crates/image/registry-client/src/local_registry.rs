@@ -14,6 +14,8 @@ pub struct LocalRegistry {
     /// The port in the names of its images.
     pub port: u16,
     pub socket: PathBuf,
+    /// `true` if the port refuses writes, so that new repositories are pushed through the socket too.
+    pub is_port_read_only: bool,
 }
 
 impl LocalRegistry {
@@ -29,7 +31,7 @@ mod tests {
 
     #[test]
     fn only_its_own_address_names_the_local_registry() {
-        let local = LocalRegistry { port: 5000, socket: PathBuf::new() };
+        let local = LocalRegistry { port: 5000, socket: PathBuf::new(), is_port_read_only: false };
         let is_at = |registry: &str| local.is_registry_of(&format!("{registry}/shop").parse().unwrap());
 
         for registry in ["localhost:5000", "LocalHost:5000", "127.0.0.1:5000", "localhost:05000"] {

@@ -56,7 +56,7 @@ impl Repository {
         };
         if let Some(local) = config.local_registry.as_ref().filter(|local| local.is_registry_of(name)) {
             let repository = at(&Endpoint::of_local(name.registry(), local))?;
-            if repository.exists().await? {
+            if (local.is_port_read_only && matches!(access, Access::Push)) || repository.exists().await? {
                 return Ok(repository);
             }
         }

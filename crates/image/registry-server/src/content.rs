@@ -37,6 +37,7 @@ pub struct Registry {
     /// Held from counting the uploads until a new one has started.
     pub(crate) upload_admission: Arc<Mutex<()>>,
     pub(crate) audit: Option<Arc<dyn Audit>>,
+    pub(crate) is_port_read_only: bool,
 }
 
 thread_safe::declare!(Registry {
@@ -48,7 +49,8 @@ thread_safe::declare!(Registry {
     links,
     limits,
     upload_admission,
-    audit
+    audit,
+    is_port_read_only
 });
 
 /// A blob or manifest, on this node or another.
@@ -71,12 +73,18 @@ impl Registry {
             limits: Limits::default(),
             upload_admission,
             audit: None,
+            is_port_read_only: false,
         }
     }
 
     /// Replaces the default limits.
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
+    }
+
+    /// Accepts writes only through a Unix socket.
+    pub fn with_read_only_port(self) -> Self {
+        Self { is_port_read_only: true, ..self }
     }
 
     /// Records pushes and deletions there.

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use axum::body::Body;
-use http::{HeaderValue, Request, Response};
+use http::{HeaderValue, Method, Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 use crate::audit::{Operation, Outcome};
 use crate::content::Registry;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorCode};
 use crate::routes;
 
 /// The backoff after a failed `accept`, as when no file descriptor is left.
@@ -120,7 +120,12 @@ async fn handle_request(
     let audited = registry.audit.as_ref().zip(routes::audited(&parts));
     let record_end =
         audited.map(|(audit, (action, object))| audit.record(Operation { client, action, object }));
-    let handled = routes::handle(registry, &parts, &mut body).await;
+    let is_write = !matches!(parts.method, Method::GET | Method::HEAD);
+    let handled = if is_write && client.is_some() && registry.is_port_read_only {
+        Err(ApiError::new(ErrorCode::Denied, "this port is read-only: push with `drover push`"))
+    } else {
+        routes::handle(registry, &parts, &mut body).await
+    };
     if let Some(record_end) = record_end {
         record_end(match &handled {
             Ok(response) => Outcome { status: response.status().as_u16(), error: String::new() },

@@ -22,7 +22,7 @@ async fn program_on_the_port_gets_only_the_repositories_that_the_daemon_lacks() 
     let config = Config {
         certificate_directories: Vec::new(),
         download_attempts_max: 1,
-        local_registry: Some(LocalRegistry { port: other.address.port(), socket }),
+        local_registry: Some(LocalRegistry { port: other.address.port(), socket, is_port_read_only: false }),
         ..Config::default()
     };
     let connect = async |name: &str, access| {
@@ -44,4 +44,30 @@ async fn program_on_the_port_gets_only_the_repositories_that_the_daemon_lacks() 
     own.stop.send_replace(true);
     serving.await.unwrap();
     assert_eq!(resolve("bank:1").await, None, "the port is no substitute for a registry that fails");
+}
+
+#[tokio::test]
+async fn only_the_daemon_writes_if_the_port_is_read_only() {
+    let own = TestRegistry::start_with(registry_server::Registry::with_read_only_port).await;
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("registry.sock");
+    let listener = Listener::Unix(UnixListener::bind(&socket).unwrap());
+    tokio::spawn(serve(listener, own.registry.clone(), own.stop.subscribe()));
+    let config = Config {
+        certificate_directories: Vec::new(),
+        local_registry: Some(LocalRegistry { port: own.address.port(), socket, is_port_read_only: true }),
+        ..Config::default()
+    };
+    let name = format!("{}/shop:1", own.address).parse().unwrap();
+
+    let repository = Repository::connect(&name, Access::Push, None, &config).await.unwrap();
+    let digest = repository.upload_blob(&Bytes::from_static(b"new")).await.unwrap().digest;
+
+    let blob = format!("/v2/shop/blobs/{digest}");
+    for (method, path) in
+        [("POST", "/v2/shop/blobs/uploads/"), ("PUT", "/v2/shop/manifests/1"), ("DELETE", blob.as_str())]
+    {
+        assert_eq!(own.send(method, path, &[], "").await.status, 403, "{method}");
+    }
+    assert_eq!(own.get(&blob).await.status, 200);
 }
