@@ -24,9 +24,11 @@ fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
         serde_json::from_str(&send(&lab, "GET /drover/openapi.json", &Value::Null)).unwrap();
     let paths = document["paths"].as_object().unwrap();
     let is_word = |word: &&str| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_lowercase());
-    let words: BTreeSet<&str> = paths.keys().flat_map(|path| path.split('/')).filter(is_word).collect();
+    let mut words: BTreeSet<&str> = paths.keys().flat_map(|path| path.split('/')).filter(is_word).collect();
     assert!(words.contains("stats") && words.contains("events"), "{words:?}");
     create_objects(&lab, &words);
+    create_stack_and_job(&lab);
+    words.extend(["shop", "shop_web", "nightly", "1"]);
     let user = dir.join("viewer").display().to_string();
     lab.drover("m1", &format!("user create viewer --role view --output {user}")).success();
     let readable = paths.iter().filter(|(_, methods)| methods.get("get").is_some());
@@ -55,9 +57,15 @@ fn no_response_has_a_confidential_value_whatever_its_object_is_named() {
         assert!(responses.contains("PASSWORD=***") && responses.contains("container_label_"));
         assert_eq!(find_server_error(&responses, &server), None, "a response could not be masked");
     }
-    for path in
-        ["/services/stats", "/containers/events/json", "/images/get/history", "/volumes/json", "/configs/top"]
-    {
+    for path in [
+        "/services/stats",
+        "/containers/events/json",
+        "/images/get/history",
+        "/volumes/json",
+        "/configs/top",
+        "/services/shop_web",
+        "/services/nightly",
+    ] {
         assert!(
             find_leak(&send(&lab, &format!("GET {path}"), &Value::Null)).is_some(),
             "{path} has the marker"
@@ -101,6 +109,24 @@ fn create_objects(lab: &Lab, names: &BTreeSet<&str>) {
     lab.drover("m1", "service update --detach --no-resolve-image --force stats").success();
     Service::create(lab, "m1", "with-task", &format!("--env PASSWORD={MARKER} busybox sleep 999"))
         .wait_until_running(1);
+}
+
+/// Creates an option set, a stack with two releases and request headers, and a scheduled job with a run.
+fn create_stack_and_job(lab: &Lab) {
+    lab.drover("m1", &format!("route options set shop request_headers=X-Token:{MARKER}")).success();
+    let file = lab.host_dir("m1").join("context/compose.yaml");
+    for version in 1..=2 {
+        let value = format!("{MARKER}{version}");
+        let route =
+            json!({"url": "http://shop.test", "port": 8080, "request_headers": [format!("X-Key: {value}")]});
+        let deploy = json!({"replicas": 0, "update_config": {"monitor": "100ms"}});
+        let web = json!({"image": "drover/whoami", "environment": {"PASSWORD": value}, "routes": [route], "deploy": deploy});
+        fs::write(&file, json!({"services": {"web": web}}).to_string()).unwrap();
+        lab.drover("m1", &format!("stack deploy --detach=false -c {} shop", file.display())).success();
+    }
+    let job = format!("--name nightly --schedule @yearly --env PASSWORD={MARKER} busybox true");
+    lab.drover("m1", &format!("service create --detach --no-resolve-image {job}")).success();
+    lab.drover("m1", "job run nightly").success();
 }
 
 /// Sends a request with full access, and returns the body of its successful response.

@@ -133,7 +133,7 @@ fn common_labels_of_traefik_become_routes() {
 }
 
 #[test]
-fn other_labels_of_traefik_are_refused_by_name() {
+fn lenient_cluster_refuses_other_labels_of_traefik_by_name() {
     for (text, expected) in [
         (
             "middlewares.m.ipallowlist.sourcerange=10.0.0.0/8",
