@@ -87,7 +87,7 @@ fn wildcard_is_ordered_by_dns_and_renewed_and_revoked_on_request() {
     lab.sh("m1", "drover route revoke --key-compromise '*.shop.test'").prints(&["revoked; new certificate"]);
     let third = served("b.shop.test", &second);
 
-    for (serial, expected) in [(second, "Revoked"), (third, "Valid")] {
+    for (serial, expected) in [(first, "Revoked"), (second, "Revoked"), (third, "Valid")] {
         let url = format!("https://{address}:15000/cert-status-by-serial/{serial}");
         lab.sh("m1", &format!("curl -sSk --noproxy '*' {url}")).prints(&[&format!("\"{expected}\"")]);
     }

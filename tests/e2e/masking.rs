@@ -126,7 +126,7 @@ fn create_stack_and_job(lab: &Lab) {
     }
     let job = format!("--name nightly --schedule @yearly --env PASSWORD={MARKER} busybox true");
     lab.drover("m1", &format!("service create --detach --no-resolve-image {job}")).success();
-    lab.drover("m1", "job run nightly").success();
+    lab.drover("m1", "service run nightly").success();
 }
 
 /// Sends a request with full access, and returns the body of its successful response.

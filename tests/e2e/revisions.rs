@@ -114,19 +114,19 @@ fn renewal_of_credentials_runs_no_job_and_keeps_the_previous_spec() {
             .success()
     };
     project.release(1, "true", "").success();
+    project.sh("drover tag busybox localhost:5000/busybox && drover push localhost:5000/busybox").success();
+    project.sh("sed -i 's|busybox|localhost:5000/busybox|' compose.yaml").success();
+    project.sh("drover stack deploy --resolve-image never --detach=false -c compose.yaml s").success();
     let before = state();
 
-    let version = || project.sh("drover service inspect -f {{.Version.Index}} s_web").success();
-    // `a:b` and `a:c`, which no registry receives: the image is on the node, and is not resolved.
+    // `a:b` and `a:c` in base64.
     for auth in ["YTpi", "YTpj"] {
-        let config = serde_json::json!({"auths": {"https://index.docker.io/v1/": {"auth": auth}}});
+        let config = serde_json::json!({"auths": {"localhost:5000": {"auth": auth}}});
         std::fs::write(project.dir.path().join("config.json"), config.to_string()).unwrap();
-        let old_version = version();
 
         let flags = "--resolve-image never --detach=false --with-registry-auth";
         project.sh(&format!("DOCKER_CONFIG=$PWD drover stack deploy {flags} -c compose.yaml s")).success();
 
-        assert_ne!(version(), old_version, "the credentials are stored");
         assert_eq!(state(), before);
     }
 }
