@@ -74,7 +74,10 @@ fn new_task_count(view: &View, service: &Service) -> u64 {
     let desired = |mode: &Mode| match *mode {
         Mode::Replicated { replicas } => replicas,
         Mode::Global | Mode::GlobalJob => view.node_count() as u64,
-        Mode::ReplicatedJob { max_concurrent: _, total_completions } => total_completions,
+        Mode::ReplicatedJob { max_concurrent: 0, total_completions } => total_completions,
+        Mode::ReplicatedJob { max_concurrent, total_completions } => {
+            total_completions.min(max_concurrent.saturating_mul(PASSES_MAX.into()))
+        }
     };
     let is_drained = |node| view.node(node).is_some_and(|node| node.spec.availability == Availability::Drain);
     let kept = view.tasks_of_service(service.id).filter(|task| {
