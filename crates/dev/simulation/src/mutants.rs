@@ -75,7 +75,8 @@ const IMAGES: [(&str, &str); 4] = [
     ("image-not-awaited", "an update stops a task before any node has the new image"),
 ];
 
-const RELEASES: [(&str, &str); 2] = [
+const RELEASES: [(&str, &str); 3] = [
+    ("later-write-undone", "a queued release or an automatic rollback undoes a later command"),
     ("failed-job-retried", "a migration is retried after its release has ended"),
     ("release-without-queue", "a release stops a running migration"),
 ];

@@ -1,16 +1,18 @@
 //! Overlapping releases of a stack with failing migrations and replicas, while clients and leaders are killed.
 
 mod invariants;
+mod later_writes;
 mod programs;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use control::{ReleaseRequest, RollbackTarget};
-use model::{ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, ReleaseStep, TaskSpec};
+use model::{ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, ReleaseStep};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use store::View;
+use test_manager::interleaving::{MIGRATION, STACK, Script, WEB, WORKER, version_of};
 
 use self::programs::Programs;
 use crate::cluster::Cluster;
@@ -18,14 +20,10 @@ use crate::convergence::require;
 use crate::host::Crash;
 use crate::{clock, history, workload};
 
-const STACK: &str = "shop";
-const MIGRATION: &str = "migrate";
-const WEB: &str = "web";
-const WORKER: &str = "worker";
 const SERVICES: [&str; 3] = [
-    "migrate job restart=failure delay=1s",
-    "web x2 order=start-first monitor=1s delay=1s after=migrate:service_completed_successfully",
-    "worker x1 monitor=1s delay=1s after=migrate:service_completed_successfully",
+    "shop_migrate job restart=failure delay=1s",
+    "web x2 order=start-first monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
+    "worker x1 monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
 ];
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -51,14 +49,14 @@ struct Scenario<'a> {
     replicas: u64,
 }
 
-/// Runs rounds of releases and a rollback, and returns the duration of that rollback.
+/// Runs rounds of releases, a rollback, and rounds with other commands. Returns the duration of that rollback.
 pub fn run(cluster: &mut Cluster, seed: u64, round_count: u32) -> Duration {
     let failure_action =
         if seed.is_multiple_of(2) { ReleaseFailureAction::Rollback } else { ReleaseFailureAction::Pause };
     let mut scenario =
         Scenario { cluster, programs: Programs::default(), failure_action, latest: 0, replicas: 2 };
     scenario.deploy_good_release();
-    for _ in 0..round_count {
+    for _ in 0..round_count * 2 / 5 {
         scenario.run_round();
     }
     let target = scenario.deploy_good_release();
@@ -68,7 +66,9 @@ pub fn run(cluster: &mut Cluster, seed: u64, round_count: u32) -> Duration {
     scenario.roll_back();
     scenario.await_version(target);
     history::with(|history| invariants::check(history.views.values()));
-    clock::now() - started_at
+    let duration = clock::now() - started_at;
+    later_writes::run(scenario.cluster, Script::new(seed, scenario.latest + 1), round_count * 2 / 5);
+    duration
 }
 
 impl Scenario<'_> {
@@ -230,10 +230,4 @@ impl Scenario<'_> {
 
 fn latest_view() -> View {
     history::with(|history| history.latest_view())
-}
-
-/// Returns the number of the release that has introduced a task template.
-fn release_of(task: &TaskSpec) -> u128 {
-    let number = task.container.env.iter().find_map(|pair| pair.strip_prefix("RELEASE=")?.parse().ok());
-    number.expect("each release sets the variable")
 }

@@ -1,9 +1,11 @@
 //! A cluster with one manager for integration tests, on a real Raft log in a temporary directory.
 //!
 //! [`TestManager`] runs no planning stages, so tests write their results. It is not part of `testkit`, whose users are
-//! pure crates that build without Raft and TLS.
+//! pure crates that build without Raft and TLS. [`interleaving`] has random commands during releases, and their invariants.
 
 #![allow(clippy::unwrap_used)]
+
+pub mod interleaving;
 
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime};

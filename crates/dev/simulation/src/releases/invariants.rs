@@ -3,7 +3,7 @@
 use model::{ReleaseId, ReleaseState, RevisionId, RevisionState, TaskSpec};
 use store::View;
 
-use super::{SERVICES, release_of};
+use super::{SERVICES, version_of};
 
 pub fn check<'a>(views: impl Iterator<Item = &'a View> + Clone) {
     for (before, after) in views.clone().zip(views.skip(1)) {
@@ -44,7 +44,7 @@ fn check_releases(before: &View, after: &View) {
         assert!(!old.state.has_ended() || old.state == new.state, "{old:?} has become {:?}", new.state);
     }
     for revision in after.revisions().filter(|revision| before.revision(revision.id).is_none()) {
-        let release = after.release(ReleaseId::from_bits(release_of(&revision.spec.task)));
+        let release = after.release(ReleaseId::from_bits(version_of(&revision.spec.task)));
         assert!(
             release.is_some_and(|it| it.steps.len() + it.services.len() == SERVICES.len()),
             "only a part of {release:?} is committed"
@@ -54,7 +54,7 @@ fn check_releases(before: &View, after: &View) {
 
 fn check_nothing_starts_after_failure(before: &View, after: &View) {
     let has_failed = |task: &TaskSpec| {
-        let release = before.release(ReleaseId::from_bits(release_of(task)));
+        let release = before.release(ReleaseId::from_bits(version_of(task)));
         release.is_some_and(|it| it.state.has_ended() && it.state != ReleaseState::Succeeded)
     };
     for service in after.services().filter(|service| has_failed(&service.spec.task)) {

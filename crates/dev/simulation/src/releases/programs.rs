@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use model::TaskId;
 
-use super::{MIGRATION, WEB, WORKER, latest_view, release_of};
+use super::{MIGRATION, WEB, WORKER, latest_view, version_of};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::host::HostId;
 
-const MIGRATION_DURATION: Duration = Duration::from_secs(2);
+pub const MIGRATION_DURATION: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub struct Programs {
@@ -24,7 +24,8 @@ pub struct Programs {
 
 pub struct Container {
     host: HostId,
-    task: TaskId,
+    pub task: TaskId,
+    pub image: String,
     pub release: u128,
 }
 
@@ -64,7 +65,7 @@ impl Programs {
 }
 
 impl Container {
-    fn exit(&self, cluster: &mut Cluster, code: i32) {
+    pub fn exit(&self, cluster: &mut Cluster, code: i32) {
         cluster.host(self.host).runtime.exit(self.task, code);
         cluster.host(self.host).wake();
     }
@@ -82,7 +83,8 @@ pub fn running(cluster: &Cluster, service: &str) -> Vec<Container> {
         (template.service_name == service).then(|| Container {
             host,
             task,
-            release: release_of(&template.task),
+            image: template.task.container.image.clone(),
+            release: version_of(&template.task),
         })
     });
     containers.collect()

@@ -126,7 +126,7 @@ fn decide(view: &View, release: &Release, write: &LaterWrite<'_>) -> Effect {
     let has_ended = release.state.has_ended();
     if matches!(write.kind, WriteKind::StackRemoval) && !has_ended {
         Effect::End(Takeover::Removed)
-    } else if release.takeovers.contains_key(write.name) {
+    } else if release.takeovers.contains_key(write.name) || mutant::is_active("later-write-undone") {
         Effect::None
     } else if let Some(step) = release.steps.iter().find(|it| it.name == write.name) {
         decide_for_step(view, release, step, write)

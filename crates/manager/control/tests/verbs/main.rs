@@ -18,6 +18,7 @@ mod networks;
 mod nodes;
 mod planned_cluster;
 mod release_interactions;
+mod release_model;
 mod releases;
 mod revision_states;
 mod revisions;

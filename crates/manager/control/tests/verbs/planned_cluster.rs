@@ -89,13 +89,26 @@ impl PlannedCluster {
 
     /// Lets time pass. Passes are incremental, as on a leader.
     pub async fn run(&mut self, seconds: u64) {
+        self.run_observed(seconds, |_| {}).await;
+    }
+
+    /// Like [`Self::run`], and passes on the view after each pass.
+    pub async fn run_observed(&mut self, seconds: u64, mut observe: impl FnMut(&View)) {
         for _ in 0..seconds {
-            while self.plan().await | (self.is_reporting && self.report().await) {}
+            while self.plan().await | (self.is_reporting && self.report().await) {
+                observe(&self.manager.view());
+            }
             if self.advances_releases {
                 self.manager.control.advance_releases().await.unwrap();
             }
+            observe(&self.manager.view());
             NOW.set(self.now().plus(Duration::from_secs(1)));
         }
+    }
+
+    /// Lets a millisecond pass without planning, so that two writes have different times.
+    pub fn tick(&self) {
+        NOW.set(self.now().plus(Duration::from_millis(1)));
     }
 
     /// Lets time pass without reports of the node, and a second in which it catches up.
