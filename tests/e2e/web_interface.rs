@@ -20,6 +20,7 @@ fn cluster_is_operated_from_a_browser() {
 
     find_a_node(&browser);
     drain_and_activate(&browser);
+    set_a_label_and_the_name(&browser);
     lose_a_node(&lab, &browser);
     look_at_the_past(&browser);
     audit_all_sections(&browser);
@@ -60,11 +61,34 @@ fn drain_and_activate(browser: &Browser) {
     shows(browser, ".actions", "Drain");
 }
 
+fn set_a_label_and_the_name(browser: &Browser) {
+    let update = |button, field, text| {
+        browser.click(button);
+        browser.type_into(field, text);
+        browser.click("Update");
+        browser.wait_for("dialog", "is closed", str::is_empty);
+    };
+    update("Change labels", "[name=name]", "ssd");
+    shows(browser, ".facts", "ssd=");
+    update("Change labels", "[name=remove]", " ");
+    browser.wait_for(".facts", "has no label", |text| !text.contains("ssd="));
+    browser.go("");
+    update("Name the cluster", "[name=name]", "staging");
+    shows(browser, ".brand", "staging");
+    shows(browser, "title", "staging");
+}
+
 fn lose_a_node(lab: &Lab, browser: &Browser) {
     lab.run_lab("kill", &["w2"]).success();
     browser.go("");
     shows(browser, "[data-problem^=node-down]", "w2");
     shows(browser, ".figures", "3 of 3");
+    browser.type_into("[data-problem^=node-down] [data-action]", " ");
+    shows(browser, "dialog", "drover why silence");
+    browser.click("Silence");
+    shows(browser, ".problem.silenced", "w2");
+    browser.click("End the silence");
+    browser.click("End the silence");
     browser.click("Nodes");
     assert!(shows(browser, "[data-node=w2]", "no tasks").contains("down"));
 }

@@ -26,6 +26,7 @@ fn logs_are_explored_and_a_terminal_is_used_in_a_browser() {
     let browser = Browser::start();
     browser.open(&link);
 
+    follow_more_logs_than_a_browser_has_connections(&browser);
     page_back(&browser);
     search_and_show_context(&browser);
     download(&browser);
@@ -59,6 +60,16 @@ fn search_on_the_command_line(drover: Client<'_>) {
     assert_eq!(drover.run("service logs --until 1h app").success(), "");
     assert_eq!(drover.run("service logs --raw --until 2200-01-01 --grep 200 --tail 1 app").success(), "3200");
     drover.run("service logs --follow --until 1h app").fails_with(&["--until"]);
+}
+
+/// All tabs share six connections. These logs stay open during the further steps.
+fn follow_more_logs_than_a_browser_has_connections(browser: &Browser) {
+    let script =
+        "return import(new URL('logs/log_stream.js', document.baseURI)).then(async ({ readLog }) => {
+        window.logs = [];
+        while (logs.length < 7) logs.push(await readLog('/services/app/logs', { follow: '1', tail: '1' }));
+        return (await logs[6].next()).done })";
+    assert_eq!(browser.run(script, &[]), false);
 }
 
 fn page_back(browser: &Browser) {

@@ -5,6 +5,7 @@ use crate::support::{Browser, Lab, Service};
 /// What every role sees.
 const PAGES: &[(&str, &[&str])] = &[
     ("routes", &["http://shop.test", "ready", "shop-api"]),
+    ("services/shop-api/exposure", &["Restrictions", "8080", "none"]),
     ("volumes", &["uploads", "m1", "shop-api.1"]),
     ("networks?q=shop-api", &["backend", "10.77.0.0/24"]),
     ("networks/backend", &["Virtual IP", "shop-api"]),
@@ -53,4 +54,11 @@ fn pages_of_resources_show_their_services_and_respect_roles() {
         show(page, &[expected]);
         browser.audit(&page.replace('/', "-"));
     }
+
+    browser.go("secrets");
+    browser.click("Create a secret");
+    browser.type_into("[name=name]", "token");
+    browser.type_into("[name=content]", "confidential");
+    browser.click("Create");
+    show("secrets", &["token"]);
 }

@@ -121,6 +121,8 @@ fn remove_a_crashing_service(page: &Session) {
     page.confirm("Remove", &["drover service rm crash"]);
     page.browser
         .wait_for("table", "lacks the service", |text| text.contains("web") && !text.contains("crash"));
+    page.browser.go("activity?q=crash");
+    page.shows("table", &["removed\troot"]);
 }
 
 fn change_the_environment_beside_another_client(page: &Session) {
@@ -129,6 +131,8 @@ fn change_the_environment_beside_another_client(page: &Session) {
     page.browser.click("Add a variable");
     page.fill("name", "GREETING");
     page.fill("value", "<b>it's $5</b>");
+    assert!(!page.shows("dialog", &["Show values", "--env-add"]).contains("GREETING=<"));
+    page.browser.click("Show values");
     page.shows(".diff", &["GREETING=<b>it's $5</b>"]);
     let command = page.shows("dialog .command code", &["--env-add"]);
     page.browser.audit("service-environment");
@@ -210,6 +214,8 @@ fn stack_is_deployed_through_its_plan() {
 
     page.browser.click("Deploy a compose file");
     plan("beta");
+    assert!(!page.shows("dialog", &["RELEASE="]).contains("RELEASE=alpha"));
+    page.browser.click("Show values");
     page.shows("dialog", &["RELEASE=beta", "restarts 1 task"]);
     page.browser.audit("stack-plan");
     page.drover("service scale -d shop_web=2");
@@ -226,9 +232,28 @@ fn stack_is_deployed_through_its_plan() {
     page.has_field("shop_web", ENVIRONMENT, "RELEASE=alpha");
 
     look_without_permission_to_change(&page);
+    edit_beside_another_client(&page);
     page.browser.click("Remove");
     page.confirm("Remove", &["service shop_web", "secret shop_key", "drover stack rm shop"]);
     page.shows("main", &["There are no stacks"]);
+}
+
+fn edit_beside_another_client(page: &Session) {
+    page.lab.sh("m1", "drover service update -d --env-add 'PRICE=$5 #a' shop_web").success();
+    page.browser.click("Edit");
+    page.shows("main", &["Show values"]);
+    let file = page.browser.run("return document.querySelector('[name=compose]').value", &[]).to_string();
+    assert!(file.contains("<hidden web.PRICE>") && !file.contains("alpha"), "{file}");
+    page.browser.click("Show the plan");
+    assert!(!page.shows("dialog", &["keep", "service shop_web"]).contains("TaskTemplate"));
+    page.browser.click("Cancel");
+
+    page.drover("service update -d --env-rm PRICE shop_web");
+    page.browser.click("Show the plan");
+    page.shows("dialog", &["has changed since you began"]);
+    page.browser.type_into("[name=overwrite]", " ");
+    page.confirm("Deploy", &["PRICE="]);
+    page.has_field("shop_web", ENVIRONMENT, "PRICE=$5 #a");
 }
 
 fn refuse_invalid_projects(page: &Session, file_of_client: &str) {
@@ -255,6 +280,9 @@ fn look_without_permission_to_change(page: &Session) {
         ("stacks/shop/revisions", "rollback to 1"),
     ] {
         page.browser.go(path);
+        if path.ends_with("specification") {
+            page.browser.click("Show values");
+        }
         assert!(!page.shows("main", &[text]).contains("alpha"));
         assert_eq!(page.browser.run("return document.querySelectorAll('[data-action]').length", &[]), 0);
     }

@@ -116,6 +116,7 @@ async fn forward(
 ) -> Result<Response<ProxyBody>, upstream::Error> {
     let browser = request.extensions_mut().remove::<OnUpgrade>();
     let replacement = Replacement::find(request.uri().path());
+    let reconnected = upstream.reconnected();
     let mut response = upstream.send(request).await?;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS
         && let Some(browser) = browser
@@ -124,8 +125,11 @@ async fn forward(
         tokio::spawn(async move {
             if let Ok((browser, daemon)) = tokio::try_join!(browser, daemon) {
                 let (mut browser, mut daemon) = (TokioIo::new(browser), TokioIo::new(daemon));
-                // Either side may reset the connection, which ends it too.
-                let _copied = tokio::io::copy_bidirectional(&mut browser, &mut daemon).await;
+                tokio::select! {
+                    // Either side may reset the connection, which ends it too.
+                    _copied = tokio::io::copy_bidirectional(&mut browser, &mut daemon) => {}
+                    () = reconnected => {}
+                }
             }
         });
         let (parts, _no_body) = response.into_parts();

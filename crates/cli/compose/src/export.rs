@@ -22,7 +22,7 @@ use engine_json::{NetworkInspect, Secret, Service};
 use serde_json::{Value, json};
 
 use definitions::Definitions;
-pub use equivalence::{keep_equivalent, keep_import_labels};
+pub use equivalence::{is_pinned, keep_equivalent, keep_import_labels};
 
 /// The name of the exported file in messages.
 const FILE_NAME: &str = "compose.yaml";

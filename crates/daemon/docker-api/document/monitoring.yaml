@@ -68,6 +68,7 @@ paths:
     get:
       operationId: watchState
       summary: Stream the cluster state and its changes
+      description: Like logs, it is also served over a WebSocket. A text message has the media type, and binary ones have the body.
       x-drover-extension: true
       parameters:
         - name: since

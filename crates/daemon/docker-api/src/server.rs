@@ -5,6 +5,7 @@ mod cross_origin;
 mod disconnect;
 mod event_format;
 mod revocation;
+mod websocket_stream;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock, OnceLock};
@@ -152,11 +153,25 @@ impl Api {
 
     async fn handle(
         &self,
-        mut request: Request,
+        request: Request,
         route: Option<&MatchedRoute<'_>>,
         client: &Client,
     ) -> Result<Response, ApiError> {
         cross_origin::check(&request, self.transport)?;
+        if !websocket_stream::is_requested(&request) {
+            return self.handle_with_access(request, route, client).await;
+        }
+        let (websocket, request) = websocket_stream::split(request).await?;
+        let response = Box::pin(self.handle_with_access(request, route, client)).await?;
+        Ok(websocket_stream::respond(websocket, response))
+    }
+
+    async fn handle_with_access(
+        &self,
+        mut request: Request,
+        route: Option<&MatchedRoute<'_>>,
+        client: &Client,
+    ) -> Result<Response, ApiError> {
         match self.access {
             Access::Full | Access::Cluster | Access::Forwarded => {
                 request.extensions_mut().insert(ClientRole(UserRole::Admin));

@@ -2,6 +2,7 @@
 
 import { refreshDialogs } from "./components/dialog.js";
 import { notFound, notice } from "./components/page.js";
+import { variableValues } from "./components/values.js";
 import { message } from "./core/api.js";
 import { App } from "./core/app.js";
 import { render, visible } from "./core/dom.js";
@@ -56,6 +57,7 @@ function drawPage() {
   if (current?.path !== path || current.identity !== identity) {
     current?.page.close?.();
     current = undefined;
+    variableValues.areShown = false;
     current = { path, identity, page: section?.open(app, route) ?? { render: () => [notFound("page", route.section)] } };
     scrollTo(0, 0);
   }
@@ -76,6 +78,7 @@ function handleShortcut(event) {
   }
 }
 
+variableValues.onChange = refresh;
 addEventListener("hashchange", refresh);
 addEventListener("keydown", handleShortcut);
 addEventListener("unhandledrejection", ({ reason }) => reason?.name !== "AbortError" && app.showError(reason));

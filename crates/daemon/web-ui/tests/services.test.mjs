@@ -7,6 +7,7 @@ import { ClusterState } from "../assets/core/state.js";
 import { revisionRows } from "../assets/services/revision_rows.js";
 import { countReplicas, worstState } from "../assets/services/service_state.js";
 import { changeEnvironment, environmentChange, hasRoundedNumber, parseVariable } from "../assets/services/spec_edits.js";
+import { hideValues, restoreValues } from "../assets/stacks/hidden_values.js";
 
 test("specifications are compared value by value", () => {
   const changed = changes({ A: { B: 1, C: [1, 2] }, D: "x", E: null }, { D: "x", A: { B: 2, C: [1] } });
@@ -72,4 +73,14 @@ test("a revision of a stack has the worst outcome of its services", () => {
 test("axes end at round numbers or at the limit, and cut off no value", () => {
   assert.equal(axisMaximum(45e6, { isBinary: true }), 64 << 20);
   assert.deepEqual([0, 0.3, 2.5, 3.1].map((value) => axisMaximum(value, { limit: 3 })), [0.1, 0.5, 3, 3.1]);
+});
+
+test("values of an export are hidden, and restored only as whole values", () => {
+  const exported = (value) => `services:\n  web:\n    environment:\n      A: "$$& key: #"\n      B: ${value}\n      C:\n    image: web\n`;
+
+  const { file, hidden } = hideValues(exported("|\n        key\n\n         two"));
+
+  assert.doesNotMatch(file, /key|two/);
+  assert.equal(restoreValues(file, hidden), exported('"key\\n\\n two\\n"'));
+  for (const line of ["- A=<hidden web.A>", "A: <hidden web.A>b", "A: <hidden db.A>"]) assert.throws(() => restoreValues(line, hidden));
 });

@@ -11,9 +11,11 @@ use store::View;
 
 /// Returns the last `limit` changes, oldest first. A revision completes the event of its change, or stands in for it.
 pub fn activity(events: &[Arc<Event>], view: &View, limit: usize) -> Vec<Event> {
-    // A first revision may be stored long after its change, so the service stands for it.
-    let revisions =
-        view.revisions().filter(|revision| revision.id.number > 1).map(|it| Change::of_revision(it));
+    // A first revision may be stored long after its change, so the service stands for it while it exists.
+    let revisions = view
+        .revisions()
+        .filter(|it| it.id.number > 1 || view.service(it.id.service).is_none())
+        .map(|it| Change::of_revision(it));
     let creations = view.services().map(|service| Change::of_creation(service));
     let mut changes: Vec<_> = creations.chain(revisions).filter(|change| !change.user.is_empty()).collect();
     changes.sort_by_key(|change| change.at);
@@ -21,8 +23,11 @@ pub fn activity(events: &[Arc<Event>], view: &View, limit: usize) -> Vec<Event> 
 }
 
 fn merge(events: &[Arc<Event>], revisions: impl Iterator<Item = Event>, limit: usize) -> Vec<Event> {
-    // The event of a removal has the time at which it was noticed.
-    let key = |event: &Event| (event.actor.id.clone(), (event.action != "remove").then_some(event.time_nano));
+    // A service is created and removed once, and the times of these events may differ from those of the revisions.
+    let key = |event: &Event| {
+        let is_unique = matches!(event.action.as_str(), "create" | "remove");
+        (event.actor.id.clone(), event.action == "remove", (!is_unique).then_some(event.time_nano))
+    };
     let mut revisions: BTreeMap<_, _> = revisions.map(|event| (key(&event), event)).collect();
     let mut all: Vec<Event> = events.iter().map(|event| Event::clone(event)).collect();
     for event in &mut all {
@@ -58,14 +63,12 @@ impl<'a> Change<'a> {
     }
 
     fn of_revision(revision: &'a Revision) -> Self {
-        let action = if revision.action.is_removal() { "remove" } else { "update" };
-        Self {
-            id: revision.id,
-            name: &revision.spec.name,
-            user: &revision.user,
-            action,
-            at: revision.meta.created_at,
-        }
+        let (action, at) = match revision.id.number {
+            _ if revision.action.is_removal() => ("remove", revision.meta.created_at),
+            1 => ("create", revision.at),
+            _ => ("update", revision.meta.created_at),
+        };
+        Self { id: revision.id, name: &revision.spec.name, user: &revision.user, action, at }
     }
 
     fn to_event(&self) -> Event {

@@ -1,4 +1,4 @@
-//! `POST /client/stack`: plans, deploys or removes a stack.
+//! `POST /client/stack`: exports, plans, deploys or removes a stack.
 //!
 //! Daemons know no compose files. The proxy runs the code of the command line, with the access of its client.
 

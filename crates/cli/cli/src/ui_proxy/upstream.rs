@@ -50,6 +50,15 @@ impl Upstream {
         self.0.send_replace(Pool::new(host));
     }
 
+    /// Returns a future that completes with the next [`Self::reconnect`].
+    pub fn reconnected(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut pools = self.0.subscribe();
+        async move {
+            // An error means that the proxy has ended.
+            let _ended = pools.changed().await;
+        }
+    }
+
     /// Sends a request once, and returns the response as soon as it begins.
     pub async fn send(&self, request: Request<Incoming>) -> Result<Response<Incoming>, Error> {
         let (pool, mut sender) = self.connection().await?;

@@ -67,6 +67,11 @@ pub(crate) fn images(spec: &ServiceSpec) -> Vec<String> {
     mounted.chain([&container.image]).map(|image| familiar(image)).collect()
 }
 
+/// Returns `true` if all images of a service have a digest, so that resolving them changes nothing.
+pub fn is_pinned(spec: &ServiceSpec) -> bool {
+    images(spec).iter().all(|image| image.contains("sha256:"))
+}
+
 /// Copies what was recorded when the images were resolved: their names in the file, and their platforms.
 pub(crate) fn keep_resolution(spec: &mut ServiceSpec, written: &crate::Service, current: &ServiceSpec) {
     spec.labels.retain(|name, _| !is_image_label(name));

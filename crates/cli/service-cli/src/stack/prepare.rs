@@ -388,7 +388,7 @@ pub(super) fn diff_service(current: Option<&Service>, spec: ServiceSpec) -> Resu
 }
 
 /// Returns a fingerprint that changes with any object of the stack. It is FNV-1a, which is short and needs no library.
-fn fingerprint(current_state: &StackState) -> String {
+pub(super) fn fingerprint(current_state: &StackState) -> String {
     let mut lines: Vec<String> = Vec::new();
     for service in &current_state.services {
         let mut spec = service.spec.clone();

@@ -8,12 +8,14 @@ use client::Context;
 use serde::Deserialize;
 
 use super::Command;
+use super::export::Output;
 use super::upload::Upload;
 
 /// A command of the web interface. It has no free arguments, which could name files of this computer.
 #[derive(Deserialize)]
 #[serde(tag = "Command", rename_all = "lowercase", rename_all_fields = "PascalCase", deny_unknown_fields)]
 pub enum WebCommand {
+    Export { stack: String },
     Plan { stack: String, project: WebProject },
     Deploy { stack: String, project: WebProject, index: String, with_registry_auth: bool },
     Rm { stack: String },
@@ -45,6 +47,7 @@ impl WebCommand {
                 words.extend(with_registry_auth.then(|| "--with-registry-auth".to_owned()));
                 (words, stack, Some(project))
             }
+            Self::Export { stack } => (vec!["export".to_owned()], stack, None),
             Self::Rm { stack } => (vec!["rm".to_owned()], stack, None),
         };
         ensure!(!stack.is_empty(), "the stack needs a name");
@@ -60,6 +63,8 @@ impl WebCommand {
             arguments.options.upload = upload;
         } else if let Command::Deploy(arguments) = &mut command {
             arguments.options.upload = upload;
+        } else if let Command::Export(arguments) = &mut command {
+            arguments.output = Output::Editor;
         }
         Ok(command)
     }

@@ -7,6 +7,8 @@ import { image } from "../core/format.js";
  * @typedef {{ Time: string, User: string, Source: string, Action: string, Object: string, Name?: string, Status: number, Error: string }} AuditRecord
  */
 
+/** The longest time between a request and its event. */
+const EVENT_DELAY_MS = 5000;
 /** @type {Record<string, string>} */
 const ACTIONS = { create: "created", remove: "removed", open: "problem", close: "resolved" };
 
@@ -43,4 +45,20 @@ function transition(subject, before, after) {
 export function result({ Status, Error: error }) {
   if (Status === 0) return "unfinished";
   return Status === 401 || Status === 403 ? "refused" : Status >= 400 || error ? "failed" : "ok";
+}
+
+/**
+ * Returns the user whose request has caused an event; nothing unless exactly one user fits.
+ *
+ * @param {ClusterEvent} event
+ * @param {AuditRecord[]} records
+ */
+export function author({ Type, Action, Actor, timeNano }, records) {
+  const isCause = (/** @type {AuditRecord} */ record) =>
+    record.Action === `${Type} ${Action}` &&
+    (record.Object === Actor.ID || (record.Name || record.Object) === Actor.Attributes.name) &&
+    result(record) === "ok" &&
+    Math.abs(Date.parse(record.Time) - timeNano / 1e6) < EVENT_DELAY_MS;
+  const users = new Set(records.filter(isCause).map(({ User }) => User));
+  return users.size === 1 ? [...users][0] : undefined;
 }

@@ -4,7 +4,7 @@ import { link, loaded, relativeTime } from "../components/page.js";
 import { table } from "../components/table.js";
 import { element } from "../core/dom.js";
 import { dateTime } from "../core/format.js";
-import { describe } from "./change.js";
+import { author, describe } from "./change.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -13,6 +13,9 @@ import { describe } from "./change.js";
 
 /** The number of events among which the overview looks for changes. */
 const RECENT_EVENTS = 200;
+const AUDIT_PATH = "/drover/audit?managers=1&limit=1000";
+/** Each request reads all files of the audit log. */
+export const AUDIT_INTERVAL_MS = 30000;
 
 /**
  * Lists the last changes, without problems and the runs of scheduled jobs.
@@ -43,11 +46,24 @@ export function changeTable(app, events, options) {
       { title: "Time", value: ({ timeNano }) => timeNano, cell: ({ timeNano }) => timeCell(app, timeNano / 1e6) },
       { title: "Object", value: (event) => `${kind(event)} ${event.Actor.Attributes.name}`, cell: (event) => objectCell(app, kind(event), event) },
       { title: "Change", class: "wide sentence", value: text, cell: (event) => element("span", { class: event.Action === "open" && "error-text" }, text(event)) },
-      { title: "By", value: ({ Actor }) => Actor.Attributes.user },
+      { title: "By", value: (event) => event.Actor.Attributes.user ?? removedServiceAuthor(app, event) },
     ],
     empty: "No recent changes are known.",
     ...options,
   });
+}
+
+/**
+ * A service outside of a stack is removed with its revisions, so only the audit log knows who has changed it.
+ *
+ * @param {App} app
+ * @param {ClusterEvent} event
+ */
+function removedServiceAuthor(app, event) {
+  if (app.role !== "admin" || event.Type !== "service" || app.state.services.has(event.Actor.ID)) return undefined;
+  // Updates may also be automatic.
+  if (event.Action !== "create" && event.Action !== "remove") return undefined;
+  return author(event, app.resource(AUDIT_PATH, AUDIT_INTERVAL_MS).value ?? []);
 }
 
 /**

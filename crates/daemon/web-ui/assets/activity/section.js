@@ -6,7 +6,7 @@ import { element } from "../core/dom.js";
 import { count } from "../core/format.js";
 import { href } from "../core/router.js";
 import { result } from "./change.js";
-import { changeTable, timeCell } from "./recent.js";
+import { AUDIT_INTERVAL_MS, changeTable, timeCell } from "./recent.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -14,8 +14,6 @@ import { changeTable, timeCell } from "./recent.js";
  */
 
 const ENTRIES_MAX = 1000;
-/** Each request reads all files of the audit log. */
-const AUDIT_INTERVAL_MS = 30000;
 const RESULT_MEANINGS = /** @type {const} */ ({ ok: "good", unfinished: "progress", refused: "bad", failed: "bad" });
 
 /** @type {import("../core/app.js").Section} */

@@ -21,6 +21,7 @@ import { commandBlock, notice } from "./page.js";
  * @property {() => Promise<Effect[]>} preview Returns what would happen. If it fails, the change cannot be confirmed;
  *   an error without a message means that input is missing.
  * @property {() => string} command The same change on the command line.
+ * @property {() => string} [shownCommand] The command with hidden values.
  * @property {() => Promise<unknown>} apply
  */
 
@@ -141,7 +142,7 @@ class ChangeDialog {
 
   /** @param {() => void} close */
   render(close) {
-    const { title, confirm, isDangerous, fields, command } = this.change;
+    const { title, confirm, isDangerous, fields, command, shownCommand } = this.change;
     const update = () => this.update();
     const isApplying = this.step === "applying";
     const line = command();
@@ -151,7 +152,7 @@ class ChangeDialog {
       element("h2", {}, title),
       fields && element("fieldset", { class: "column", disabled: isApplying }, fields(update)),
       this.renderPreview(),
-      line && element("div", { key: "command" }, element("h3", {}, "Command line"), commandBlock(line)),
+      line && element("div", { key: "command" }, element("h3", {}, "Command line"), commandBlock(line, shownCommand?.())),
       !this.app.isLive && notice("Changes are disabled until the page is live again.", "progress"),
       element(
         "div",

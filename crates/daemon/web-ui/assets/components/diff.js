@@ -1,6 +1,7 @@
-// The difference between two specifications, line by line. Pure.
+// The difference between two specifications, line by line.
 
 import { element } from "../core/dom.js";
+import { shownVariable, valuesButton } from "./values.js";
 
 /**
  * @typedef {{ kind: "same" | "added" | "removed", text: string }} DiffLine
@@ -9,6 +10,7 @@ import { element } from "../core/dom.js";
 /** The largest table of a comparison. A range of ports has thousands of lines. */
 const CELLS_MAX = 1_000_000;
 const LINES_SHOWN_MAX = 500;
+const VARIABLE = /^(\S*\bEnv\[\]: )"([^]*)"$/;
 
 /**
  * Returns the lines of a specification: one for each value, with its path.
@@ -82,10 +84,17 @@ export function changes(before, after) {
 /** @param {DiffLine[]} changed */
 export function diffBlock(changed) {
   if (changed.length === 0) return element("p", { class: "muted" }, "No visible field differs.");
-  return element(
-    "pre",
-    { class: "diff" },
-    changed.slice(0, LINES_SHOWN_MAX).map(({ kind, text }) => element("span", { class: kind }, `${kind === "added" ? "+" : "−"} ${text}`)),
-    changed.length > LINES_SHOWN_MAX && element("span", {}, `and ${changed.length - LINES_SHOWN_MAX} more lines`),
-  );
+  const shown = changed.slice(0, LINES_SHOWN_MAX);
+  const line = (/** @type {DiffLine} */ { kind, text }) =>
+    element("span", { class: kind }, `${kind === "added" ? "+" : "−"} ${text.replace(VARIABLE, (_, path, entry) => `${path}"${shownVariable(entry)}"`)}`);
+  const rest = changed.length > shown.length && element("span", {}, `and ${changed.length - shown.length} more lines`);
+  const block = () => element("pre", { class: "diff" }, shown.map(line), rest);
+  if (!shown.some(({ text }) => VARIABLE.test(text))) return block();
+  return {
+    ...element("div", { class: "notices" }),
+    // Dialogs keep their preview, while the values are shown and hidden.
+    get children() {
+      return [block(), valuesButton()];
+    },
+  };
 }

@@ -149,8 +149,9 @@ function commandCode(text) {
  * Shows a command line, with a button that copies it.
  *
  * @param {string} text
+ * @param {string} [shown] the same with hidden values
  */
-export function commandBlock(text) {
+export function commandBlock(text, shown = text) {
   const copy = async (/** @type {{ currentTarget: HTMLElement }} */ { currentTarget: button }) => {
     await navigator.clipboard.writeText(text);
     button.textContent = "Copied";
@@ -158,7 +159,7 @@ export function commandBlock(text) {
   return element(
     "div",
     { class: "command" },
-    commandCode(text),
+    commandCode(shown),
     // Browsers have no clipboard for plain HTTP from another computer.
     globalThis.isSecureContext && element("button", { type: "button", class: "small copy", onclick: copy }, "Copy"),
   );

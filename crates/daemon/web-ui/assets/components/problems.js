@@ -4,6 +4,7 @@ import { element } from "../core/dom.js";
 import { dateTime, duration, plural } from "../core/format.js";
 import { href } from "../core/router.js";
 import { commandBlock, tag, withInlineCode } from "./page.js";
+import { silenceButton } from "./silence.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -30,7 +31,28 @@ export function concerns(problem, kind, name) {
  * @param {string} [name]
  */
 export function problemsOf(app, kind, name) {
-  return problemList(app, app.state.problems.filter((problem) => concerns(problem, kind, name)));
+  return selectedProblems(app, (problem) => concerns(problem, kind, name));
+}
+
+/**
+ * Lists some of the problems; those that are silenced are folded.
+ *
+ * @param {App} app
+ * @param {(problem: Problem) => boolean} isSelected
+ */
+export function selectedProblems(app, isSelected) {
+  const list = problemList(app, app.state.problems.filter(isSelected));
+  const silenced = app.state.problemList?.Silenced?.filter(({ Problem }) => isSelected(Problem)) ?? [];
+  if (silenced.length > 0) list.children.push(element("div", { key: "silenced" }, folded(plural(silenced.length, "silenced problem"), silencedList(app, silenced))));
+  return list;
+}
+
+/**
+ * @param {App} app
+ * @param {import("../core/state.js").Silenced[]} silenced
+ */
+export function silencedList(app, silenced) {
+  return element("div", { class: "notices" }, silenced.map((silence) => card(app, silence.Problem, silence)));
 }
 
 /**
@@ -47,21 +69,24 @@ export function problemList(app, problems, unfolded = UNFOLDED_MAX) {
 /**
  * @param {App} app
  * @param {Problem} problem
+ * @param {import("../core/state.js").Silenced} [silence]
  */
-function card({ state }, { ID, Severity, Object: object, Since, Cause, Evidence, Output, Remedy }) {
+function card(app, problem, silence) {
+  const { state } = app;
+  const { ID, Severity, Object: object, Since, Cause, Evidence, Output, Remedy } = problem;
   const list = (/** @type {string[]} */ facts) => element("ul", { class: "muted" }, facts.map((fact) => element("li", {}, fact)));
   const [first, rest] = [Evidence.slice(0, UNFOLDED_MAX), Evidence.slice(UNFOLDED_MAX)];
   const output = element("pre", {}, Output.join("\n").replace(/\x1b\[[0-?]*[ -/]*[@-~]/g, ""));
   return element(
     "article",
-    { class: `problem card ${Severity}`, key: ID, "data-problem": ID },
+    { class: `problem card ${silence ? "silenced" : Severity}`, key: ID, "data-problem": ID },
     element(
       "div",
       {},
       element(
         "div",
         { class: "subject" },
-        tag(Severity, Severity === "critical" ? "bad" : "progress"),
+        tag(Severity, silence ? "idle" : Severity === "critical" ? "bad" : "progress"),
         element("a", { href: objectHref(object, state) }, object.Kind === "cluster" ? "cluster" : `${object.Kind} ${object.Name}`),
         element("time", { class: "muted", title: dateTime(Since) }, `for ${duration(state.now - Since)}`),
       ),
@@ -73,10 +98,13 @@ function card({ state }, { ID, Severity, Object: object, Since, Cause, Evidence,
     element(
       "div",
       {},
-      element("p", {}, element("span", { class: "muted" }, "Remedy: "), withInlineCode(Remedy.Text)),
-      Remedy.Node && element("p", { class: "muted" }, `On node ${Remedy.Node}${Remedy.Command && ":"}`),
+      Remedy.Text && element("p", {}, element("span", { class: "muted" }, "Remedy: "), withInlineCode(Remedy.Text)),
+      Remedy.Node && element("p", { class: "muted" }, `On node ${Remedy.Node}${Remedy.Command ? ":" : ""}`),
       Remedy.Command && commandBlock(Remedy.Command),
-      element("p", {}, element("span", { class: "muted" }, "Risk: "), withInlineCode(Remedy.Risk)),
+      Remedy.Risk && element("p", {}, element("span", { class: "muted" }, "Risk: "), withInlineCode(Remedy.Risk)),
+      silence && element("p", { class: "muted" }, silence.Until ? `Silenced until ${dateTime(silence.Until)}` : "Silenced by the label drover.silence"),
+      silence?.Comment && element("p", {}, silence.Comment),
+      silenceButton(app, problem, silence),
     ),
   );
 }

@@ -1,5 +1,7 @@
 // Requests to the Engine API of the server that this page comes from.
 
+import { openSocket } from "./socket.js";
+
 /**
  * Returns the URL of a path of the API. It is relative to the interface, since `drover ui` puts its secret before both.
  *
@@ -39,6 +41,16 @@ export async function send(method, path, body, signal) {
   });
   if (response.ok) return response;
   throw new ApiError(errorText(await response.text()) || `the server responded with ${response.status}`, response.status);
+}
+
+/**
+ * Opens an endless response. Browsers do not tell why a WebSocket was refused, so a plain request follows then.
+ *
+ * @param {string} path
+ * @param {AbortSignal} [signal]
+ */
+export async function follow(path, signal) {
+  return (await openSocket(apiUrl(path), signal)) ?? send("GET", path, undefined, signal);
 }
 
 /** A request that has failed. */
@@ -82,7 +94,7 @@ export function message(reason) {
  * @param {() => void} [onProgress] Called for each part of a line.
  */
 export async function readLines(path, onLine, signal, onProgress) {
-  const response = await send("GET", path, undefined, signal);
+  const response = await follow(path, signal);
   const decoder = new TextDecoder();
   let rest = "";
   for await (const chunk of chunks(response)) {

@@ -26,6 +26,7 @@ import { CurrentUsage } from "./usage.js";
  */
 
 const USAGE_INTERVAL_MS = 3000;
+const INFO_INTERVAL_MS = 60000;
 const ERRORS_MAX = 3;
 
 export class App {
@@ -44,6 +45,12 @@ export class App {
   /** `true` if the state is current, and changes are possible. */
   get isLive() {
     return this.connection.status === "live";
+  }
+
+  /** @returns {{ id: string, name: string }} Each is empty if it is unknown. */
+  get cluster() {
+    const cluster = this.resource("/info", INFO_INTERVAL_MS).value?.Swarm.Cluster;
+    return { id: cluster?.ID ?? "", name: cluster?.Spec?.Labels?.["drover.name"] ?? "" };
   }
 
   get role() {

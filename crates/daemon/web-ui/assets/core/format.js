@@ -92,3 +92,8 @@ export function ago(milliseconds, now = Date.now()) {
 
 /** Orders text with numbers by their value: `web.2` precedes `web.10`. */
 export const compareText = new Intl.Collator("en", { numeric: true }).compare;
+
+/** @param {Uint8Array} content */
+export function base64(content) {
+  return btoa(Array.from(content, (byte) => String.fromCharCode(byte)).join(""));
+}

@@ -15,7 +15,8 @@
  * @typedef {{ ID: string, Kind: string, Severity: "critical" | "warning", Object: ProblemObject, Related: ProblemObject[],
  *   Since: number, Cause: string, Evidence: string[], Output: string[],
  *   Remedy: { Text: string, Command: string, Node: string, Risk: string } }} Problem
- * @typedef {{ Problems: Problem[], Omitted: number, Incomplete: string, IsQuorumLost: boolean, Manager: string,
+ * @typedef {{ Problem: Problem, Until?: number, Comment?: string }} Silenced
+ * @typedef {{ Problems: Problem[], Silenced?: Silenced[], Omitted: number, Incomplete: string, IsQuorumLost: boolean, Manager: string,
  *   Managers: { ID: string, Name: string, IsReachable: boolean }[], LastBackup?: number }} ProblemList
  * @typedef {"pending" | "pulling" | "starting" | "healthy" | "serving" | "stopping" | "failed" | "ended"} Phase
  */

@@ -10,8 +10,6 @@ import { openSearch } from "./search.js";
 
 /** @typedef {import("../core/app.js").Section} Section */
 
-const INFO_INTERVAL_MS = 60000;
-
 export class Navigation {
   /** Only narrow screens fold the links. */
   isFolded = true;
@@ -32,7 +30,7 @@ export class Navigation {
   title() {
     const { status, problemList } = this.app.connection;
     const warning = this.app.isLive ? verdict(problemList, status).total : status;
-    const parts = [this.app.route.name, this.current?.label, "Drover"].filter(Boolean);
+    const parts = [this.app.cluster.name, this.app.route.name, this.current?.label, "Drover"].filter(Boolean);
     return `${warning ? `(${warning}) ` : ""}${parts.join(" · ")}`;
   }
 
@@ -48,7 +46,7 @@ export class Navigation {
     const links = sections.filter(({ parent }) => parent === undefined).map((section) => this.link(section));
     return [
       element("button", { class: "skip-link", onclick: () => document.querySelector("main")?.focus() }, "Skip to content"),
-      element("a", { class: "brand", href: href("") }, element("img", { src: "icon.svg", alt: "" }), "Drover"),
+      element("a", { class: "brand", href: href("") }, element("img", { src: "icon.svg", alt: "" }), app.cluster.name || "Drover"),
       element(
         "button",
         { class: "find", title: "Find", onclick: () => openSearch(app, sections) },
@@ -79,8 +77,7 @@ export class Navigation {
 
   session() {
     const { access, problemList, heardAt } = this.app.connection;
-    // The name of every cluster is `default`.
-    const cluster = this.app.resource("/info", INFO_INTERVAL_MS).value?.Swarm.Cluster?.ID;
+    const cluster = this.app.cluster.id;
     const lines = [
       cluster && `Cluster ${cluster.slice(0, 12)}`,
       problemList?.Manager && `Manager ${problemList.Manager}`,

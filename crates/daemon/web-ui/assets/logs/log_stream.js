@@ -1,6 +1,6 @@
 // Logs in the format of the Engine API.
 
-import { chunks, send } from "../core/api.js";
+import { chunks, follow, send } from "../core/api.js";
 
 /**
  * A line of a log.
@@ -17,7 +17,8 @@ import { chunks, send } from "../core/api.js";
  */
 export async function readLog(path, query, signal) {
   const parameters = new URLSearchParams({ stdout: "1", stderr: "1", timestamps: "1", details: "1", ...query });
-  return batches(await send("GET", `${path}?${parameters}`, undefined, signal));
+  const target = `${path}?${parameters}`;
+  return batches(await (query.follow === "1" ? follow(target, signal) : send("GET", target, undefined, signal)));
 }
 
 /** @param {Response} response */

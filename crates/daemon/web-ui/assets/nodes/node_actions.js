@@ -7,6 +7,7 @@ import { request } from "../core/api.js";
 import { commandLine } from "../core/command.js";
 import { element } from "../core/dom.js";
 import { href } from "../core/router.js";
+import { openLabelDialog } from "./label_dialog.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -28,6 +29,7 @@ export function nodeActions(app, node) {
   if (app.role !== "admin") return [];
   const others = AVAILABILITIES.filter(({ value }) => value !== node.Availability);
   return [
+    actionButton(app, "Change labels", () => openLabelDialog(app, node)),
     ...others.map((availability) => actionButton(app, availability.verb, () => openAvailabilityDialog(app, node, availability))),
     node.Role === "worker" && actionButton(app, "Remove", () => openRemoveDialog(app, node), { class: "danger" }),
   ];

@@ -4,11 +4,12 @@ import { recentChanges } from "../activity/recent.js";
 import { icon } from "../components/icon.js";
 import { actionButton, emptyState, pageHead, section } from "../components/page.js";
 import { filterField, matching, pageOf, pager } from "../components/paging.js";
-import { problemList } from "../components/problems.js";
+import { problemList, silencedList } from "../components/problems.js";
 import { element } from "../core/dom.js";
 import { href } from "../core/router.js";
 import { stackTable } from "../stacks/stack_table.js";
 import { figures } from "./figures.js";
+import { openNameDialog } from "./name_dialog.js";
 import { verdict } from "./verdict.js";
 
 /** @typedef {import("../core/app.js").App} App */
@@ -24,11 +25,16 @@ export const overview = { path: "", label: "Overview", open: (app) => ({ render:
 function render(app) {
   const { problemList: list, status } = app.connection;
   const { meaning, title, detail } = verdict(list, status);
+  const actions = [
+    app.role === "admin" && actionButton(app, "Name the cluster", () => openNameDialog(app)),
+    app.role !== "view" && actionButton(app, "Deploy a compose file", () => location.assign(href("deploy"))),
+  ];
   return [
-    pageHead("Overview", { actions: app.role !== "view" && actionButton(app, "Deploy a compose file", () => location.assign(href("deploy"))) }),
+    pageHead("Overview", { actions }),
     element("div", { class: `verdict ${meaning}`, role: "status" }, icon(meaning), element("div", {}, element("strong", {}, title), element("p", {}, detail))),
     figures(app),
     list && list.Problems.length > 0 && problems(app, list.Problems),
+    list?.Silenced?.length ? section("Silenced", silencedList(app, list.Silenced)) : null,
     section("Stacks", stackTable(app, { hasFilter: false })),
     section("Recent changes", recentChanges(app, CHANGES_SHOWN)),
   ];

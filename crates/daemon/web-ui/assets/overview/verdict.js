@@ -15,6 +15,7 @@ export function verdict(list, status) {
   const total = list.Problems.length + list.Omitted;
   if (total === 0) {
     if (doubt) return { meaning: "idle", total, title: "Unknown", detail: doubt };
+    if (list.Silenced?.length) return { meaning: "idle", total, title: `No problems, except ${count(list.Silenced.length)} silenced`, detail: "All other checks pass." };
     return { meaning: "good", total, title: "No problems", detail: "Nodes, services, networks, routes and requests pass their checks." };
   }
   const critical = list.Problems.filter(({ Severity }) => Severity === "critical").length;

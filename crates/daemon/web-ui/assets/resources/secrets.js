@@ -1,12 +1,13 @@
 // Secrets and configs, and the services that use them.
 
-import { commandBlock, emptyState, facts, link, notFound, notice, pageHead, relativeTime, section } from "../components/page.js";
+import { actionButton, commandBlock, emptyState, facts, link, notFound, notice, pageHead, relativeTime, section } from "../components/page.js";
 import { table } from "../components/table.js";
 import { commandLine } from "../core/command.js";
 import { element } from "../core/dom.js";
 import { bytes } from "../core/format.js";
 import { href } from "../core/router.js";
 import { SERVICE_COLUMN, assignments, namesOf, stackLink, usedByColumn, withServices } from "./cells.js";
+import { openCreateDialog } from "./create_dialog.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -45,7 +46,7 @@ const list = (app, path) => app.resource(`/${path}`, INTERVAL_MS);
 function listPage(app, { noun, path, label, summary }) {
   const created = (/** @type {Secret} */ { CreatedAt }) => Date.parse(CreatedAt);
   return [
-    pageHead(label, { summary }),
+    pageHead(label, { summary, actions: app.role !== "view" && actionButton(app, `Create a ${noun}`, () => openCreateDialog(app, noun), { class: "primary" }) }),
     withServices(app, path, list(app, path), (rows, servicesOf) =>
       table(app, {
         label,

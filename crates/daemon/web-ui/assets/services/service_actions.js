@@ -4,6 +4,7 @@ import { openChangeDialog } from "../components/dialog.js";
 import { changes, diffBlock } from "../components/diff.js";
 import { bind, checkbox, field } from "../components/fields.js";
 import { actionButton } from "../components/page.js";
+import { shownValue, shownVariable, valuesButton, variableValues } from "../components/values.js";
 import { request } from "../core/api.js";
 import { commandLine } from "../core/command.js";
 import { element } from "../core/dom.js";
@@ -122,6 +123,7 @@ async function changeImage(app, service) {
 async function editEnvironment(app, service) {
   const before = ((await readService(service.ID)).Spec.TaskTemplate.ContainerSpec.Env ?? []).map(parseVariable);
   const variables = before.map((variable) => ({ ...variable }));
+  const stored = new Set(variables);
   const flags = () => {
     const { added, removed } = environmentChange(before, variables);
     return [...removed.flatMap((name) => ["--env-rm", name]), ...added.flatMap((entry) => ["--env-add", entry])];
@@ -131,20 +133,31 @@ async function editEnvironment(app, service) {
     confirm: "Update",
     className: "large",
     effect: editEffect(service),
-    fields: (update) => variableFields(variables, update),
+    fields: (update) => variableFields(variables, stored, update),
     edit: ({ TaskTemplate: { ContainerSpec: container } }) => {
       if (variables.some(({ name, value }) => name.includes("=") || (value && !name))) throw new Error("Each variable needs a name without “=”.");
       if (flags().length > 0) container.Env = changeEnvironment(container.Env ?? [], environmentChange(before, variables));
     },
     command: () => (flags().length > 0 ? commandLine("service", "update", ...flags(), service.Name) : ""),
+    shownCommand: () => commandLine("service", "update", ...flags().map(shownVariable), service.Name),
   });
 }
 
 /**
  * @param {import("./spec_edits.js").Variable[]} variables
+ * @param {Set<import("./spec_edits.js").Variable>} stored those whose value the user has not typed
  * @param {() => void} update
  */
-function variableFields(variables, update) {
+function variableFields(variables, stored, update) {
+  const valueField = (/** @type {import("./spec_edits.js").Variable} */ variable) => {
+    const bound = { ...bind(variable, "value"), placeholder: "value" };
+    if (variableValues.areShown || !stored.has(variable)) return bound;
+    const oninput = (/** @type {{ target: HTMLInputElement }} */ event) => {
+      stored.delete(variable);
+      bound.oninput(event);
+    };
+    return { ...bound, value: "", placeholder: `${shownValue(variable.value)} (type to replace)`, oninput };
+  };
   const button = (/** @type {string} */ text, /** @type {() => unknown} */ edit) => {
     const onclick = () => {
       edit();
@@ -158,11 +171,11 @@ function variableFields(variables, update) {
       { class: "variable" },
       element("input", { ...bind(variable, "name"), "aria-label": `Name ${index + 1}`, placeholder: "NAME" }),
       // An `input` would drop the line breaks of a value.
-      element("textarea", { ...bind(variable, "value"), "aria-label": `Value ${index + 1}`, placeholder: "value", rows: 1 }),
+      element("textarea", { ...valueField(variable), "aria-label": `Value ${index + 1}`, rows: 1 }),
       button("Unset", () => variables.splice(index, 1)),
     ),
   );
-  return [element("div", { class: "list" }, rows, element("div", { key: "add" }, button("Add a variable", () => variables.push({ name: "", value: "" }))))];
+  return [element("div", { class: "list" }, stored.size > 0 && valuesButton(), rows, element("div", { key: "add" }, button("Add a variable", () => variables.push({ name: "", value: "" }))))];
 }
 
 /**

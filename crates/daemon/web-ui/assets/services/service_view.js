@@ -10,6 +10,7 @@ import { ROLLOUT_PHASES, groupBy, meaning } from "../core/state.js";
 import { runs } from "../jobs/runs.js";
 import { LogsView } from "../logs/logs_view.js";
 import { addresses } from "./addresses.js";
+import { exposure } from "./exposure.js";
 import { revisions } from "./revisions.js";
 import { serviceActions } from "./service_actions.js";
 import { inspect } from "./service_api.js";
@@ -41,6 +42,7 @@ export function openService(app, route) {
     ["logs", "Log", () => new LogsView(app, { service: opened.Name })],
     ["charts", "Charts", () => openCharts(app, opened)],
     ["specification", "Specification", () => ({ render: () => [specification(app, current())] })],
+    ["exposure", "Exposure", () => ({ render: () => exposure(app, current()) })],
     ["revisions", "Revisions", () => ({ render: () => [revisions(app, "service", opened.Name, current().Stack)] })],
     ["timeline", "Timeline", () => ({ render: () => timeline(app, current()) })],
   ]);

@@ -1,6 +1,7 @@
 // The specification of a service, as far as the user may read it.
 
 import { facts, link, loaded, section } from "../components/page.js";
+import { shownValue, shownVariable, valuesButton } from "../components/values.js";
 import { quote } from "../core/command.js";
 import { element } from "../core/dom.js";
 import { bytes, plural } from "../core/format.js";
@@ -33,12 +34,13 @@ export function specification(app, service) {
       ["Scheduling", [["Mode", service.Mode], ...schedulingFacts(spec)]],
       ["Network", [["Addresses", addresses(app, [service], ADDRESSES_MAX) || "none"], ["Networks", networks(app, spec)]]],
       ["Mounts", mountFacts(container)],
-      ["Environment", (container.Env ?? []).map(parseVariable).map(({ name, value }) => [name, code(value)])],
+      ["Environment", (container.Env ?? []).map(parseVariable).map(({ name, value }) => [name, code(shownValue(value))])],
       ["Labels", Object.entries(spec.Labels ?? {}).map(([name, value]) => [name, code(value)])],
     ];
+    const json = JSON.stringify(spec, (key, value) => (key === "Env" && Array.isArray(value) ? value.map(shownVariable) : value), 2);
     return [
-      element("div", { class: "specification" }, groups.map(([title, entries]) => entries.length > 0 && section(title, facts(entries)))),
-      element("details", {}, element("summary", {}, "All fields as JSON"), element("pre", { class: "card json" }, JSON.stringify(spec, null, 2))),
+      element("div", { class: "specification" }, groups.map(([title, entries]) => entries.length > 0 && section(title, facts(entries), title === "Environment" && valuesButton()))),
+      element("details", {}, element("summary", {}, "All fields as JSON"), element("pre", { class: "card json" }, json)),
     ];
   });
 }

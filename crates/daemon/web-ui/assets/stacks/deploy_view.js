@@ -3,8 +3,9 @@
 import { bind, checkbox, field } from "../components/fields.js";
 import { actionButton, emptyState, pageHead } from "../components/page.js";
 import { element } from "../core/dom.js";
-import { bytes } from "../core/format.js";
+import { base64, bytes } from "../core/format.js";
 import { href } from "../core/router.js";
+import { restoreValues } from "./hidden_values.js";
 import { COMPOSE_FILE, NEEDS_CLIENT, hasClient, openPlanDialog } from "./stack_actions.js";
 
 /** In base64, more would exceed the largest request that `drover ui` accepts. */
@@ -16,6 +17,10 @@ export class DeployView {
   options = { prune: false, pin: true, credentials: false };
   /** @type {{ path: string, content: Uint8Array }[]} */
   files = [];
+  /** @type {Map<string, string>} */
+  hidden = new Map();
+  /** The index of the stack, if the file is its export. */
+  exportIndex = "";
 
   /**
    * @param {import("../core/app.js").App} app
@@ -47,7 +52,7 @@ export class DeployView {
       element(
         "div",
         { class: "column" },
-        field("Name of the stack", bind(values, "stack")),
+        field("Name of the stack", { ...bind(values, "stack"), readonly: this.exportIndex !== "" }),
         field(`Variables (${ENV_FILE})`, { ...bind(values, "variables"), rows: 4, placeholder: "TAG=1.27" }, "textarea"),
         field("Add files: compose, configs, secrets", { type: "file", multiple: true, onchange }),
         element("div", { class: "notices" }, this.renderFiles()),
@@ -86,18 +91,14 @@ export class DeployView {
   plan() {
     const { values, options } = this;
     const text = (/** @type {string} */ path, /** @type {string} */ content) => ({ path, content: new TextEncoder().encode(content) });
-    const files = [...this.files, text(COMPOSE_FILE, values.compose), text(ENV_FILE, values.variables)];
+    const files = [...this.files, text(COMPOSE_FILE, restoreValues(values.compose, this.hidden)), text(ENV_FILE, values.variables)];
     const Files = Object.fromEntries(files.map(({ path, content }) => [path.replace(/^\.\//, ""), base64(content)]));
     if (Object.keys(Files).length < files.length) throw new Error("Two files have the same path: change or remove one.");
     openPlanDialog(this.app, {
       Stack: values.stack.trim(),
       Project: { Files, Prune: options.prune, ResolveImage: options.pin ? "always" : "never" },
       WithRegistryAuth: options.credentials,
+      exportIndex: this.exportIndex,
     });
   }
-}
-
-/** @param {Uint8Array} content */
-function base64(content) {
-  return btoa(Array.from(content, (byte) => String.fromCharCode(byte)).join(""));
 }

@@ -3,6 +3,7 @@
 import { actionButton, pageHead } from "../components/page.js";
 import { href } from "../core/router.js";
 import { DeployView } from "./deploy_view.js";
+import { EditView } from "./edit_view.js";
 import { servicesByStack, stackTable } from "./stack_table.js";
 import { openStack } from "./stack_view.js";
 
@@ -21,7 +22,12 @@ export const stacks = {
 };
 
 /** @type {Section} */
-export const deploy = { path: "deploy", label: "Deploy", parent: "stacks", open: (app, { name }) => new DeployView(app, name) };
+export const deploy = {
+  path: "deploy",
+  label: "Deploy",
+  parent: "stacks",
+  open: (app, { name, tab }) => (tab === "edit" ? new EditView(app, name) : new DeployView(app, name)),
+};
 
 /** @param {App} app */
 function list(app) {

@@ -2,6 +2,7 @@
 
 import { openChangeDialog } from "../components/dialog.js";
 import { changes, diffBlock } from "../components/diff.js";
+import { checkbox } from "../components/fields.js";
 import { serviceEffects } from "../components/forecast.js";
 import { notice, tag } from "../components/page.js";
 import { apiUrl, request } from "../core/api.js";
@@ -19,7 +20,7 @@ import { href } from "../core/router.js";
  */
 
 export const COMPOSE_FILE = "compose.yaml";
-export const NEEDS_CLIENT = "Stacks are deployed and removed by the client: open the link of a current “drover ui”, or use the command line.";
+export const NEEDS_CLIENT = "Stacks are edited, deployed and removed by the client: open the link of a current “drover ui”, or use the command line.";
 
 const STACK_LABEL = "com.docker.stack.namespace";
 /** @type {Record<string, import("../components/page.js").Meaning>} */
@@ -42,12 +43,27 @@ function run(command) {
 }
 
 /**
+ * @param {string} Stack
+ * @returns {Promise<{ File: string, Index: string, IsPinned: boolean }>}
+ */
+export async function exportStack(Stack) {
+  if (!hasClient()) throw new Error(NEEDS_CLIENT);
+  const { Output } = await run({ Command: "export", Stack }).catch((reason) => {
+    // A client of an earlier release does not know the command.
+    throw reason.status === 400 ? new Error(NEEDS_CLIENT) : reason;
+  });
+  return JSON.parse(Output);
+}
+
+/**
  * Shows the plan of a deployment, and executes it unless the stack has changed since.
  *
  * @param {App} app
- * @param {{ Stack: string, Project: Project, WithRegistryAuth: boolean }} deployment
+ * @param {{ Stack: string, Project: Project, WithRegistryAuth: boolean, exportIndex: string }} deployment
  */
-export function openPlanDialog(app, { Stack, Project, WithRegistryAuth }) {
+export function openPlanDialog(app, { Stack, Project, WithRegistryAuth, exportIndex }) {
+  const options = { overwrite: false };
+  const isOutdated = () => exportIndex !== "" && Index !== "" && Index !== exportIndex;
   let [Index, shownWarnings] = ["", ""];
   const flags = () => [
     Project.Prune && "--prune",
@@ -59,11 +75,13 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth }) {
     title: `Deploy ${Stack}`,
     confirm: "Deploy",
     className: "large",
+    fields: () => [isOutdated() && checkbox("Plan anyway, which may undo the other change", options, "overwrite")],
     preview: async () => {
       const { Output, Warnings } = await run({ Command: "plan", Stack, Project });
       /** @type {{ Index: string, Steps: Step[] }} */
       const plan = JSON.parse(Output);
       [Index, shownWarnings] = [plan.Index, Warnings];
+      if (isOutdated() && !options.overwrite) throw new Error(`${Stack} has changed since you began to edit it. Reload the page to edit its current state.`);
       return [...(Warnings ? [notice(Warnings.trim(), "progress")] : []), ...plan.Steps.map(stepBlock)];
     },
     command: () => commandLine("stack", "deploy", "-c", COMPOSE_FILE, ...flags().flatMap((flag) => flag || []), Stack),

@@ -1,7 +1,7 @@
 // One stack.
 
 import { actionButton, pageHead, section } from "../components/page.js";
-import { problemList } from "../components/problems.js";
+import { selectedProblems } from "../components/problems.js";
 import { count, plural } from "../core/format.js";
 import { href } from "../core/router.js";
 import { jobTable } from "../jobs/job_table.js";
@@ -48,12 +48,13 @@ function head(app, name, services) {
       tags: stateTag(worstState(services)),
       summary: [`${plural(services.length, "service")} · ${count(running)} of ${plural(desired, "replica")}`, addresses(app, services)],
       actions: app.canChange(name) && [
+        actionButton(app, "Edit", () => location.assign(href("deploy", name, "edit"))),
         actionButton(app, "Deploy a compose file", () => location.assign(href("deploy", name))),
         actionButton(app, "Roll back", () => openRestoreDialog(app, "stack", name)),
         actionButton(app, "Remove", () => openRemoveDialog(app, name), { class: "danger" }),
       ],
     }),
-    problemList(app, app.state.problems.filter((problem) => [problem.Object, ...problem.Related].some(({ Stack }) => Stack === name))),
+    selectedProblems(app, (problem) => [problem.Object, ...problem.Related].some(({ Stack }) => Stack === name)),
   ];
 }
 
