@@ -20,6 +20,7 @@ mod unlock;
 mod unlock_key;
 mod update;
 mod verify_backup;
+mod webhook;
 
 use anyhow::Result;
 use clap::Subcommand;
@@ -47,6 +48,8 @@ pub enum Command {
     Leave(leave::Arguments),
     /// List the settings of the swarm
     Settings(show_settings::Arguments),
+    /// Send a trial notification to the webhook
+    TestWebhook,
     /// Unlock this manager after a restart
     Unlock,
     /// Display or rotate the unlock key of managers
@@ -69,6 +72,7 @@ impl Command {
             Self::JoinToken(arguments) => join_token::run(context, arguments).await,
             Self::Leave(arguments) => leave::run(context, arguments).await,
             Self::Settings(arguments) => show_settings::run(context, arguments).await,
+            Self::TestWebhook => webhook::test(context).await,
             Self::Unlock => unlock::run(context).await,
             Self::UnlockKey(arguments) => unlock_key::run(context, arguments).await,
             Self::Update(arguments) => update::run(context, arguments).await,

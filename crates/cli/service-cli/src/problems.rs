@@ -5,25 +5,27 @@
 //!
 //! It detects nothing.
 
+mod silence;
 mod text;
 pub mod why;
 
 use client::{EngineClient, Route};
 use problem::ProblemList;
 
-pub use text::{incomplete_note, render};
+pub use text::{incomplete_note, render, render_silenced};
 
-/// Returns all problems, or those of a service; `None` if the daemon is too old to know any.
+/// Returns all problems, or those of a service, stack or node; `None` if the daemon is too old to know any.
 pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Result<Option<ProblemList>> {
     let route = || Route::new("/drover/problems").with("risks", "true");
     match (engine.get(route()).await, service) {
         (Err(error), _) if error.is_not_found() => Ok(None),
         // Only now is it certain what a 404 refers to.
-        (Ok(_), Some(name)) => match engine.get(route().with("service", name)).await {
+        (Ok(_), Some(name)) => match engine
+            .get(route().with("service", name).with("orStackOrNode", "true"))
+            .await
+        {
             Err(error) if error.is_not_found() => {
-                anyhow::bail!(
-                    "no such service: {name}; for nodes and stacks, run `drover why` without a name"
-                )
+                anyhow::bail!("no such service: {name}, nor a stack or node; `drover why` lists all problems")
             }
             list => Ok(Some(list?)),
         },

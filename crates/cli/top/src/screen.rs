@@ -78,8 +78,12 @@ fn status(cluster: &Cluster, zone: &TimeZone, width: usize) -> Line<'static> {
         1 => format!("1 {noun}"),
         count => format!("{count} {noun}s"),
     };
+    let silenced = match list.silenced.len() {
+        0 => String::new(),
+        count => format!(", besides {count} silenced"),
+    };
     let counts = [
-        format::capitalized(&counted(list.problems.len() + list.omitted, "problem")),
+        format::capitalized(&counted(list.problems.len() + list.omitted, "problem")) + silenced.as_str(),
         counted(cluster.nodes.len(), "node"),
         counted(cluster.services.len(), "service"),
         counted(cluster.live_tasks().count(), "task"),

@@ -377,6 +377,7 @@ components:
         ScheduleStatus:
           $ref: '#/components/schemas/ScheduleStatus'
         Problems: {type: array, items: {$ref: '#/components/schemas/Problem'}}
+        Silenced: {type: array, items: {$ref: '#/components/schemas/SilencedProblem'}}
         Incomplete: {type: string, description: The reason why problems may be missing.}
         Autoscaling: {type: string, description: 'The load of an autoscaled service, and the last decision.'}
         Findings:

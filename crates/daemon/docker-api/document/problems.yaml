@@ -7,11 +7,52 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: service, in: query, schema: {type: string}, description: Only those of the service with this name or id.}
+        - {name: orStackOrNode, in: query, schema: {type: boolean}, description: Lets `service` also name a stack or a node.}
         - {name: risks, in: query, schema: {type: boolean}, description: Includes the problems of the kind `risk`.}
       responses:
         '200':
           description: The problems.
           content: {application/json: {schema: {$ref: '#/components/schemas/ProblemList'}}}
+
+  /drover/problems/silences:
+    get:
+      operationId: listSilences
+      summary: List the silences that have not expired
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The silences.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/SilenceEntry'}}}}
+    post:
+      operationId: createSilence
+      summary: Silence an open problem, or replace its silence
+      x-drover-extension: true
+      parameters:
+        - {name: id, in: query, required: true, schema: {type: string}, description: The id of the problem.}
+        - {name: for, in: query, required: true, schema: {type: string}, description: A duration from `1s` to `365d`.}
+        - {name: comment, in: query, schema: {type: string}, description: A line of up to 200 bytes for all roles.}
+      responses:
+        '200':
+          description: The silence is stored. It applies from the next check on.
+          content: {application/json: {schema: {$ref: '#/components/schemas/SilenceEntry'}}}
+    delete:
+      operationId: removeSilence
+      summary: End a silence
+      x-drover-extension: true
+      parameters:
+        - {name: id, in: query, required: true, schema: {type: string}, description: The id of the problem.}
+      responses:
+        '200': {description: The silence is removed.}
+
+  /drover/problems/trial:
+    post:
+      operationId: testWebhook
+      summary: Send a trial notification from this manager
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The result, which may be a failure.
+          content: {application/json: {schema: {$ref: '#/components/schemas/TrialResult'}}}
 
   /drover/problems/report:
     get:
@@ -43,12 +84,39 @@ components:
       required: [Problems, Omitted, Incomplete, IsQuorumLost, Manager, Managers]
       properties:
         Problems: {type: array, items: {$ref: '#/components/schemas/Problem'}, description: Critical ones come first.}
+        Silenced: {type: array, items: {$ref: '#/components/schemas/SilencedProblem'}}
         Omitted: {type: integer, description: The number of problems for which the list has no room.}
         Incomplete: {type: string, description: Why the list may lack problems or have outdated ones; empty if it is current.}
         IsQuorumLost: {type: boolean}
         Manager: {type: string, description: The name of the answering manager.}
         Managers: {type: array, items: {$ref: '#/components/schemas/ManagerEntry'}}
         LastBackup: {type: integer, description: 'The newest scheduled backup, in milliseconds since 1970-01-01 UTC.'}
+
+    SilencedProblem:
+      type: object
+      description: An open problem that does not count.
+      required: [Problem, Comment]
+      properties:
+        Problem: {$ref: '#/components/schemas/Problem'}
+        Until: {type: integer, description: Milliseconds since 1970-01-01 UTC; absent if a label of its service silences it.}
+        Comment: {type: string}
+
+    SilenceEntry:
+      type: object
+      description: The decision that a problem does not count for some time.
+      required: [ID, Until, Comment]
+      properties:
+        ID: {type: string, description: The id of the problem.}
+        Until: {type: integer, description: Milliseconds since 1970-01-01 UTC.}
+        Comment: {type: string}
+
+    TrialResult:
+      type: object
+      description: The result of a trial notification.
+      required: [Manager, Error]
+      properties:
+        Manager: {type: string}
+        Error: {type: string, description: Empty if the receiver has accepted it.}
 
     ManagerEntry:
       type: object

@@ -55,6 +55,7 @@ mod service_image;
 mod service_logs;
 mod service_routes;
 mod service_runs;
+mod silence;
 mod stats;
 mod swarm;
 mod swarm_import;

@@ -20,7 +20,7 @@ pub(crate) struct OpenProblems {
 impl OpenProblems {
     /// Returns the events that lead to a list.
     pub fn advance_to(&mut self, list: &ProblemList, now: Timestamp) -> Vec<Event> {
-        let listed: BTreeSet<&String> = list.problems.iter().map(|problem| &problem.id).collect();
+        let listed: BTreeSet<&String> = list.all().map(|problem| &problem.id).collect();
         let mut events = Vec::new();
         self.actors.retain(|id, actor| {
             let is_closed = list.is_complete() && !listed.contains(id);

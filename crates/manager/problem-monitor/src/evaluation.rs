@@ -6,13 +6,13 @@ use std::time::Duration;
 use consensus::Member;
 use diagnosis::{Engine, Input, is_under_maintenance};
 use model::{Node, NodeId, NodeState, Role, Timestamp};
-use problem::{Detected, Kind, ObjectKind, Problem, ProblemList, name_some};
+use problem::{Detected, Kind, ObjectKind, Problem, ProblemList, milliseconds, name_some};
 use store::View;
 
 use crate::detectors::{manager, node};
-use crate::limits;
 use crate::reports::Coverage;
 use crate::tracker::Tracker;
+use crate::{limits, silence};
 
 /// All that the leader knows at one time.
 pub(crate) struct Observation {
@@ -52,8 +52,10 @@ pub(crate) fn evaluate(engine: &mut Engine, tracker: &mut Tracker, observation: 
     } else {
         format!("there is no report yet from {}", name_some(node::names(view, nodes.missing.keys())))
     };
+    let (problems, silenced) = silence::split(view, problems, milliseconds(*now));
     ProblemList {
         problems,
+        silenced,
         omitted,
         incomplete,
         managers,

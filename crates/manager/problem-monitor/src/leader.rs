@@ -75,7 +75,7 @@ impl Leader<'_> {
             (list, engine, tracker) = file_system::unblock(&*file.file_system, work).await;
             state.update(|snapshot| {
                 snapshot.term = term;
-                snapshot.reporters = tracker.reporters(&list.problems);
+                snapshot.reporters = tracker.reporters(list.all());
                 snapshot.list = list.clone();
             });
             self.monitor.publish(list);

@@ -17,6 +17,7 @@ pub mod notification;
 pub mod outbox;
 mod reports;
 mod request_logs;
+mod silence;
 mod snapshot;
 mod state;
 mod tracker;

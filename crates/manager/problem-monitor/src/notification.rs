@@ -5,10 +5,16 @@
 //!
 //! The rest of this crate detects the problems, keeps the outbox, and copies it to the other managers.
 
+mod alertmanager;
 mod message;
 mod notifier;
+mod queue;
 mod retry;
 mod transport;
+mod trial;
 
+pub use message::{Request, Webhook};
 pub use notifier::Notifier;
+pub use queue::Queue;
 pub use transport::{DeliveryError, HttpTransport, Transport};
+pub use trial::send_trial;

@@ -11,8 +11,6 @@ const CLOSE_DELAY_MS: i64 = 30_000;
 const FLAP_WINDOW_MS: i64 = 15 * 60_000;
 /// Twice the length of the list, so that ended problems leave room for open ones.
 const ENTRIES_MAX: usize = 2000;
-/// The notifications in a request. Chat servers limit the length of a message.
-const BATCH_MAX: usize = 20;
 
 /// A change of a problem.
 #[derive(Debug)]
@@ -100,6 +98,32 @@ impl Outbox {
         self.evict(&open);
     }
 
+    /// Records, after [`Self::observe`], a problem that is open but not to be notified. If the receiver knows it, it gets
+    /// the `close` when the problem ends.
+    pub fn withhold(&mut self, id: &str) {
+        let Some(entry) = self.0.get_mut(id) else { return };
+        match entry.delivered {
+            Delivered::Nothing => self.forget(id),
+            Delivered::Open(severity) => (entry.absent_since, entry.problem.severity) = (None, severity),
+            Delivered::Close => {}
+        }
+    }
+
+    /// Drops the notifications of a problem.
+    pub fn forget(&mut self, id: &str) {
+        self.0.remove(id);
+    }
+
+    /// Returns the problems that the receiver takes for open, and of which nothing is due.
+    pub fn announced(&self, completeness: Completeness, now: i64) -> impl Iterator<Item = &Problem> {
+        self.0
+            .values()
+            .filter(move |it| {
+                matches!(it.delivered, Delivered::Open(_)) && it.due(completeness, now).is_none()
+            })
+            .map(|it| &it.problem)
+    }
+
     /// Sets the receiver after [`Self::observe`]. Open problems that were sent to another URL are due again.
     pub fn address_to(&mut self, url: &str, problems: &[&Problem]) {
         let receiver = problem::node_report::digest(url.as_bytes()) as u32;
@@ -114,7 +138,7 @@ impl Outbox {
         }
     }
 
-    /// Returns the notifications for the next request, critical ones first.
+    /// Returns the notifications that wait, critical ones first.
     pub fn due(&self, completeness: Completeness, now: i64) -> Vec<Notification> {
         let mut due: Vec<_> = self
             .0
@@ -122,10 +146,7 @@ impl Outbox {
             .filter_map(|entry| Some((entry.due(completeness, now)?, &entry.problem)))
             .collect();
         due.sort_by_key(|(action, problem)| (problem.severity, *action, problem.object.kind));
-        due.into_iter()
-            .take(BATCH_MAX)
-            .map(|(action, problem)| Notification { action, problem: problem.clone() })
-            .collect()
+        due.into_iter().map(|(action, problem)| Notification { action, problem: problem.clone() }).collect()
     }
 
     /// Records that the receiver has accepted notifications.
@@ -203,8 +224,9 @@ fn summary(problem: &Problem) -> Problem {
 mod tests {
     use super::*;
 
-    /// Returns the notifications for a timeline with a letter per 10 s: `w`arning, `c`ritical, `.` absent, `?` unknown. At a
-    /// capital letter or `_`, the receiver is down. Each step has another leader, which reads the stored outbox.
+    /// Returns the notifications for a timeline with a letter per 10 s: `w`arning, `c`ritical, `s`ilenced, `.` absent,
+    /// `?` unknown. At a capital letter or `_`, the receiver is down.
+    /// Each step has another leader, which reads the stored outbox.
     fn notify(timeline: &str) -> String {
         let (mut outbox, mut sent) = (Outbox::default(), Vec::new());
         for (step, letter) in (0..).zip(timeline.chars()) {
@@ -212,10 +234,13 @@ mod tests {
             let problem = Problem { severity, output: vec!["password".into()], ..Problem::default() };
             let completeness = if letter == '?' { Completeness::Partial } else { Completeness::Complete };
             outbox.observe(
-                letter.is_alphabetic().then_some(&problem).as_slice(),
+                (letter.is_alphabetic() && letter != 's').then_some(&problem).as_slice(),
                 completeness,
                 step * 10_000,
             );
+            if letter == 's' {
+                outbox.withhold(&problem.id);
+            }
             if !letter.is_uppercase() && letter != '_' {
                 let due = outbox.due(completeness, step * 10_000);
                 sent.extend(due.iter().map(|it| format!("{}@{step}", it.action.as_str())));
@@ -254,6 +279,13 @@ mod tests {
     }
 
     #[test]
+    fn silence_is_neither_an_opening_nor_a_resolution() {
+        assert_eq!(notify("sssss....."), "");
+        assert_eq!(notify("Wssw"), "open@3");
+        assert_eq!(notify("wsssssw...."), "open@0 close@10");
+    }
+
+    #[test]
     fn missing_knowledge_closes_nothing() {
         assert_eq!(notify("w??????w...."), "open@0 close@11");
         assert_eq!(notify("w.??????"), "open@0");
@@ -279,7 +311,7 @@ mod tests {
         }
 
         assert!(outbox.0.values().map(|entry| entry.problem.since).eq(1000..3000));
-        assert_eq!(outbox.due(Completeness::Complete, 0).len(), 20);
+        assert_eq!(outbox.due(Completeness::Complete, 0).len(), 2000);
     }
 
     #[test]

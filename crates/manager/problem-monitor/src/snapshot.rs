@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use file_system::FileSystem;
 use file_system::atomic::SyncMode;
-use problem::{Problem, ProblemList};
+use problem::{Problem, ProblemList, SilencedProblem};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -37,6 +37,16 @@ impl Snapshot {
             |problem: &Problem| Problem { evidence: Vec::new(), output: Vec::new(), ..problem.clone() };
         let list = ProblemList {
             problems: self.list.problems.iter().map(strip).collect(),
+            silenced: self
+                .list
+                .silenced
+                .iter()
+                .map(|it| SilencedProblem {
+                    problem: strip(&it.problem),
+                    until: it.until,
+                    comment: String::new(),
+                })
+                .collect(),
             ..ProblemList::default()
         };
         Self { term: 0, version: 0, list, reporters: self.reporters.clone(), outbox: self.outbox.clone() }
@@ -45,9 +55,11 @@ impl Snapshot {
     /// Returns `true` if they differ in more than the next leader detects again.
     fn has_other_history(&self, other: &Self) -> bool {
         fn starts(list: &ProblemList) -> impl Iterator<Item = (&str, i64)> {
-            list.problems.iter().map(|problem| (problem.id.as_str(), problem.since))
+            list.all().map(|problem| (problem.id.as_str(), problem.since))
         }
-        self.outbox != other.outbox || starts(&self.list).ne(starts(&other.list))
+        self.outbox != other.outbox
+            || self.list.silenced.len() != other.list.silenced.len()
+            || starts(&self.list).ne(starts(&other.list))
     }
 }
 

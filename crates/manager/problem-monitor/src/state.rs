@@ -7,6 +7,7 @@ use problem::{Detected, ProblemList};
 use tokio::sync::watch;
 
 use crate::Snapshot;
+use crate::notification::Transport;
 use crate::outbox::Outbox;
 
 /// The time after which a follower is told that nothing has changed.
@@ -17,6 +18,8 @@ pub struct ProblemState {
     list: watch::Sender<Arc<ProblemList>>,
     pub(crate) snapshot: watch::Sender<Arc<Snapshot>>,
     pub(crate) delivery_problem: watch::Sender<Option<Detected>>,
+    /// That of the notifier, once it runs.
+    pub(crate) transport: watch::Sender<Option<Arc<dyn Transport>>>,
 }
 
 impl Default for ProblemState {
@@ -25,6 +28,7 @@ impl Default for ProblemState {
             list: watch::Sender::new(Arc::new(unchecked())),
             snapshot: watch::Sender::default(),
             delivery_problem: watch::Sender::default(),
+            transport: watch::Sender::default(),
         }
     }
 }

@@ -41,7 +41,7 @@ impl Tracker {
             last_seen: TAKEOVER,
             is_open: true,
         };
-        Self(snapshot.list.problems.iter().map(|problem| (problem.id.clone(), resume(problem))).collect())
+        Self(snapshot.list.all().map(|problem| (problem.id.clone(), resume(problem))).collect())
     }
 
     /// Records a run of all detectors. `is_unknown` says whether a problem could exist without being detected.
@@ -89,8 +89,11 @@ impl Tracker {
     }
 
     /// Returns the reporters of some problems, as a [`Snapshot`] has them.
-    pub fn reporters(&self, problems: &[Problem]) -> BTreeMap<String, Vec<String>> {
-        let tracked = problems.iter().filter_map(|problem| self.0.get(&problem.id));
+    pub fn reporters<'a>(
+        &self,
+        problems: impl IntoIterator<Item = &'a Problem>,
+    ) -> BTreeMap<String, Vec<String>> {
+        let tracked = problems.into_iter().filter_map(|problem| self.0.get(&problem.id));
         tracked
             .map(|it| (it.problem.id.clone(), it.reporters.iter().map(NodeId::to_string).collect()))
             .collect()

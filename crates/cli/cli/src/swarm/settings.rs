@@ -86,16 +86,15 @@ pub struct Settings {
     /// Refuse changes of services that add a risk, unless it is accepted
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     refuse_risks: Option<bool>,
-    /// Send a POST request to this URL when a problem opens or closes; empty for none
-    #[arg(long, value_name = "URL")]
-    webhook_url: Option<String>,
+    #[command(flatten)]
+    pub(super) webhook: super::webhook::WebhookFlags,
     /// What happens to a stack whose release fails, unless the release says so [default: pause]
     #[arg(long, value_name = "ACTION", value_parser = ["pause", "rollback"])]
     release_failure_action: Option<String>,
 }
 
 /// Applies the value of a flag; an empty one removes its label.
-fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
+pub(super) fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
     match value {
         Some("") => drop(spec.labels.remove(name)),
         Some(value) => drop(spec.labels.insert(name.to_owned(), value.to_owned())),
@@ -133,9 +132,10 @@ impl Settings {
             check_requests,
             cronjob_labels,
             refuse_risks,
-            webhook_url,
+            webhook,
             release_failure_action,
         } = self;
+        webhook.apply(spec);
         for (name, value) in [
             (label::ACME_CA.name, acme_ca),
             (label::ACME_CHALLENGE.name, acme_challenge),
@@ -151,7 +151,6 @@ impl Settings {
             (label::RELEASE_FAILURE_ACTION.name, release_failure_action),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
-            (label::WEBHOOK_URL.name, webhook_url),
         ] {
             set_label(spec, name, value.as_deref());
         }

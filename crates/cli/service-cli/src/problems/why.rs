@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use client::{Context, EngineClient, ExitError};
 use engine_json::Time;
 use format::Listing;
-use problem::{Problem, ProblemList};
+use problem::{Problem, ProblemList, Severity};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::problems::{fetch, incomplete_note, render};
+use crate::problems::{fetch, incomplete_note, silence, text};
 
 /// The time in which a new leader, or a node that has just joined, completes the list.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,9 +24,14 @@ const EXTRA: &[(&str, &str)] = &[("ID", "ID"), ("Stack", "STACK"), ("Since", "SI
 /// Arguments of `why`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// Show only the problems of this service
+    /// Show only the problems of this service, stack or node
     #[arg(value_name = "SERVICE")]
     service: Option<String>,
+    #[command(flatten)]
+    silence: silence::SilenceArguments,
+    /// Show and count only the problems of at least this severity
+    #[arg(long, value_name = "SEVERITY", value_parser = ["warning", "critical"], conflicts_with = "words")]
+    severity: Option<String>,
     /// Format each problem with a Go template or `table TEMPLATE`, or the whole list as `json`
     #[arg(long, value_name = "TEMPLATE")]
     format: Option<String>,
@@ -34,15 +39,28 @@ pub struct Arguments {
 
 /// Prints the problems, and fails unless there are known to be none but risks.
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let list = conclusive_list(&context.engine, arguments.service.as_deref()).await?;
+    if !arguments.silence.words.is_empty() {
+        ensure!(
+            arguments.service.as_deref() == Some("silence"),
+            "`drover why` takes one name, or `silence` and its arguments"
+        );
+        return silence::run(context, arguments.silence, arguments.format.as_deref()).await;
+    }
+    let lowest = if arguments.severity.as_deref() == Some("critical") {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+    let mut list = conclusive_list(&context.engine, arguments.service.as_deref(), lowest).await?;
+    let hidden = list.all().filter(|it| it.severity > lowest).count();
+    list.retain(|it| it.severity <= lowest);
     context.console.write(&match arguments.format.as_deref() {
         Some("json") => format::object(&serde_json::to_value(&list)?, "json")? + "\n",
         Some(format) => {
             let rows = list.problems.iter().map(row).collect();
             Listing { columns: COLUMNS, extra: EXTRA, rows }.render(Some(format))?
         }
-        None if list.is_healthy() && list.problems.is_empty() => "No problems.\n".to_owned(),
-        None => render(&list.problems),
+        None => text::page(&list, hidden),
     })?;
     match list.incomplete.as_str() {
         _ if list.is_healthy() => Ok(()),
@@ -65,13 +83,18 @@ fn row(problem: &Problem) -> Value {
 }
 
 /// Waits briefly while the list is both empty and incomplete.
-async fn conclusive_list(engine: &EngineClient, service: Option<&str>) -> Result<ProblemList> {
+async fn conclusive_list(
+    engine: &EngineClient,
+    service: Option<&str>,
+    lowest: Severity,
+) -> Result<ProblemList> {
     let deadline = Instant::now() + COMPLETION_TIMEOUT;
     loop {
         let list = fetch(engine, service).await?;
         let list =
             list.context("this daemon lists no problems: upgrade it, or use `drover service why SERVICE`")?;
-        if list.is_healthy() || !list.problems.iter().all(Problem::is_risk) || Instant::now() >= deadline {
+        let has_problem = list.problems.iter().any(|it| !it.is_risk() && it.severity <= lowest);
+        if list.is_complete() || has_problem || Instant::now() >= deadline {
             return Ok(list);
         }
         sleep(POLL_INTERVAL).await;

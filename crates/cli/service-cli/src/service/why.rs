@@ -53,7 +53,9 @@ fn needs_attention(explanation: &Explanation) -> bool {
     let has_remedy = |finding: &Finding| !finding.help.is_empty() || !finding.nodes.is_empty();
     !explanation.problems.iter().all(problem::Problem::is_risk)
         || !explanation.incomplete.is_empty()
-        || (explanation.running < explanation.wanted && explanation.findings.iter().any(has_remedy))
+        || (explanation.silenced.is_empty()
+            && explanation.running < explanation.wanted
+            && explanation.findings.iter().any(has_remedy))
 }
 
 fn page(explanation: &Explanation, now: Time) -> String {
@@ -64,7 +66,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
         wanted,
         findings,
         problems,
-        silenced: _,
+        silenced,
         incomplete: _,
         autoscaling,
         schedule_status,
@@ -81,6 +83,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
     if !problems.is_empty() {
         page.push_str(&format!("\n{}", crate::problems::render(problems)));
     }
+    page.push_str(&crate::problems::render_silenced(silenced));
     for finding in findings {
         page.push('\n');
         page.push_str(&paragraph(finding, now));

@@ -14,7 +14,7 @@ use crate::request::{App, Query, RouteResult, read_json_body};
 use crate::{ApiError, audit_details, respond};
 
 /// How often a patch without a version is applied while others write the cluster.
-const ATTEMPTS_MAX: usize = 10;
+pub(super) const ATTEMPTS_MAX: usize = 10;
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/drover/swarm/settings", inspect).post(

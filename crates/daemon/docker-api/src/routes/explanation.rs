@@ -23,6 +23,7 @@ async fn why(app: App, Name(id): Name, query: Query) -> RouteResult {
         autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
         schedule_status: json::ScheduleStatus::of(service),
         problems: list.problems,
+        silenced: list.silenced,
         incomplete: list.incomplete,
         ..explanation
     }))

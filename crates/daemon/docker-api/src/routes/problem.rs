@@ -3,12 +3,14 @@
 use axum::body::Body;
 use control::find;
 use http::StatusCode;
-use problem::ProblemList;
+use problem::{Kind, ObjectKind, ProblemList, TrialResult, milliseconds};
+use problem_monitor::notification::{Webhook, send_trial};
+use store::View;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
-use crate::respond;
+use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -16,6 +18,8 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Read(Content::Public), "/drover/problems", list)
         .get(Permission::Inspect, "/drover/problems/report", report)
         .get(Permission::Inspect, "/drover/problems/state", state)
+        .post(Permission::Administer, "/drover/problems/trial", trial)
+        .merge(super::silence::routes())
 }
 
 /// Needs no quorum: the list says how current it is.
@@ -23,8 +27,35 @@ async fn list(app: App, query: Query) -> RouteResult {
     let (view, list) = (app.control()?.view(), requested_list(&app, &query));
     Ok(match query.text("service") {
         "" => respond::ok(&list),
-        name => respond::ok(&list.of_service(find::service(&view, name)?.id)),
+        name => respond::ok(&match find::service(&view, name) {
+            Err(error) if query.flag("orStackOrNode") => of_stack_or_node(&view, list, name).ok_or(error)?,
+            service => list.of_service(service?.id),
+        }),
     })
+}
+
+fn of_stack_or_node(view: &View, mut list: ProblemList, name: &str) -> Option<ProblemList> {
+    if view.services().any(|it| it.spec.labels.get(model::STACK_LABEL).is_some_and(|stack| stack == name)) {
+        list.retain(|it| it.is(Kind::QuorumLost) || it.objects().any(|object| object.stack == name));
+    } else {
+        let id = find::node(view, name).ok()?.id.to_string();
+        list.retain(|it| it.is(Kind::QuorumLost) || it.concerns(ObjectKind::Node, &id));
+    }
+    Some(list)
+}
+
+async fn trial(app: App) -> RouteResult {
+    let control = app.control()?;
+    let cluster = super::cluster_settings::read(&control).await?;
+    let state = app.backend.problems();
+    let webhook = Webhook::of(&cluster, state.list().manager.clone()).ok_or_else(|| {
+        ApiError::bad_request(
+            "the cluster has no webhook: set one with `drover swarm update --webhook-url URL`",
+        )
+    })?;
+    let result = send_trial(state, &webhook, milliseconds(control.proposer().now())).await;
+    let error = result.err().map(|error| error.to_string()).unwrap_or_default();
+    Ok(respond::ok(&TrialResult { manager: webhook.manager, error }))
 }
 
 /// Returns the problems, with risks only on request: a client that does not know them takes them for failures.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use problem_monitor::notification::{DeliveryError, Notifier, Transport};
+use problem_monitor::notification::{DeliveryError, Notifier, Request, Transport};
 use tonic::async_trait;
 
 use crate::cluster::Cluster;
@@ -15,9 +15,9 @@ struct Receiver;
 
 #[async_trait]
 impl Transport for Receiver {
-    async fn post(&self, _url: &str, json: String) -> Result<(), DeliveryError> {
+    async fn post(&self, _url: &str, request: Request) -> Result<(), DeliveryError> {
         history::with(|history| {
-            history.webhook_requests.push(json);
+            history.webhook_requests.push(request.body);
             match history.webhook_requests.len() {
                 1 => Err(DeliveryError::Request("connection reset".to_owned())),
                 _ => Ok(()),

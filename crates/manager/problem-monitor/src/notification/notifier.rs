@@ -1,18 +1,18 @@
 //! The controller that sends notifications.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::ProblemState;
 use crate::outbox::{Completeness, Notification, Outbox};
 use consensus::{Proposer, Status};
-use model::ClusterId;
-use problem::{Kind, Problem, ProblemList, milliseconds};
+use model::WebhookFormat;
+use problem::{Kind, Problem, ProblemList, Severity, milliseconds};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::notification::retry::Retry;
-use crate::notification::{HttpTransport, Transport, message};
+use crate::notification::{HttpTransport, Queue, Transport, Webhook};
 
 /// The pause between two steps, which is also the rate that chat servers allow.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -31,17 +31,14 @@ impl Default for Notifier {
     }
 }
 
-struct Webhook {
-    cluster: ClusterId,
-    url: String,
-}
-
 /// The notifier during the life of one manager.
 struct Sender {
     notifier: Notifier,
     proposer: Proposer,
     problems: Arc<ProblemState>,
-    retry: Option<Retry>,
+    /// The identity of the webhook to which the queue applies.
+    receiver: String,
+    queue: Queue,
 }
 
 impl Notifier {
@@ -51,11 +48,13 @@ impl Notifier {
 
     /// Runs on a manager until it is aborted.
     pub async fn run(self, proposer: Proposer, problems: Arc<ProblemState>) {
-        let mut sender = Sender { notifier: self, proposer, problems, retry: None };
+        problems.transport.send_replace(Some(self.transport.clone()));
+        let mut sender =
+            Sender { notifier: self, proposer, problems, receiver: String::new(), queue: Queue::default() };
         loop {
             tokio::time::sleep(INTERVAL).await;
             sender.step().await;
-            sender.problems.set_delivery_problem(sender.retry.as_ref().and_then(Retry::problem));
+            sender.problems.set_delivery_problem(sender.queue.problem());
         }
     }
 }
@@ -63,76 +62,91 @@ impl Notifier {
 impl Sender {
     async fn step(&mut self) {
         let Some(cluster) = self.proposer.view().cluster().cloned() else { return };
-        let Some(url) = cluster.spec.labels.extensions().webhook_url.clone() else {
-            self.retry = None;
+        let list = self.problems.list();
+        let Some(webhook) = Webhook::of(&cluster, list.manager.clone()) else {
+            self.queue = Queue::default();
             *self.notifier.quorum_outbox.lock().await = Outbox::default();
             return self.store(&Outbox::default());
         };
-        self.retry.take_if(|retry| retry.url != url);
-        let webhook = Webhook { cluster: cluster.id, url };
-        let mut is_done = self.notify_of_quorum(&webhook).await;
+        if self.receiver != webhook.identity() {
+            (self.receiver, self.queue) = (webhook.identity(), Queue::default());
+        }
+        let mut due = self.due_of_quorum(&webhook, &list).await;
         if self.proposer.status().is_leader() {
-            is_done &= self.notify_as_leader(&webhook).await;
+            let is_filtered = cluster.spec.labels.extensions().notifies_only_critical;
+            let lowest = if is_filtered { Severity::Critical } else { Severity::Warning };
+            due.extend(self.due_as_leader(&webhook, &list, lowest));
         }
-        // Another leader may have delivered what failed here.
-        self.retry.take_if(|_| is_done);
-    }
-
-    /// Returns `false` if notifications have to be retried.
-    async fn notify_as_leader(&mut self, webhook: &Webhook) -> bool {
-        let (list, now) = (self.problems.list(), milliseconds(self.proposer.now()));
-        let open: Vec<_> = list.problems.iter().filter(|problem| is_sent_by_leader(problem)).collect();
-        let mut outbox = self.problems.outbox();
-        outbox.observe(&open, completeness(&list), now);
-        outbox.address_to(&webhook.url, &open);
-        self.store(&outbox);
-        let due = outbox.due(completeness(&list), now);
-        if due.is_empty() {
-            return true;
-        }
+        let mut batch = self.queue.select(due, Instant::now());
         // A leader that is cut off or was suspended may already have a successor.
-        let is_leader = self.proposer.read_linearizable().await.is_ok() && self.proposer.status().is_leader();
-        if !is_leader || !self.deliver(webhook, &list, &due).await {
-            return false;
+        if batch.iter().any(|it| is_sent_by_leader(&it.problem))
+            && !(self.proposer.read_linearizable().await.is_ok() && self.proposer.status().is_leader())
+        {
+            batch.retain(|it| !is_sent_by_leader(&it.problem));
         }
-        outbox.acknowledge(&due);
+        if !batch.is_empty() {
+            self.deliver(&webhook, batch).await;
+        }
+    }
+
+    fn due_as_leader(&self, webhook: &Webhook, list: &ProblemList, lowest: Severity) -> Vec<Notification> {
+        let (open, minor): (Vec<&Problem>, Vec<&Problem>) =
+            list.problems.iter().filter(|it| is_sent_by_leader(it)).partition(|it| it.severity <= lowest);
+        let silenced = list.silenced.iter().map(|it| &it.problem);
+        let withheld: BTreeSet<&String> = minor.into_iter().chain(silenced).map(|it| &it.id).collect();
+        let mut outbox = self.problems.outbox();
+        self.observe(&mut outbox, &open, list);
+        for id in &withheld {
+            outbox.withhold(id);
+        }
         self.store(&outbox);
-        true
+        let mut due = self.due(&outbox, webhook, list);
+        due.retain(|it| !withheld.contains(&it.problem.id));
+        due
     }
 
-    /// Returns `false` if notifications have to be retried.
-    async fn notify_of_quorum(&mut self, webhook: &Webhook) -> bool {
-        let (list, now) = (self.problems.list(), milliseconds(self.proposer.now()));
+    async fn due_of_quorum(&self, webhook: &Webhook, list: &ProblemList) -> Vec<Notification> {
+        let mut outbox = self.notifier.quorum_outbox.lock().await;
+        if outbox.is_empty() && !is_first_reachable(list, &self.proposer.status()) {
+            return Vec::new();
+        }
         let lost = list.problems.iter().find(|problem| problem.is(Kind::QuorumLost));
-        let due = {
-            let mut outbox = self.notifier.quorum_outbox.lock().await;
-            if outbox.is_empty() && !is_first_reachable(&list, &self.proposer.status()) {
-                return true;
-            }
-            outbox.observe(lost.as_slice(), completeness(&list), now);
-            outbox.address_to(&webhook.url, lost.as_slice());
-            outbox.due(completeness(&list), now)
-        };
-        let is_done = due.is_empty() || self.deliver(webhook, &list, &due).await;
-        if is_done {
-            self.notifier.quorum_outbox.lock().await.acknowledge(&due);
-        }
-        is_done
+        self.observe(&mut outbox, lost.as_slice(), list);
+        self.due(&outbox, webhook, list)
     }
 
-    /// Sends a request unless it has to wait for a retry, and returns `true` if the receiver has accepted it.
-    async fn deliver(&mut self, webhook: &Webhook, list: &ProblemList, due: &[Notification]) -> bool {
-        if self.retry.as_ref().is_some_and(|retry| Instant::now() < retry.due_at) {
-            return false;
+    fn observe(&self, outbox: &mut Outbox, open: &[&Problem], list: &ProblemList) {
+        outbox.observe(open, completeness(list), milliseconds(self.proposer.now()));
+        outbox.address_to(&self.receiver, open);
+        for id in self.queue.undeliverable().filter(|id| !open.iter().any(|it| it.id == **id)) {
+            outbox.forget(id);
         }
-        let body = message::body(webhook.cluster, &list.manager, due);
-        let previous = self.retry.take();
-        let Err(error) = self.notifier.transport.post(&webhook.url, body).await else { return true };
-        if previous.is_none() {
-            tracing::warn!(%error, "cannot notify the webhook, retrying");
+    }
+
+    fn due(&self, outbox: &Outbox, webhook: &Webhook, list: &ProblemList) -> Vec<Notification> {
+        let now = milliseconds(self.proposer.now());
+        let mut due = outbox.due(completeness(list), now);
+        if webhook.format == WebhookFormat::Alertmanager {
+            let announced = outbox.announced(completeness(list), now);
+            due.extend(announced.filter_map(|it| self.queue.repetition(it, Instant::now())));
         }
-        self.retry = Some(Retry::after(previous, &webhook.url, error, Instant::now()));
-        false
+        due
+    }
+
+    async fn deliver(&mut self, webhook: &Webhook, mut batch: Vec<Notification>) {
+        let request = webhook.request(&mut batch, milliseconds(self.proposer.now()));
+        let result = self.notifier.transport.post(&webhook.url, request).await;
+        match &result {
+            Ok(()) => {
+                self.notifier.quorum_outbox.lock().await.acknowledge(&batch);
+                let mut outbox = self.problems.outbox();
+                outbox.acknowledge(&batch);
+                self.store(&outbox);
+            }
+            Err(_) if self.queue.has_failures() => {}
+            Err(error) => tracing::warn!(%error, "cannot notify the webhook, retrying"),
+        }
+        self.queue.record(&batch, result, Instant::now());
     }
 
     fn store(&self, outbox: &Outbox) {

@@ -12,16 +12,15 @@ const FAILURES_MIN: u32 = 3;
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
-/// The failures at a URL since its last success. A cluster has one sender, which needs no jitter.
+/// The failures of a receiver, or of one notification, since its last success. A cluster has one sender, which needs no jitter.
 pub(crate) struct Retry {
-    pub url: String,
     pub due_at: Instant,
     failures: u32,
     error: DeliveryError,
 }
 
 impl Retry {
-    pub fn after(previous: Option<Self>, url: &str, error: DeliveryError, now: Instant) -> Self {
+    pub fn after(previous: Option<Self>, error: DeliveryError, now: Instant) -> Self {
         let earlier = previous.map_or(0, |previous| previous.failures);
         let requested = match &error {
             DeliveryError::Refused { retry_after, .. } => {
@@ -30,14 +29,13 @@ impl Retry {
             DeliveryError::Request(_) => Duration::ZERO,
         };
         let backoff = Duration::from_secs(2_u64.saturating_pow(earlier)).min(BACKOFF_MAX);
-        Self { url: url.to_owned(), due_at: now + backoff.max(requested), failures: earlier + 1, error }
+        Self { due_at: now + backoff.max(requested), failures: earlier + 1, error }
     }
 
     pub fn problem(&self) -> Option<Detected> {
         let cause = format!("notifications do not reach the webhook: {}", self.error);
-        let remedy = Remedy::new(
-            "repair the receiver, or set its URL with `drover swarm update --webhook-url`",
-            "the receiver gets the notifications that have waited",
+        let remedy = Remedy::advice(
+            "repair the receiver, or correct `--webhook-url` or `--webhook-format` with `drover swarm update`",
         );
         (self.failures >= FAILURES_MIN)
             .then(|| Detected::new(Kind::WebhookFailing, Severity::Warning, Object::cluster(), cause, remedy))
@@ -63,7 +61,7 @@ mod tests {
             let status = reqwest::StatusCode::TOO_MANY_REQUESTS;
             let error = DeliveryError::Refused { status, retry_after: Some(Duration::from_secs(requested)) };
 
-            let retry = Retry::after(previous, "http://a.test", error, now);
+            let retry = Retry::after(previous, error, now);
 
             assert_eq!(((retry.due_at - now).as_secs(), retry.problem().is_some()), (pause, is_problem));
             previous = Some(retry);

@@ -6,15 +6,28 @@ use std::time::Duration;
 use async_trait::async_trait;
 use http_client::{Proxies, Tls};
 
+use crate::notification::Request;
+
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reason why a request was not accepted. All roles see it, so it contains neither the URL nor the response.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum DeliveryError {
     #[error("the request fails: {0}")]
     Request(String),
     #[error("the receiver responds with {status}")]
     Refused { status: reqwest::StatusCode, retry_after: Option<Duration> },
+}
+
+impl DeliveryError {
+    /// Returns `true` if the receiver works, but objects to the content of this request.
+    pub(crate) fn is_about_content(&self) -> bool {
+        matches!(self, Self::Refused { status, retry_after: None } if matches!(status.as_u16(), 400 | 413 | 422))
+    }
+
+    pub(crate) fn is_rate_limit(&self) -> bool {
+        matches!(self, Self::Refused { status, .. } if status.as_u16() == 429)
+    }
 }
 
 impl From<reqwest::Error> for DeliveryError {
@@ -29,7 +42,7 @@ impl From<reqwest::Error> for DeliveryError {
 
 #[async_trait]
 pub trait Transport: Send + Sync {
-    async fn post(&self, url: &str, json: String) -> Result<(), DeliveryError>;
+    async fn post(&self, url: &str, request: Request) -> Result<(), DeliveryError>;
 }
 
 /// The [`Transport`] of a daemon: HTTP and HTTPS through its proxies.
@@ -40,12 +53,15 @@ pub struct HttpTransport {
 
 #[async_trait]
 impl Transport for HttpTransport {
-    async fn post(&self, url: &str, json: String) -> Result<(), DeliveryError> {
+    async fn post(&self, url: &str, request: Request) -> Result<(), DeliveryError> {
         // After a redirect, a login page would count as a delivery.
         let builder =
             http_client::builder(&self.proxies, Tls::default()).redirect(reqwest::redirect::Policy::none());
-        let request = builder.timeout(TIMEOUT).build()?.post(url).header("Content-Type", "application/json");
-        let response = request.body(json).send().await?;
+        let mut post = builder.timeout(TIMEOUT).build()?.post(url);
+        for (name, value) in request.headers {
+            post = post.header(name, value);
+        }
+        let response = post.body(request.body).send().await?;
         match response.status() {
             status if status.is_success() => Ok(()),
             status => {

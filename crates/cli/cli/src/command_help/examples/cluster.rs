@@ -212,10 +212,15 @@ pub(super) const EXAMPLES: &[Examples] = &[
     },
     Examples { commands: &["lab heal"], lines: &[("End all partitions and delays", "drover lab heal")] },
     Examples {
+        commands: &["swarm test-webhook"],
+        lines: &[("Check that notifications arrive", "drover swarm test-webhook")],
+    },
+    Examples {
         commands: &["why"],
         lines: &[
             ("List all problems", "drover why"),
             ("Read those of web in a script", "drover why --format json web"),
+            ("Silence a problem for a week", "drover why silence backup-failing/cluster --for 7d"),
         ],
     },
     Examples {

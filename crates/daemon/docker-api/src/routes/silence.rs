@@ -1,0 +1,90 @@
+//! Silences of problems. Their ids contain slashes, and are thus parameters of the query.
+
+use control::{Control, ErrorKind, Rotation};
+use model::{Cluster, Silence};
+use problem::{Problem, SilenceEntry, milliseconds};
+
+use super::cluster_settings::{ATTEMPTS_MAX, read};
+use super::route_table::Routes;
+use crate::audit_details::Details;
+use crate::permission::{Content, Permission};
+use crate::request::{App, Query, RouteResult};
+use crate::{ApiError, respond};
+
+const DURATION_MS: std::ops::RangeInclusive<i64> = 1000..=365 * 86_400_000;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .get(Permission::Read(Content::Public), "/drover/problems/silences", list)
+        .post(Permission::Administer, "/drover/problems/silences", create)
+        .delete(Permission::Administer, "/drover/problems/silences", remove)
+}
+
+async fn list(app: App) -> RouteResult {
+    let control = app.control()?;
+    let silences = unexpired(&control, &read(&control).await?);
+    Ok(respond::ok(&silences.into_iter().map(SilenceEntry::from).collect::<Vec<_>>()))
+}
+
+async fn create(app: App, query: Query) -> RouteResult {
+    let (control, id) = (app.control()?, query.text("id"));
+    let duration = format::duration::parse_with_days(query.text("for")).ok().map(|it| it / 1_000_000);
+    let duration = duration.filter(|it| DURATION_MS.contains(it)).ok_or_else(|| {
+        ApiError::bad_request("invalid duration of a silence: use 1s to 365d, such as 2h or 7d")
+    })?;
+    let list = app.backend.problems().list();
+    let can_be_silenced =
+        list.all().find(|it| it.id == id).map(Problem::can_be_silenced).ok_or_else(|| {
+            ApiError::not_found(format!("no such problem: {id}; `drover why` shows the ids of the open ones"))
+        })?;
+    if !can_be_silenced {
+        return Err(ApiError::bad_request(format!(
+            "{id} cannot be silenced: follow its remedy in `drover why`"
+        )));
+    }
+    let until = milliseconds(control.proposer().now()) + duration;
+    let silence = Silence { id: id.to_owned(), until, comment: query.text("comment").to_owned() };
+    replace(&control, id, Some(&silence)).await?;
+    let details = Details(format!("ID={id:?}, For={}s, Comment={:?}", duration / 1000, silence.comment));
+    let mut response = respond::ok(&SilenceEntry::from(silence));
+    response.extensions_mut().insert(details);
+    Ok(response)
+}
+
+async fn remove(app: App, query: Query) -> RouteResult {
+    let id = query.text("id");
+    replace(&app.control()?, id, None).await?;
+    let mut response = respond::empty();
+    response.extensions_mut().insert(Details(format!("ID={id:?}")));
+    Ok(response)
+}
+
+fn unexpired(control: &Control, cluster: &Cluster) -> Vec<Silence> {
+    let now = milliseconds(control.proposer().now());
+    cluster.spec.labels.extensions().silences.iter().filter(|it| now < it.until).cloned().collect()
+}
+
+/// Sets or removes the silence of a problem, and removes the expired ones.
+async fn replace(control: &Control, id: &str, next: Option<&Silence>) -> Result<(), ApiError> {
+    let mut attempts = ATTEMPTS_MAX;
+    loop {
+        let mut cluster = read(control).await?;
+        let mut silences = unexpired(control, &cluster);
+        if next.is_none() && !silences.iter().any(|it| it.id == id) {
+            return Err(ApiError::not_found(format!(
+                "no such silence: {id}; `drover why silence ls` lists them"
+            )));
+        }
+        silences.retain(|it| it.id != id);
+        silences.extend(next.cloned());
+        if silences.is_empty() {
+            cluster.spec.labels.edit(|labels| labels.remove(label::SILENCES.name));
+        } else {
+            cluster.spec.labels.insert(label::SILENCES.name.to_owned(), Silence::join(&silences)?);
+        }
+        match control.update_cluster(cluster.meta.version, cluster.spec, Rotation::default()).await {
+            Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
+            result => return Ok(result?),
+        }
+    }
+}
