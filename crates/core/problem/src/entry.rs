@@ -35,9 +35,11 @@ impl Problem {
         self.kind == kind.as_str()
     }
 
-    /// Returns `true` for a risk that is not accepted. Nothing has failed, so it changes no exit status.
+    /// Returns `true` for a risk that is not accepted, and for advice. Nothing has failed, so it changes no exit status.
     pub fn is_risk(&self) -> bool {
-        self.is(Kind::Risk)
+        [Kind::Risk, Kind::NoBackup, Kind::RouteWithoutBackend, Kind::TwoManagers]
+            .into_iter()
+            .any(|kind| self.is(kind))
     }
 
     /// Returns `true` if it affects the object with this id.

@@ -9,6 +9,8 @@ macro_rules! kinds {
         }
 
         impl Kind {
+            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+
             /// Returns the name used by the Engine API.
             pub fn as_str(self) -> &'static str {
                 match self {
@@ -42,6 +44,7 @@ kinds! {
     CrashLoop = "crash-loop",
     DataPathBlocked = "data-path-blocked",
     DependencyBlocked = "dependency-blocked",
+    DependencyStopped = "dependency-stopped",
     DiskFull = "disk-full",
     DiskLow = "disk-low",
     DuplicateVolume = "duplicate-volume",
@@ -54,6 +57,7 @@ kinds! {
     ManagerUnreachable = "manager-unreachable",
     MtuTooLarge = "mtu-too-large",
     NameUnresolved = "name-unresolved",
+    NoBackup = "no-backup",
     NodeCertificateExpiring = "node-certificate-expiring",
     NodeDown = "node-down",
     NodeUnreported = "node-unreported",
@@ -67,8 +71,10 @@ kinds! {
     ReleaseIncomplete = "release-incomplete",
     RequestsFailing = "requests-failing",
     Risk = "risk",
+    RolledBack = "rolled-back",
     RouteClosed = "route-closed",
     RouteConflict = "route-conflict",
+    RouteIgnored = "route-ignored",
     RouteUnsafe = "route-unsafe",
     RouteWithoutBackend = "route-without-backend",
     RunSkipped = "run-skipped",
@@ -77,9 +83,11 @@ kinds! {
     SubnetOverlap = "subnet-overlap",
     TagUnpublished = "tag-unpublished",
     TunnelFailed = "tunnel-failed",
+    TwoManagers = "two-managers",
     Unhealthy = "unhealthy",
     Unschedulable = "unschedulable",
     UpdatePaused = "update-paused",
+    UserCertificateExpiring = "user-certificate-expiring",
     VolumeFull = "volume-full",
     VolumeUnavailable = "volume-unavailable",
     WebhookFailing = "webhook-failing",

@@ -10,7 +10,8 @@ const NO_RISK: &str = "none";
 #[serde(from = "RemedyJson", into = "RemedyJson")]
 pub struct Remedy {
     pub text: String,
-    /// A line for a POSIX shell, without placeholders.
+    /// A line for a POSIX shell, without placeholders. It only reads, or is known to restore the application with its
+    /// data and without admitting further clients.
     pub command: Option<String>,
     /// The name of the node on which the command has to run; empty for any manager.
     pub node: String,

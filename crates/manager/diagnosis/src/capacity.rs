@@ -125,7 +125,8 @@ pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<
 
 /// Returns the most frequent reasons for which nodes refuse a task, each with an example and its remedy.
 fn node_shortages(view: &View, service: &Service, task: &Task, now: Timestamp) -> Vec<String> {
-    let refusals = scheduler::refusals(view, task.template_id(), task.slot, now);
+    let mut refusals = scheduler::refusals(view, task.template_id(), task.slot, now);
+    crate::constraint::protect_data(&Replicas::of(view, service), &mut refusals);
     // A node that lacks a volume would advise giving up its data.
     if refusals.is_empty() || service.spec.binds_volumes() {
         return vec![format!("{}; see `drover service why {}`", task.status.err, service.spec.name)];
@@ -153,7 +154,7 @@ pub(crate) fn unreachable_maximum(view: &View, service: &Service, now: Timestamp
     let max = service.spec.autoscale_bounds()?.max;
     let PlacementLimit { replicas, reason } = placement_limit(view, service, max, now)?;
     let reason = format!("the cluster can place {replicas} of at most {max} replicas: {reason}");
-    let help = "add what is missing, or lower the maximum of --autoscale";
+    let help = "add nodes, or addresses if it lacks those, or lower the maximum of --autoscale";
     Some(finding("maximum unreachable", service.meta.updated_at, &reason, help))
 }
 

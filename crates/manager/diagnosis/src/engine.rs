@@ -11,8 +11,8 @@ use store::{Difference, Object, View};
 use crate::conditions::Conditions;
 use crate::replicas::Replicas;
 use crate::{
-    capacity, host, image, job, listener, network, node, placement, port, rebalance, release, requests,
-    restart, risk, start, symptom, update, volume,
+    capacity, cluster, dependency, host, image, job, listener, network, node, placement, port, rebalance,
+    release, requests, restart, risk, rollback, start, symptom, update, volume,
 };
 
 /// All that is known about the cluster at one time.
@@ -37,6 +37,7 @@ type ViewRule = fn(&View) -> Vec<Detected>;
 const RULES: &[Rule] = &[
     // Each has to be cheap while nothing is wrong.
     |input| host::problems(input.view, input.reports, input.now),
+    cluster::problems,
     network::problems,
     crate::observations::problems,
 ];
@@ -45,6 +46,9 @@ const RULES: &[Rule] = &[
 const VIEW_RULES: &[ViewRule] = &[
     node::problems,
     release::problems,
+    rollback::problems,
+    dependency::problems,
+    network::traefik::problems,
     port::problems,
     volume::duplicates,
     |view| Vec::from_iter(network::ip_version::problem(view)),
@@ -92,7 +96,7 @@ impl Engine {
         }
         found.extend(image::problems(view, &found));
         found.extend(RULES.iter().flat_map(|rule| rule(input)));
-        found.extend_from_slice(&self.of_view);
+        found.extend(self.of_view.iter().filter(|it| !rollback::has_expired(&it.problem, now)).cloned());
         requests::merge(input, &mut found);
         if self.may_have_routes {
             let statuses = control::route_statuses(view, now);
@@ -141,6 +145,7 @@ fn reported_services(view: &View, reports: &Reports) -> BTreeSet<ServiceId> {
 fn is_steady(replicas: &Replicas<'_>) -> bool {
     replicas.service.pending.is_none()
         && !replicas.service.is_awaiting_dependencies
+        && (replicas.service.spec.mode.has_slots() || !replicas.tasks.is_empty())
         && replicas.all_slots().all(|slot| slot[0].is_live())
         && replicas.live().all(|task| task.status.state == TaskState::Running)
         && listener::has_opened_target_ports(replicas)
@@ -239,6 +244,8 @@ mod tests {
         let clusters = [
             "node a",
             "node a | web : 1→a running",
+            "node a unknown | web global",
+            "node a down | web global",
             "node a | web : 1→a failed",
             "node a | web : 1→a preparing",
             "node a | web : 1→a running restarts=9",

@@ -5,7 +5,8 @@ use problem::node_report::Reports;
 use problem::node_report::task::{FailedCheck, LastOutput};
 use problem::{Detected, Kind, Remedy, command_line};
 
-use crate::replicas::{REPLACES_TASKS, Replicas};
+use crate::exit_status;
+use crate::replicas::Replicas;
 
 const MEBIBYTE: u64 = 1 << 20;
 
@@ -42,7 +43,7 @@ impl<'a> Failure<'a> {
         match (self.cause, self.memory_limit()) {
             (EndCause::Exit, _) => match status.container.map_or(0, |container| container.exit_code) {
                 0 if status.state != TaskState::Complete => format!("its program failed: {}", status.err),
-                code => format!("its program exited with status {code}"),
+                code => format!("its program exited with {}", exit_status::describe(code.into())),
             },
             (EndCause::OutOfMemory, Some(limit)) => {
                 format!("{killed} was killed at its memory limit of {} MiB (OOM)", limit.div_ceil(MEBIBYTE))
@@ -83,11 +84,34 @@ impl<'a> Failure<'a> {
         if self.cause == EndCause::ImageUnavailable && spec.images().any(is_lost_archive) {
             return "run `drover stack deploy` again, which uploads the missing project files".to_owned();
         }
-        let detail = self.task.status.err.detail();
-        if matches!(detail, Some(ErrorDetail::ImageOnLostNode)) {
-            return "start the node that has the image, or build or load it again".to_owned();
+        if self.cause == EndCause::MissingBindSource
+            && let Some(earlier) = self.earlier_node()
+        {
+            return format!(
+                "the replica has run with the files of {earlier}: return it to that node with a constraint, or copy them to {node}"
+            );
         }
-        advice(self.cause, self.replicas.name(), &node)
+        let of_detail = self.task.status.err.detail().and_then(|detail| detail_advice(detail, &node));
+        of_detail
+            .or_else(|| self.end_advice().map(str::to_owned))
+            .unwrap_or_else(|| advice(self.cause, self.replicas.name(), &node))
+    }
+
+    /// Returns the step that follows from the way in which the program has ended.
+    fn end_advice(&self) -> Option<&'static str> {
+        if self.cause == EndCause::OutOfMemory {
+            let text = "reserve what it needs with --reserve-memory, and set --limit-memory on the services of that node";
+            self.memory_limit().is_none().then_some(text)
+        } else if self.replicas.has_finished(self.task) {
+            Some(
+                "keep the program in the foreground; if it is meant to end, set --restart-condition on-failure",
+            )
+        } else if self.task.status.state == TaskState::Complete {
+            Some("keep the program running in the foreground, since it has clients")
+        } else {
+            exit_status::advice(self.task.status.container?.exit_code.into())
+                .filter(|_| self.cause == EndCause::Exit)
+        }
     }
 
     /// Returns its node and its error.
@@ -97,44 +121,23 @@ impl<'a> Failure<'a> {
         format!("last on {}: {error}", self.replicas.node_name(self.task))
     }
 
+    /// Returns a remedy without a command, since a failure does not tell which setting would work.
     pub fn remedy(&self, reports: &Reports) -> Remedy {
-        let replicas = self.replicas;
-        if let Some(wait) = replicas.wait_for_update(self.task) {
+        if let Some(wait) = self.replicas.wait_for_update(self.task) {
             return wait;
         }
-        let advice = self.advice();
-        if self.cause == EndCause::OutOfMemory {
-            return self.memory_remedy();
-        }
-        if replicas.has_finished(self.task) {
-            let text =
-                "keep the program in the foreground; if it is meant to end, restart it only after failures";
-            let risk = "the program runs once more, and then stays stopped";
-            return replicas.change(text, risk, &["--restart-condition", "on-failure"]);
-        }
-        if self.task.status.state == TaskState::Complete {
-            return Remedy::new(
-                "keep the program running in the foreground, since it has clients",
-                REPLACES_TASKS,
+        let is_unexplained = self.cause == EndCause::Exit && self.end_advice().is_none();
+        if is_unexplained && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
+            return Remedy::advice(
+                "make the program write its errors to standard error, since its log is empty",
             );
         }
-        if self.cause == EndCause::Exit && self.last_output(reports).is_some_and(|it| it.log.is_empty()) {
-            return Remedy::new(
-                "check its command, its environment and the meaning of this status, since its log is empty",
-                REPLACES_TASKS,
-            );
+        match self.cause == EndCause::MissingBindSource {
+            true => {
+                Remedy::new(self.advice(), "with an empty directory at that path, the task lacks its data")
+            }
+            false => Remedy::advice(self.advice()),
         }
-        if self.cause == EndCause::MissingBindSource {
-            return self.missing_source_remedy(advice);
-        }
-        let risk = if self.cause == EndCause::HostPortInUse {
-            "clients of the other program lose it"
-        } else if self.cause == EndCause::CredentialsRefused {
-            "the granted services can pull all that the credentials can read"
-        } else {
-            REPLACES_TASKS
-        };
-        Remedy::new(advice, risk)
     }
 
     /// Adds the error, and what the task and its health check have written.
@@ -179,20 +182,8 @@ impl<'a> Failure<'a> {
         Some(self.spec.resources.as_ref()?.limits.as_ref()?.memory_bytes).filter(|bytes| *bytes > 0)
     }
 
-    fn memory_remedy(&self) -> Remedy {
-        let Some(limit) = self.memory_limit() else {
-            let text = "reserve what it needs with --reserve-memory, and set --limit-memory on the services of that node";
-            return Remedy::new(text, REPLACES_TASKS);
-        };
-        self.replicas.change(
-            "raise --limit-memory, or make the program use less memory",
-            &format!("{REPLACES_TASKS}, and may then take twice as much of their nodes' memory"),
-            &["--limit-memory", &format!("{}M", limit.div_ceil(MEBIBYTE) * 2)],
-        )
-    }
-
-    /// Offers no command: a spec does not tell a new directory from a file, a socket, or the data of another node.
-    fn missing_source_remedy(&self, advice: String) -> Remedy {
+    /// Returns another node on which the replica has run with the same mounts.
+    fn earlier_node(&self) -> Option<String> {
         let (view, task) = (self.replicas.view, self.task);
         let has_same_mounts = |other: &Task| {
             view.template(other.template_id())
@@ -204,15 +195,7 @@ impl<'a> Failure<'a> {
                 && other.status.container.is_some()
                 && has_same_mounts(other)
         });
-        let text = match earlier.max_by_key(|other| other.meta.created_at) {
-            Some(other) => format!(
-                "the replica has run with the files of {}: return it to that node with a constraint, or copy them to {}",
-                self.replicas.node_name(other),
-                self.replicas.node_name(task)
-            ),
-            None => advice,
-        };
-        Remedy::new(text, "with an empty directory at that path, the task starts without its data")
+        earlier.max_by_key(|other| other.meta.created_at).map(|other| self.replicas.node_name(other))
     }
 }
 
@@ -233,26 +216,72 @@ pub(crate) fn kind_of(cause: EndCause) -> Kind {
     }
 }
 
-/// Returns the risk of two steps.
-pub(crate) fn both_risks(first: Option<String>, second: Option<String>) -> Option<String> {
-    first.into_iter().chain(second).reduce(|first, second| format!("{first}; {second}"))
-}
-
 /// Returns what a detail adds to the cause of an end.
-fn describe_detail(detail: &ErrorDetail) -> Option<&'static str> {
-    Some(match detail {
+fn describe_detail(detail: &ErrorDetail) -> Option<String> {
+    let text = match detail {
         ErrorDetail::ImageNotFound => "it does not exist",
         ErrorDetail::RegistryUnreachable => "its registry is unreachable",
         ErrorDetail::ImageOnLostNode => "the node that has it is unavailable",
         ErrorDetail::ProgramNotFound => "the image does not contain it",
-        ErrorDetail::MissingInterpreter { has_crlf: true, .. } => "the script has CRLF line endings",
-        ErrorDetail::MissingInterpreter { has_crlf: false, .. } => "the image lacks its interpreter",
-        ErrorDetail::OtherArchitecture { .. } => "it is built for another architecture",
+        ErrorDetail::MissingInterpreter { interpreter, has_crlf: true } => {
+            return Some(format!("the script for {} has CRLF line endings", interpreter.escape_debug()));
+        }
+        ErrorDetail::MissingInterpreter { interpreter, has_crlf: false } => {
+            return Some(format!(
+                "it exists, but the image lacks its interpreter {}",
+                interpreter.escape_debug()
+            ));
+        }
+        ErrorDetail::OtherArchitecture { program, node } => {
+            return Some(format!("it is built for {program}, and its node is {node}"));
+        }
         ErrorDetail::LogCollectorUnreachable => "its log collector is unreachable",
         ErrorDetail::ImageUnauthorized
         | ErrorDetail::NotExecutable
         | ErrorDetail::MissingBindSource { .. }
         | ErrorDetail::SubnetExhausted { .. } => return None,
+    };
+    Some(text.to_owned())
+}
+
+/// Returns the next step for a detail, unless that of its cause applies.
+pub(crate) fn detail_advice(detail: &ErrorDetail, node: &str) -> Option<String> {
+    Some(match detail {
+        ErrorDetail::ImageNotFound => {
+            "push or load that image, or correct its name and tag with --image".to_owned()
+        }
+        ErrorDetail::RegistryUnreachable => {
+            format!("start the registry and let {node} reach it, or correct its address with --image")
+        }
+        ErrorDetail::ImageOnLostNode => {
+            "start the node that has the image, or build or load it again".to_owned()
+        }
+        ErrorDetail::NotExecutable => {
+            "make it an executable file with `chmod +x`; a script needs a first line such as #!/bin/sh"
+                .to_owned()
+        }
+        ErrorDetail::MissingInterpreter { has_crlf: true, .. } => {
+            "convert the script to LF line endings; `eol=lf` in .gitattributes keeps them".to_owned()
+        }
+        ErrorDetail::MissingInterpreter { interpreter, has_crlf: false } => {
+            format!("install {} in the image, or use a base image that has it", interpreter.escape_debug())
+        }
+        ErrorDetail::OtherArchitecture { program, node } => {
+            format!("build it for linux/{node}, or add the constraint node.platform.arch=={program}")
+        }
+        ErrorDetail::MissingBindSource { path, is_target_file: true } => {
+            format!("provide the file {} on {node}, or replace the mount with a config", path.escape_debug())
+        }
+        ErrorDetail::LogCollectorUnreachable => {
+            format!("start the collector and let {node} reach it, or correct its address with --log-opt")
+        }
+        ErrorDetail::SubnetExhausted { network } => format!(
+            "scale down a service on {network}, or replace the network: create an overlay with a larger --subnet and the \
+             same options, give it to all these services with --network-add, then use --network-rm {network}"
+        ),
+        ErrorDetail::ImageUnauthorized
+        | ErrorDetail::ProgramNotFound
+        | ErrorDetail::MissingBindSource { is_target_file: false, .. } => return None,
     })
 }
 
@@ -261,13 +290,13 @@ pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {
     let update = |flag: &str| format!("`drover service update {flag} {service}`");
     match cause {
         EndCause::Exit => {
-            format!("fix what its output names: `drover service logs {service}` shows all of it")
+            format!("`drover service logs {service}` shows all of its output")
         }
         EndCause::OutOfMemory => {
             format!("give it more memory with {}, or make it use less", update("--limit-memory SIZE"))
         }
         EndCause::Unhealthy => format!(
-            "fix what the check reports, or correct the check with {}; a slow start needs --health-start-period",
+            "a slow start needs a longer --health-start-period; if the check itself is wrong, replace it with {}",
             update("--health-cmd COMMAND")
         ),
         EndCause::ImageUnavailable => format!(
@@ -299,7 +328,9 @@ pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {
         }
         EndCause::Fenced => format!("check the connection from {node} to the managers"),
         EndCause::StartFailed => {
-            format!("correct the setting that the error names, in the service or on {node}")
+            format!(
+                "`drover service history {service}` shows what has changed; the daemon of {node} logs the start"
+            )
         }
         EndCause::User | EndCause::Cluster | EndCause::HostShutdown => format!(
             "find out what has stopped it on {node}: `drover events` shows commands, `last reboot` restarts"

@@ -42,10 +42,10 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
         false => (Kind::DiskLow, Severity::Warning, "its disk is almost full"),
     };
     let remedy = Remedy::new(
-        "free disk space, or enlarge the file system. `drover system df` shows what takes it (docs/operate/full-disk.md)",
-        "deletes stopped containers with their files and logs, unused networks, dangling images and the build cache; volumes stay",
+        "free disk space, or enlarge the file system. The command shows what takes it, and `drover system prune` deletes what is unused (docs/operate/full-disk.md)",
+        "pruning deletes stopped containers with their files and logs",
     );
-    let remedy = remedy.command(["drover", "system", "prune", "--force"]).on_node(node.name());
+    let remedy = remedy.command(["drover", "system", "df"]).on_node(node.name());
     let usage =
         disk.map(|LowDisk { data_root, total_bytes, used_percent, used_inodes_percent, has_pressure: _ }| {
             let size = format::size::binary(i64::try_from(*total_bytes).unwrap_or(i64::MAX));
@@ -60,10 +60,13 @@ fn unpublished_tags(node: &Node, tags: &[String]) -> Option<Detected> {
     let first = tags.first()?.as_str();
     let cause = "tags were assigned without a leader, after a restored backup or above the limit, and services do not get their images";
     let remedy = Remedy::new(
-        "assign each tag again on this node, or remove it there with `drover rmi`",
+        format!(
+            "assign each tag again, as with `{}`, or remove it with `drover rmi`",
+            problem::command_line(["drover", "tag", first, first])
+        ),
         "the tag then means the image of this node, even if another node has built a later one",
     );
-    let remedy = remedy.command(["drover", "tag", first, first]).on_node(node.name());
+    let remedy = remedy.on_node(node.name());
     let detected = Detected::new(Kind::TagUnpublished, Severity::Warning, Object::node(node), cause, remedy);
     Some(detected.evidence(tags.iter().cloned()))
 }

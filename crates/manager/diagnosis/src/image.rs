@@ -51,10 +51,7 @@ fn unexpanded_source(view: &View, service: &Service) -> Option<Detected> {
         return None;
     }
     let cause = format!("no node keeps its image {source}, since it has no valid name before a task starts");
-    let remedy = Remedy::new(
-        "use only placeholders of the service and the slot in that name",
-        "the tasks are replaced",
-    );
+    let remedy = Remedy::advice("use only placeholders of the service and the slot in that name");
     let detected =
         Detected::new(Kind::ImageSingleCopy, Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.delay(COPY_DELAY))
@@ -100,7 +97,7 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
     };
     let is_lost_archive = copies.holders.is_empty() && ProjectArchive::parse(name).is_some();
     let text = if is_lost_archive { ARCHIVE_REMEDY.to_owned() } else { text };
-    let remedy = Remedy::new(text, "none, unless another image is deployed, which replaces the tasks");
+    let remedy = Remedy::advice(text);
     let detected = Detected::new(kind, Severity::Warning, Object::service(service), cause, remedy);
     let evidence = copies.failure.map(|failure| format!("last on {}: {}", failure.node, failure.message));
     Some(detected.key(image.id).evidence(evidence).delay(delay))
@@ -119,7 +116,11 @@ fn single_copy(copies: &Copies) -> (Duration, &'static str, &'static str) {
     if copies.is_copying {
         (COPY_DELAY, "the second copy has not finished", "check the network with `drover network doctor`")
     } else if copies.failure.is_some() {
-        (RETRY_DELAY, "the second copy has failed", "fix the error of the other node, or add a node")
+        (
+            RETRY_DELAY,
+            "the second copy has failed",
+            "let the other node reach the registry or 7946/tcp of the holder, or add a node",
+        )
     } else {
         (
             RETRY_DELAY,

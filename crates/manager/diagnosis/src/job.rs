@@ -7,7 +7,7 @@ use problem::{Detected, Kind, Remedy, Severity};
 
 use crate::Input;
 use crate::conditions::{Conditions, finding};
-use crate::failure::{Failure, both_risks};
+use crate::failure::Failure;
 use crate::replicas::Replicas;
 use crate::update::waiting_reason;
 
@@ -21,8 +21,7 @@ pub(crate) fn examine(replicas: &Replicas<'_>, input: &Input<'_>, found: &mut Co
     }
     if let Some(run) = service.last_result().filter(|run| run.state.is_failure()) {
         let failed = failed_run(replicas, input.reports, run);
-        let help = format!("{} (`drover service run {}`)", failed.problem.remedy.text, replicas.name());
-        found.note(|| [describe(run, "last run failed", &run.reason(), &help)]);
+        found.note(|| [describe(run, "last run failed", &run.reason(), &failed.problem.remedy.text)]);
         found.add([failed]);
     }
     let blockers = || waiting_reason(input.view, service, input.now);
@@ -107,19 +106,12 @@ fn failed_run(replicas: &Replicas<'_>, reports: &Reports, run: &Run) -> Detected
         return problem(run.reason(), run_again(replicas, "check that a node can run the job"));
     };
     let failure = Failure::new(replicas, task);
-    let fix = failure.remedy(reports);
-    let mut remedy = run_again(replicas, &fix.text);
-    // An update since the run may have been the fix.
-    if let Some(update) = fix.command.filter(|_| task.spec_version == replicas.service.spec_version) {
-        remedy.command = remedy.command.map(|run| format!("{update} && {run}"));
-        remedy.risk = both_risks(fix.risk, remedy.risk);
-    }
+    let remedy = run_again(replicas, &failure.remedy(reports).text);
     failure.add_evidence(problem(failure.describe(), remedy), reports)
 }
 
 fn run_again(replicas: &Replicas<'_>, advice: &str) -> Remedy {
-    Remedy::new(format!("{advice}; then run it again"), "the job runs outside of its schedule")
-        .command(replicas.command("run", &[]))
+    Remedy::advice(format!("{advice}; `drover service run {}` repeats the run", replicas.name()))
 }
 
 #[cfg(test)]

@@ -8,8 +8,12 @@
 //! All functions are pure: `problem-monitor` collects their input, and tracks problems over time.
 
 mod capacity;
+mod cluster;
 mod conditions;
+mod constraint;
+mod dependency;
 mod engine;
+mod exit_status;
 mod failure;
 mod host;
 mod image;
@@ -26,6 +30,7 @@ mod replicas;
 mod requests;
 mod restart;
 mod risk;
+mod rollback;
 mod start;
 mod summary;
 mod symptom;
@@ -33,12 +38,14 @@ mod update;
 mod volume;
 
 pub use capacity::{PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning};
+pub use dependency::stopped_dependency_warning;
 pub use engine::{Engine, Input, explain, problems};
 pub use host::disk_pressure_warning;
 pub use image::{last_copy_warning, missing_copies};
 pub use network::ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use network::is_under_maintenance;
-pub use node::{DAEMON_LOG, REDUNDANCY_PREFIX, redundancy};
+pub use network::traefik::ignored_route_warning;
+pub use node::{DAEMON_LOG, REDUNDANCY_PREFIX, redundancy, with_autolock};
 pub use placement::no_eligible_node_warning;
 pub use requests::{Traffic, tasks_with_failing_requests};
 pub use summary::{ServiceState, Summary};

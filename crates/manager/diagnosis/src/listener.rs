@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{LabelFormat, PortSet, PortSpec, Protocol, PublishMode, ServiceSpec, Task, TaskState, Timestamp};
+use model::{PortSet, PortSpec, Protocol, ServiceSpec, Task, TaskState, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::task::Sockets;
 use problem::{Detected, Kind, Remedy, Severity, name_some};
 
-use crate::replicas::{REPLACES_TASKS, Replicas, nodes_of};
+use crate::replicas::{Replicas, nodes_of};
 
 /// The time that a program has for opening its ports, before the delay.
 const START_TIME: Duration = Duration::from_secs(8);
-/// That time if other tasks of the service have opened the port, so that the setting is probably right.
-const PROVEN_START_TIME: Duration = Duration::from_secs(120);
+/// That time if other tasks of the service have opened the port, so that the setting is probably right. Until then,
+/// a task without any socket is not critical.
+const SLOW_START_TIME: Duration = Duration::from_secs(120);
 /// The time in which the report of a node follows the status of its task.
 const DELAY: Duration = Duration::from_secs(2);
 /// The time for which the image of a database may listen on a loopback address while it initializes its data.
@@ -58,19 +59,15 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
     targets.iter().take(PortSet::LEN_MAX).find_map(|&port| {
         let mut refusing: Vec<&Observed<'_>> = observed.iter().filter(|it| !it.accepts(port)).collect();
         let is_served = refusing.len() < observed.len();
-        let is_proven = replicas
-            .tasks
-            .iter()
-            .filter_map(|task| task.status.listeners.as_ref())
-            .any(|it| contains(&it.open, port));
+        let is_proven = is_proven(replicas, port);
         refusing.retain(|it| {
             let is_evident = contains(it.opened, port) || it.is_bound_elsewhere(port);
             let (used, others): (Vec<u16>, Vec<u16>) =
                 it.open().iter().partition(|open| targets.contains(open));
             // Services publish ports that they do not use, or only on demand.
             let is_unused = !used.is_empty() && others.is_empty() && !contains(&routed, port);
-            let is_slow = is_proven && !is_evident && (is_served || others.is_empty());
-            let start_time = if is_slow { PROVEN_START_TIME } else { START_TIME };
+            let is_slow = is_proven && !is_evident;
+            let start_time = if is_slow { SLOW_START_TIME } else { START_TIME };
             (is_evident || !is_unused)
                 && (contains(it.opened, port) && it.task.is_ready()
                     || is_expected_to_listen(replicas, it.task, is_served))
@@ -78,9 +75,14 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
         });
         let first = refusing.first()?;
         let tasks: Vec<&Task> = refusing.iter().map(|it| it.task).collect();
-        let (sockets, remedy) = explain(replicas, first, port, &targets, is_served);
+        let (sockets, remedy) = explain(replicas, first, port);
         let has_clients = is_served || first.open().iter().any(|open| targets.contains(&open));
-        let severity = if has_clients { Severity::Warning } else { Severity::Critical };
+        let may_be_starting = refusing.iter().all(|it| {
+            it.opened.is_empty()
+                && it.unreachable().next().is_none()
+                && now.duration_since(it.task.meta.updated_at) < SLOW_START_TIME
+        });
+        let severity = if has_clients || may_be_starting { Severity::Warning } else { Severity::Critical };
         let problem = replicas.problem(
             Kind::NotListening,
             severity,
@@ -147,13 +149,7 @@ fn is_expected_to_listen(replicas: &Replicas<'_>, task: &Task, is_served: bool) 
 }
 
 /// Returns what a task listens on instead, and the remedy.
-fn explain(
-    replicas: &Replicas<'_>,
-    task: &Observed<'_>,
-    port: u16,
-    targets: &BTreeSet<u16>,
-    is_served: bool,
-) -> (String, Remedy) {
+fn explain(replicas: &Replicas<'_>, task: &Observed<'_>, port: u16) -> (String, Remedy) {
     let open = task.open();
     if task.is_bound_elsewhere(port)
         || open.is_empty() && !contains(task.opened, port) && task.unreachable().next().is_some()
@@ -161,84 +157,38 @@ fn explain(
         return explain_address(task, port);
     }
     if contains(task.opened, port) {
-        let remedy = Remedy::new(
-            "restart the service; with a health check (--health-cmd), that happens by itself",
-            REPLACES_TASKS,
-        );
-        return (
-            "they have stopped listening on it".to_owned(),
-            remedy.command(replicas.command("update", &["--force"])),
-        );
+        let text =
+            "replace the tasks with --force; with a health check (--health-cmd), that happens by itself";
+        return ("they have stopped listening on it".to_owned(), Remedy::advice(text));
     }
-    let advice = format!("make the program listen on port {port}, or correct the port in the service");
-    if open.is_empty() {
-        let text = format!("{advice}; a program that starts slowly needs a health check (--health-cmd)");
-        return ("they listen on no TCP port".to_owned(), Remedy::new(text, REPLACES_TASKS));
-    }
-    let unused: Vec<u16> = open.iter().filter(|port| !targets.contains(port)).collect();
-    // Beside a port that works, a further one is more likely internal, as for metrics, than the one that was meant.
-    let may_be_internal = !unused.is_empty() && unused.len() < open.iter().count();
-    let candidates = if unused.is_empty() { open.iter().collect() } else { unused };
-    let remedy = match candidates[..] {
-        [actual] if !is_served && !may_be_internal => retarget(replicas, port, actual),
-        _ => None,
+    // Another open port may be for management or metrics, so it is never proposed as the target.
+    let settings = Vec::from_iter(sources(&replicas.service.spec, port).map(|(_, setting)| setting));
+    let text = match is_proven(replicas, port) {
+        true => format!(
+            "keep the port, which other tasks have opened; `drover service logs {}` shows how far the start is",
+            replicas.name()
+        ),
+        false => format!(
+            "a program that starts slowly needs a health check (--health-cmd); otherwise make it listen on port \
+             {port}, or correct {}",
+            settings.join(" and ")
+        ),
     };
-    (format!("they listen on {open}"), remedy.unwrap_or_else(|| Remedy::new(advice, REPLACES_TASKS)))
+    let ports = if open.is_empty() { "no TCP port".to_owned() } else { open.to_string() };
+    (format!("they listen on {ports}"), Remedy::advice(text))
+}
+
+/// Returns `true` if a present or earlier task has opened a port.
+fn is_proven(replicas: &Replicas<'_>, port: u16) -> bool {
+    replicas.tasks.iter().filter_map(|task| task.status.listeners.as_ref()).any(|it| contains(&it.open, port))
 }
 
 fn explain_address(task: &Observed<'_>, port: u16) -> (String, Remedy) {
     let addresses = name_some(task.unreachable().map(ToString::to_string));
     (
         format!("they listen on {addresses}, which clients cannot reach"),
-        Remedy::new(format!("make the program listen on 0.0.0.0:{port}"), REPLACES_TASKS),
+        Remedy::advice(format!("make the program listen on 0.0.0.0:{port}")),
     )
-}
-
-/// Returns the update that leads clients to another port, unless it would drop options such as a host address.
-fn retarget(replicas: &Replicas<'_>, from: u16, to: u16) -> Option<Remedy> {
-    let spec = &replicas.service.spec;
-    let has_options =
-        spec.labels.iter().any(|(name, _)| label::split_port(name).is_some_and(|(port, _)| port == from));
-    let is_routed = contains(&routed_ports(spec), from);
-    if has_options
-        || spec.labels.extensions().traffic.balanced_ports.contains(&from)
-        || is_routed && spec.endpoint.route_format != Some(LabelFormat::Drover)
-    {
-        return None;
-    }
-    let mut flags = Vec::new();
-    for port in published(spec).filter(|port| port.target == from) {
-        let published =
-            if port.published == 0 { String::new() } else { format!("published={},", port.published) };
-        let mode = if port.mode == PublishMode::Host { ",mode=host" } else { "" };
-        flags.extend([
-            ("--publish-rm", from.to_string()),
-            ("--publish-add", format!("{published}target={to}{mode}")),
-        ]);
-    }
-    let replaces_tasks = if flags.is_empty() { String::new() } else { format!("; {REPLACES_TASKS}") };
-    for (urls, _) in spec
-        .labels
-        .iter()
-        .filter(|(name, _)| is_routed && matches!(label::split_route(name), Some((_, None))))
-    {
-        let name = format!("{urls}.{}", label::ROUTE_PORT.option());
-        if changes_only(spec, &name, from, to) {
-            flags.push(("--label-add", format!("{name}={to}")));
-        }
-    }
-    let flags: Vec<&str> = flags.iter().flat_map(|(flag, value)| [flag, value.as_str()]).collect();
-    let risk = format!("clients reach whatever the program serves on port {to}{replaces_tasks}");
-    (!flags.is_empty()).then(|| replicas.change(&format!("change the target port to {to}"), &risk, &flags))
-}
-
-/// Returns `true` if setting this label to the new port changes routes to the old port, and no others.
-fn changes_only(spec: &ServiceSpec, label: &str, from: u16, to: u16) -> bool {
-    let mut labels = spec.labels.to_map();
-    labels.insert(label.to_owned(), to.to_string());
-    let (before, after) = (spec.routes(), ServiceSpec { labels: labels.into(), ..spec.clone() }.routes());
-    let changed = before.iter().zip(after.iter()).filter(|(old, new)| old.port != new.port);
-    changed.map(|(old, _)| old.port).collect::<BTreeSet<_>>() == BTreeSet::from([from])
 }
 
 /// Returns what leads clients to a port, each with the setting that has the number.
@@ -306,7 +256,7 @@ mod tests {
         let words =
             "web drover.route=http://a.test drover.route.port=80 publish=90:81 drover.balance_requests=82";
         let mut spec = testkit::notation::service(words).spec;
-        spec.endpoint.route_format = Some(LabelFormat::Drover);
+        spec.endpoint.route_format = Some(model::LabelFormat::Drover);
 
         for port in 80..=83 {
             let help = listen_help(&spec, &PortSet::from_iter([port]));

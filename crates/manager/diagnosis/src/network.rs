@@ -10,6 +10,7 @@ mod mtu;
 pub(crate) mod route;
 pub(crate) mod subnet;
 mod topology;
+pub(crate) mod traefik;
 pub(crate) mod tunnel;
 
 use problem::Detected;

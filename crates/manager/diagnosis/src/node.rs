@@ -17,10 +17,10 @@ pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let managers =
         redundancy(view.managers().filter(|node| node.role == Role::Manager).map(|node| !is_down(node)));
     let nodes = view.down_nodes().filter(|node| !is_under_maintenance(node));
-    nodes.map(|node| down(node).evidence((node.role == Role::Manager).then_some(&managers))).collect()
+    nodes.map(|node| down(view, node).evidence((node.role == Role::Manager).then_some(&managers))).collect()
 }
 
-fn down(node: &Node) -> Detected {
+fn down(view: &View, node: &Node) -> Detected {
     let (role, otherwise) = match node.role {
         Role::Worker => ("worker", "drain the node"),
         Role::Manager => ("manager", "demote and drain the node, and promote another one"),
@@ -28,11 +28,8 @@ fn down(node: &Node) -> Detected {
     let text = format!(
         "start the host and its daemon. If both run, `drover info` there says why it does not connect. If it stays off, {otherwise}"
     );
-    let remedy =
-        Remedy::new(text, "none; the node keeps its volumes, and stops the tasks that have been replaced")
-            .command(["systemctl", "start", "drover"])
-            .on_node(node.name());
-    Detected::new(
+    let remedy = Remedy::advice(text).command(["systemctl", "start", "drover"]).on_node(node.name());
+    let detected = Detected::new(
         Kind::NodeDown,
         Severity::Critical,
         Object::node(node),
@@ -41,7 +38,21 @@ fn down(node: &Node) -> Detected {
     )
     .since(node.meta.updated_at)
     .evidence(Some(&node.status.message).filter(|message| !message.is_empty()))
-    .evidence(node.status.address.map(|address| format!("its last address is {address}")))
+    .evidence(node.status.address.map(|address| format!("its last address is {address}")));
+    if node.role == Role::Manager { with_autolock(view, detected) } else { detected }
+}
+
+/// Adapts the problem of a manager that does not answer to autolock, with which starting it is not sufficient.
+pub fn with_autolock(view: &View, mut detected: Detected) -> Detected {
+    if !view.cluster().is_some_and(|cluster| cluster.spec.autolock) {
+        return detected;
+    }
+    let remedy = &mut detected.problem.remedy;
+    remedy.text = format!("a manager that has restarted needs the unlock key; otherwise {}", remedy.text);
+    if let Some(command) = &mut remedy.command {
+        "drover swarm unlock".clone_into(command);
+    }
+    detected.evidence(["autolock is on, and a locked manager does not answer"])
 }
 
 /// Compares the reachable managers with the quorum.

@@ -11,9 +11,10 @@ use store::View;
 
 use crate::capacity::Deferrals;
 use crate::conditions::{Conditions, finding};
-use crate::replicas::{REPLACES_TASKS, Replicas, is_refused};
+use crate::failure::detail_advice;
+use crate::replicas::{Replicas, is_refused};
 use crate::update::waiting_reason;
-use crate::volume;
+use crate::{constraint, volume};
 
 /// The time in which nodes reconnect, and stopped tasks free their reservations.
 const DELAY: Duration = Duration::from_secs(5);
@@ -39,13 +40,38 @@ impl Budget {
     }
 }
 
+/// What a task without a node lacks.
+enum Obstacle {
+    /// The allocator has not seen it yet.
+    Allocation,
+    /// Addresses or ports, with the advice.
+    Addresses(String),
+    Node,
+}
+
+impl Obstacle {
+    fn of(task: &Task, deferrals: &Deferrals<'_>) -> Self {
+        let (is_new, error) = (task.status.state == TaskState::New, &task.status.err);
+        if is_new && error.is_empty() {
+            Self::Allocation
+        } else if is_new && !deferrals.contains(task) {
+            let advice = error.detail().and_then(|detail| detail_advice(detail, "its node"));
+            Self::Addresses(advice.unwrap_or_else(|| ADDRESS_ADVICE.to_owned()))
+        } else {
+            Self::Node
+        }
+    }
+}
+
 pub(crate) fn examine(
     replicas: &Replicas<'_>,
     budget: &mut Budget,
     now: Timestamp,
     conditions: &mut Conditions,
 ) {
-    conditions.note(|| no_eligible_node(replicas, now).into_iter().chain(unplaced(replicas, now)));
+    let lacks_node = lacks_eligible_node(replicas);
+    conditions.note(|| lacks_node.then(|| no_eligible_node(replicas, now)));
+    conditions.note(|| unplaced(replicas, now));
     let mut waiting: Vec<&Task> =
         replicas.slots().filter(|slot| is_waiting(replicas, slot)).map(|slot| slot[0]).collect();
     let mut found = volume::extract_unavailable(replicas, &mut waiting);
@@ -56,9 +82,9 @@ pub(crate) fn examine(
         (task.spec_version != replicas.service.spec_version, task.status.state == TaskState::New)
     });
     if let Some(first) = waiting.first().filter(|_| !is_queue) {
-        let (evidence, remedy) = match first.status.state == TaskState::New {
-            true => (Vec::new(), Remedy::new(ADDRESS_ADVICE, REPLACES_TASKS)),
-            false => explain(replicas, Some(first), budget, now),
+        let (evidence, remedy) = match Obstacle::of(first, &Deferrals::of(replicas.view, replicas.service)) {
+            Obstacle::Addresses(advice) => (Vec::new(), Remedy::advice(advice)),
+            Obstacle::Allocation | Obstacle::Node => explain(replicas, Some(first), budget, now),
         };
         let remedy = replicas.wait_for_update(first).unwrap_or(remedy);
         let problem =
@@ -69,7 +95,7 @@ pub(crate) fn examine(
                 .evidence(blocked_update(replicas, &waiting))
                 .evidence(evidence),
         );
-    } else if lacks_eligible_node(replicas) {
+    } else if lacks_node && is_task_overdue(replicas) {
         let (evidence, remedy) = explain(replicas, None, budget, now);
         let cause = "no node is eligible for its tasks";
         let severity = if replicas.has_ports() { Severity::Critical } else { Severity::Warning };
@@ -104,7 +130,8 @@ fn is_ready(node: &Node) -> bool {
     node.status.state == NodeState::Ready
 }
 
-fn lacks_eligible_node(replicas: &Replicas<'_>) -> bool {
+/// Returns `true` if a global service has no task at all, and should have one now.
+fn is_task_overdue(replicas: &Replicas<'_>) -> bool {
     let spec = &replicas.service.spec;
     let is_due = spec.mode == Mode::Global
         || spec.mode == Mode::GlobalJob
@@ -130,7 +157,7 @@ fn explain(
     }
     let (template, slot) =
         task.map_or((replicas.service.template_id(), 0), |task| (task.template_id(), task.slot));
-    let mut refusals = scheduler::refusals(view, template, slot, now);
+    let mut refusals = refusals(replicas, task, now);
     refusals.retain(|refusal| task.and_then(|task| task.node).is_none_or(|node| node == refusal.node));
     let mut refusals: Vec<(&Node, NodeRefusal)> =
         refusals.into_iter().filter_map(|it| Some((&**view.node(it.node)?, it))).collect();
@@ -151,15 +178,13 @@ fn explain(
             node.name(),
         )
     });
-    let remedy = impossible_setting(replicas).or_else(|| {
+    let remedy = constraint::remedy(replicas).or_else(|| {
         let (node, refusal) = refusals.first()?;
         Some(volume::restore_node(node).unwrap_or_else(|| {
-            let data = if volumes.is_empty() {
-                ""
-            } else {
-                "; on another copy of a volume, they lack the data of the present one"
-            };
-            Remedy::new(&refusal.help, format!("{REPLACES_TASKS}{data}"))
+            match volumes.iter().all(|name| has_data(node, name)) {
+                true => Remedy::advice(&refusal.help),
+                false => Remedy::new(&refusal.help, format!("{} lacks the data of its volumes", node.name())),
+            }
         }))
     });
     let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -172,29 +197,13 @@ fn explain(
     (evidence.collect(), remedy.unwrap_or(details))
 }
 
-/// Returns the remedy for a constraint or a reservation that no node of the cluster can ever fulfil.
-fn impossible_setting(replicas: &Replicas<'_>) -> Option<Remedy> {
-    let nodes = || replicas.view.nodes();
-    if let Some((text, _)) =
-        replicas.constraints().find(|(_, constraint)| !nodes().any(|node| constraint.matches(node)))
-    {
-        return Some(replicas.change(
-            &format!("label or add a node so that it fulfils {text}, or remove the constraint"),
-            "without the constraint, tasks run on the nodes that it was meant to exclude",
-            &["--constraint-rm", text],
-        ));
-    }
-    let reserved = replicas.service.spec.task.resources.as_ref()?.reservations.as_ref()?;
-    let sizes = nodes().filter(|node| replicas.may_run_on(node)).filter_map(|node| node.description.as_ref());
-    let (cpus, memory) =
-        sizes.map(|it| (it.nano_cpus, it.memory_bytes)).reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))?;
-    let excess =
-        [(reserved.nano_cpus > cpus, "--reserve-cpu"), (reserved.memory_bytes > memory, "--reserve-memory")];
-    let flags: Vec<&str> =
-        excess.iter().filter(|(exceeds, _)| *exceeds).flat_map(|(_, flag)| [flag, "0"]).collect();
-    let risk = "without a reservation, tasks may run on a node that has too little for them";
-    (!flags.is_empty())
-        .then(|| replicas.change("add a larger node, or lower or remove the reservation", risk, &flags))
+/// Returns the reason and the advice of each node for a task, or else for the current version.
+fn refusals(replicas: &Replicas<'_>, task: Option<&Task>, now: Timestamp) -> Vec<NodeRefusal> {
+    let (template, slot) =
+        task.map_or((replicas.service.template_id(), 0), |task| (task.template_id(), task.slot));
+    let mut refusals = scheduler::refusals(replicas.view, template, slot, now);
+    constraint::protect_data(replicas, &mut refusals);
+    refusals
 }
 
 /// Describes the tasks without addresses or a node, except for those that wait for dependencies.
@@ -205,17 +214,15 @@ fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
     // Hundreds of tasks may wait for the same reasons.
     let mut cache = BTreeMap::new();
     let describe = |task: &Task| {
-        let reason = match (task.status.state == TaskState::New, &*task.status.err) {
-            (true, "") => return Some(replicas.finding(task, "it has no addresses yet", "")),
-            (true, error) if !deferrals.contains(task) => {
-                return Some(replicas.finding(task, error, ADDRESS_ADVICE));
-            }
-            (false, "") if is_blocked => return None,
-            (false, "") => "it waits for a node",
-            (_, error) => error,
+        let reason = match (Obstacle::of(task, &deferrals), &*task.status.err) {
+            (Obstacle::Allocation, _) => return Some(replicas.finding(task, "it has no addresses yet", "")),
+            (Obstacle::Addresses(advice), error) => return Some(replicas.finding(task, error, &advice)),
+            (Obstacle::Node, "") if is_blocked => return None,
+            (Obstacle::Node, "") => "it waits for a node",
+            (Obstacle::Node, error) => error,
         };
         let (spec, slot) = (task.template_id(), if service.spec.binds_volumes() { task.slot } else { 0 });
-        let all = cache.entry((spec, slot)).or_insert_with(|| scheduler::refusals(view, spec, slot, now));
+        let all = cache.entry((spec, slot)).or_insert_with(|| refusals(replicas, Some(task), now));
         // A task of a global service can only run on its own node.
         let own = all.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node));
         let nodes = own.map(|refusal| node_finding(view, refusal)).collect();
@@ -229,11 +236,11 @@ pub(crate) fn node_finding(view: &View, NodeRefusal { node, reason, help }: &Nod
     NodeFinding { id: node.to_string(), name, reason: reason.clone(), help: help.clone() }
 }
 
-/// Describes a global service whose current version gets no task. It has no pending task that could show the reason.
-fn no_eligible_node(replicas: &Replicas<'_>, now: Timestamp) -> Option<Finding> {
+/// Returns `true` for a global service whose current version gets no task, not even a pending one.
+fn lacks_eligible_node(replicas: &Replicas<'_>) -> bool {
     let (view, service) = (replicas.view, replicas.service);
     if service.spec.mode.has_slots() || !orchestrator::eligible_nodes(view, service).is_empty() {
-        return None;
+        return false;
     }
     let is_kept = |task: &Task| task.spec_version == service.spec_version && !task.desired_state.is_stop();
     // The tasks on nodes that no longer match may not have been shut down yet.
@@ -247,18 +254,19 @@ fn no_eligible_node(replicas: &Replicas<'_>, now: Timestamp) -> Option<Finding> 
             && node.spec.availability == Availability::Active
             && (node.description.is_none() || replicas.may_run_on(node))
     };
-    (!has_task && !view.nodes().any(|node| is_joining(node))).then(|| {
-        let reason = "no node is available and fulfils its constraints; tasks start as soon as one does";
-        let refusals = scheduler::refusals(view, service.template_id(), 0, now);
-        let nodes = refusals.iter().map(|refusal| node_finding(view, refusal)).collect();
-        Finding { nodes, ..finding("no eligible node", service.meta.updated_at, reason, "") }
-    })
+    !has_task && !view.nodes().any(|node| is_joining(node))
+}
+
+fn no_eligible_node(replicas: &Replicas<'_>, now: Timestamp) -> Finding {
+    let reason = "no node is available and fulfils its constraints; tasks start as soon as one does";
+    let nodes = refusals(replicas, None, now).iter().map(|it| node_finding(replicas.view, it)).collect();
+    Finding { nodes, ..finding("no eligible node", replicas.service.meta.updated_at, reason, "") }
 }
 
 /// Returns a warning for the user who has created or updated a global service for which no node is eligible.
 pub fn no_eligible_node_warning(view: &View, service: &Service, now: Timestamp) -> Option<String> {
     let replicas = (!service.spec.mode.has_slots()).then(|| Replicas::of(view, service))?;
-    let Finding { nodes, .. } = no_eligible_node(&replicas, now)?;
+    let Finding { nodes, .. } = lacks_eligible_node(&replicas).then(|| no_eligible_node(&replicas, now))?;
     let name = &service.spec.name;
     let reasons = nodes.iter().take(NODES_NAMED_MAX).map(|node| format!("{} {}; ", node.name, node.reason));
     Some(format!(

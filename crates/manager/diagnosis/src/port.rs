@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use engine_json::{Finding, NodeFinding};
-use model::{Node, NodeState, PortFailure, Protocol, PublishMode, PublishedPort, Service, Timestamp};
+use model::{Node, NodeState, Protocol, PublishMode, Service, Timestamp};
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
@@ -14,43 +14,89 @@ use crate::conditions::finding;
 const DELAY: Duration = Duration::from_secs(2);
 
 type Port = (u16, Protocol);
-type Failures<'a> = BTreeMap<Port, Vec<(&'a Node, &'a PortFailure)>>;
 
-/// Returns the nodes that should listen, and their failures.
-fn failures(view: &View) -> (Vec<&Node>, Failures<'_>) {
-    // The description of a node that is down may be outdated.
-    let nodes: Vec<&Node> =
-        view.nodes().map(|node| &**node).filter(|node| node.status.state != NodeState::Down).collect();
-    let mut failures = Failures::new();
-    for &node in &nodes {
-        for failure in node.description.iter().flat_map(|description| &description.port_failures) {
-            failures.entry((failure.port, failure.protocol)).or_default().push((node, failure));
+/// A node that does not listen on a port.
+#[derive(Clone)]
+struct Failure<'a> {
+    node: &'a Node,
+    since: Timestamp,
+    reason: String,
+    help: String,
+}
+
+/// What the nodes that should listen say about their ports.
+#[derive(Default)]
+struct Ports<'a> {
+    node_count: usize,
+    failures: BTreeMap<Port, Vec<Failure<'a>>>,
+    without_host_ips: Vec<&'a Node>,
+}
+
+impl<'a> Ports<'a> {
+    fn of(view: &'a View) -> Self {
+        let mut ports = Self::default();
+        // The description of a node that is down may be outdated.
+        for node in view.nodes().map(|node| &**node).filter(|node| node.status.state != NodeState::Down) {
+            ports.node_count += 1;
+            let Some(description) = &node.description else { continue };
+            ports.without_host_ips.extend((!node.supports_host_ips()).then_some(node));
+            for it in &description.port_failures {
+                let port = (it.port, it.protocol);
+                let failure =
+                    Failure { node, since: it.since, reason: reason(port, &it.error), help: it.remedy() };
+                ports.failures.entry(port).or_default().push(failure);
+            }
         }
+        ports
     }
-    (nodes, failures)
+
+    /// Returns the failures of each published port of a service that has any.
+    fn unavailable(&self, service: &Service) -> Vec<Vec<Failure<'a>>> {
+        let published = service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress);
+        let all = published.map(|it| {
+            let port = (it.published, it.protocol);
+            let outdated =
+                self.without_host_ips.iter().take_while(|_| it.is_restricted()).map(|&node| Failure {
+                    node,
+                    since: service.meta.updated_at,
+                    reason: reason(port, "it does not support host addresses"),
+                    help: "upgrade Drover on it".into(),
+                });
+            Vec::from_iter(self.failures.get(&port).into_iter().flatten().cloned().chain(outdated))
+        });
+        all.filter(|failures| !failures.is_empty()).collect()
+    }
+
+    fn problem(&self, object: Object, failures: &[Failure<'_>], advice: &str) -> Detected {
+        let (count, all) = (failures.len(), self.node_count);
+        let severity = if count < all { Severity::Warning } else { Severity::Critical };
+        Detected::new(Kind::PortUnavailable, severity, object, describe(failures), Remedy::advice(advice))
+            .evidence([format!("clients of {count} of {all} nodes do not reach the port")])
+            .delay(DELAY)
+    }
 }
 
 /// Returns one problem per service for its published ports, and one per port for all routes.
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
-    let (nodes, failures) = failures(view);
-    let mut found = Vec::new();
+    let (ports, mut found) = (Ports::of(view), Vec::new());
     let mut routed: BTreeMap<Port, Vec<Object>> = BTreeMap::new();
-    for service in view.services().take_while(|_| !failures.is_empty()) {
-        let mut taken = published(service).filter_map(|port| failures.get(&(port.published, port.protocol)));
-        if let Some(first) = taken.next() {
-            found.push(
-                problem(Object::service(service), first, nodes.len())
-                    .evidence(taken.map(|other| describe(other))),
-            );
+    for service in
+        view.services().take_while(|_| !ports.failures.is_empty() || !ports.without_host_ips.is_empty())
+    {
+        if let [first, others @ ..] = &ports.unavailable(service)[..] {
+            let problem = ports.problem(Object::service(service), first, &first[0].help);
+            found.push(problem.evidence(others.iter().map(|other| describe(other))));
         }
-        for port in route_ports(service).into_iter().filter(|port| failures.contains_key(port)) {
+        for port in route_ports(service).into_iter().filter(|port| ports.failures.contains_key(port)) {
             routed.entry(port).or_default().push(Object::service(service));
         }
     }
     found.extend(routed.into_iter().map(|(port, services)| {
         let users =
             format!("needed for the routes of {}", name_some(services.iter().map(|service| &service.name)));
-        problem(Object::cluster(), &failures[&port], nodes.len())
+        let advice = format!("stop the program that `ss --tcp -lnp sport = :{}` shows on the node", port.0);
+        ports
+            .problem(Object::cluster(), &ports.failures[&port], &advice)
             .key(port.0)
             .evidence([users])
             .related(services)
@@ -60,31 +106,16 @@ pub(crate) fn problems(view: &View) -> Vec<Detected> {
 
 /// Describes the nodes on which clients of a published port do not reach the service.
 pub(crate) fn of_service(view: &View, service: &Service) -> Option<Finding> {
-    let (nodes, failures) = failures(view);
-    let mut found = Vec::new();
-    for port in published(service) {
-        let mut add = |node: &Node, since: Timestamp, error: &str, help: String| {
-            let reason =
-                format!("cannot listen on port {}/{}: {error}", port.published, port.protocol.as_str());
-            found.push((since, NodeFinding { id: node.id.to_string(), name: node.name(), reason, help }));
-        };
-        for (node, failure) in failures.get(&(port.published, port.protocol)).into_iter().flatten() {
-            add(node, failure.since, &failure.error, failure.remedy());
-        }
-        let outdated = nodes.iter().filter(|node| node.description.is_some() && !node.supports_host_ips());
-        for node in outdated.filter(|_| port.is_restricted()) {
-            let error = "it does not support host addresses";
-            add(node, service.meta.updated_at, error, "upgrade Drover on it".into());
-        }
-    }
-    let since = found.iter().map(|(since, _)| *since).min()?;
-    let nodes = found.into_iter().map(|(_, node)| node).collect();
+    let failures = Ports::of(view).unavailable(service).concat();
+    let since = failures.iter().map(|it| it.since).min()?;
+    let nodes = failures.into_iter().map(|Failure { node, since: _, reason, help }| NodeFinding {
+        id: node.id.to_string(),
+        name: node.name(),
+        reason,
+        help,
+    });
     let reason = "clients of these nodes do not reach the service";
-    Some(Finding { nodes, ..finding("port unavailable", since, reason, "") })
-}
-
-fn published(service: &Service) -> impl Iterator<Item = &PublishedPort> {
-    service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress)
+    Some(Finding { nodes: nodes.collect(), ..finding("port unavailable", since, reason, "") })
 }
 
 fn route_ports(service: &Service) -> BTreeSet<Port> {
@@ -98,21 +129,10 @@ fn route_ports(service: &Service) -> BTreeSet<Port> {
 }
 
 /// Describes the failures of one port, of which there is at least one.
-fn describe(failures: &[(&Node, &PortFailure)]) -> String {
-    let PortFailure { port, protocol, error, .. } = failures[0].1;
-    let nodes = name_some(failures.iter().map(|(node, _)| node.name()));
-    format!("{nodes} cannot listen on port {port}/{}: {error}", protocol.as_str())
+fn describe(failures: &[Failure<'_>]) -> String {
+    format!("{} {}", name_some(failures.iter().map(|it| it.node.name())), failures[0].reason)
 }
 
-fn problem(object: Object, failures: &[(&Node, &PortFailure)], node_count: usize) -> Detected {
-    let severity = if failures.len() < node_count { Severity::Warning } else { Severity::Critical };
-    let (port, protocol) = (failures[0].1.port, failures[0].1.protocol.as_str());
-    let text = match object == Object::cluster() {
-        true => format!("stop the program that `ss --{protocol} -lnp sport = :{port}` shows on the node"),
-        false => failures[0].1.remedy(),
-    };
-    let remedy = Remedy::new(text, "clients of the other program lose it");
-    Detected::new(Kind::PortUnavailable, severity, object, describe(failures), remedy)
-        .evidence([format!("clients of {} of {node_count} nodes do not reach the port", failures.len())])
-        .delay(DELAY)
+fn reason((port, protocol): Port, error: &str) -> String {
+    format!("cannot listen on port {port}/{}: {error}", protocol.as_str())
 }

@@ -37,9 +37,8 @@ fn incomplete(view: &View, release: &Release) -> Option<Detected> {
         name_some(deployed),
         name_some(others.iter().map(|it| it.name.as_str()))
     );
-    let remedy =
-        Remedy::new("deploy a correction, or roll the stack back", "a rollback does not undo migrations")
-            .command(["drover", "stack", "rollback", release.stack.as_str()]);
+    let text = format!("deploy a correction, or return with `drover stack rollback {}`", release.stack);
+    let remedy = Remedy::new(text, "a rollback does not undo migrations");
     let evidence = release.failure.iter().map(|it| format!("{}: {}", it.service, it.reason));
     let detected =
         Detected::new(Kind::ReleaseIncomplete, Severity::Warning, Object::service(service), cause, remedy);

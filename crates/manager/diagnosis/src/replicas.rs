@@ -4,16 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use engine_json::Finding;
-use model::{Availability, Mode, Node, NodeId, Service, SpecVersion, Task, TaskState};
+use model::{Availability, Mode, MountKind, Node, NodeId, Service, SpecVersion, Task, TaskState};
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
 use crate::conditions::finding;
 use crate::listener::target_ports;
-
-/// The risk of a change of the task template.
-pub(crate) const REPLACES_TASKS: &str =
-    "an update replaces the tasks, which keep only the files in named volumes and bind mounts";
 
 /// A service with its tasks, except for those that are being removed.
 pub(crate) struct Replicas<'a> {
@@ -166,11 +162,6 @@ impl<'a> Replicas<'a> {
         Detected::new(kind, severity, Object::service(self.service), cause, remedy)
     }
 
-    /// Returns the words of a command on the service.
-    pub fn command<'w>(&'w self, verb: &'w str, flags: &[&'w str]) -> Vec<&'w str> {
-        [&["drover", "service", verb, "--detach"], flags, &[self.name()]].concat()
-    }
-
     /// Returns the remedy for a task that a running update is going to replace.
     pub fn wait_for_update(&self, task: &Task) -> Option<Remedy> {
         (task.spec_version != self.service.spec_version
@@ -178,13 +169,12 @@ impl<'a> Replicas<'a> {
             && !self.is_update_paused())
         .then(|| Remedy::advice("wait for the update, which replaces the failing version"))
     }
+}
 
-    /// Returns a remedy that changes the spec, which the next deployment of a stack would revert.
-    pub fn change(&self, text: &str, risk: &str, flags: &[&str]) -> Remedy {
-        let is_in_stack = self.service.spec.labels.get(model::STACK_LABEL).is_some();
-        let reminder = if is_in_stack { "; change its compose file too" } else { "" };
-        Remedy::new(format!("{text}{reminder}"), risk).command(self.command("update", flags))
-    }
+/// Returns `true` if the tasks of a service may write to a volume or to a path of their host.
+pub(crate) fn has_writable_mount(service: &Service) -> bool {
+    let mut writable = service.spec.task.container.mounts.iter().filter(|mount| !mount.read_only);
+    writable.any(|mount| matches!(mount.kind, MountKind::Bind(_) | MountKind::Volume(_)))
 }
 
 pub(crate) fn nodes_of(tasks: &[&Task]) -> BTreeSet<NodeId> {

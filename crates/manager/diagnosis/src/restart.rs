@@ -12,8 +12,8 @@ use problem::{Detected, Kind, Remedy};
 
 use crate::Input;
 use crate::conditions::Conditions;
-use crate::failure::{Failure, advice, both_risks, kind_of};
-use crate::replicas::{REPLACES_TASKS, Replicas, is_refused};
+use crate::failure::{Failure, advice, kind_of};
+use crate::replicas::{Replicas, is_refused};
 
 /// The time that a replica has to return after a single exit. The default restart delay is 5 s.
 const SINGLE_EXIT_DELAY: Duration = Duration::from_secs(10);
@@ -25,11 +25,23 @@ const PERIOD_MIN: Duration = Duration::from_secs(10);
 /// scheduling.
 const FAILURE_REPORT_PERIOD: Duration = Duration::from_secs(5 * 60);
 
-/// A slot with a problem.
-struct FailingSlot<'a> {
+/// The state of a slot, from which its problem and its findings follow.
+#[derive(Clone, Copy)]
+struct Slot<'a> {
     current: &'a Task,
     /// The task that has failed last; absent if its node was lost, or if the history does not have it.
     failed: Option<&'a Task>,
+    state: SlotState,
+}
+
+#[derive(Clone, Copy)]
+enum SlotState {
+    /// It has not failed, has recovered, or is the subject of another rule.
+    Normal,
+    Restarting(Kind),
+    NotRestarted,
+    /// Its program has done its work, and is not restarted.
+    Finished,
 }
 
 /// Adds one problem for each kind of cause. Returns the replicas that have none, unless that applies to all.
@@ -40,22 +52,26 @@ pub(crate) fn examine<'a>(
 ) -> Option<Replicas<'a>> {
     let service = replicas.service;
     let starts = LazyCell::new(|| orchestrator::delayed_starts(replicas.view, service.id));
-    let mut by_kind: BTreeMap<Kind, Vec<FailingSlot<'_>>> = BTreeMap::new();
+    let mut by_kind: BTreeMap<Kind, Vec<Slot<'_>>> = BTreeMap::new();
     let mut tasks = Vec::new();
-    for slot in replicas.slots() {
-        found.note(|| recent_failures(replicas, slot, &starts, input.now));
-        // A scheduled job is judged by its runs.
-        if service.spec.schedule().is_some() {
-            continue;
+    for history in replicas.slots() {
+        let slot = inspect(replicas, history, input.now);
+        found.note(|| recent_failures(replicas, slot, history, &starts, input.now));
+        if matches!(slot.state, SlotState::NotRestarted | SlotState::Finished) {
+            found.note(|| [final_end(replicas, slot.current)]);
         }
-        found.note(|| final_end(replicas, slot[0]));
-        match inspect(replicas, slot, input.now) {
-            Some((kind, failing)) => {
-                let kind = if service.spec.mode.is_job() { Kind::JobFailed } else { kind };
-                by_kind.entry(kind).or_default().push(failing);
+        let kind = match slot.state {
+            SlotState::Normal | SlotState::Finished => {
+                tasks.extend_from_slice(history);
+                continue;
             }
-            None => tasks.extend_from_slice(slot),
-        }
+            SlotState::Restarting(_) | SlotState::NotRestarted if service.spec.mode.is_job() => {
+                Kind::JobFailed
+            }
+            SlotState::Restarting(kind) => kind,
+            SlotState::NotRestarted => Kind::NotRestarted,
+        };
+        by_kind.entry(kind).or_default().push(slot);
     }
     found.add(by_kind.iter().map(|(kind, slots)| problem(replicas, input.reports, *kind, slots)));
     (!by_kind.is_empty()).then_some(Replicas { tasks, ..*replicas })
@@ -64,21 +80,21 @@ pub(crate) fn examine<'a>(
 /// Describes the failures of the current version in a slot.
 fn recent_failures(
     replicas: &Replicas<'_>,
-    slot: &[&Task],
+    slot: Slot<'_>,
+    history: &[&Task],
     starts: &BTreeMap<TaskId, DelayedStart>,
     now: Timestamp,
 ) -> Option<Finding> {
-    let mut failed = slot.iter().filter(|task| {
-        task.spec_version == replicas.service.spec_version
-            && task.has_ended_unexpectedly()
-            && task.status.state != TaskState::Complete
-    });
-    let is_running = slot.iter().any(|task| task.is_live() && task.status.state == TaskState::Running);
-    let last = failed
-        .next()
-        .filter(|it| !is_running || now.duration_since(it.status.at) <= FAILURE_REPORT_PERIOD)?;
+    let is_counted = |task: &Task| {
+        task.spec_version == replicas.service.spec_version && task.status.state != TaskState::Complete
+    };
+    let is_running = slot.current.is_live() && slot.current.status.state == TaskState::Running;
+    let last = slot.failed.filter(|it| {
+        is_counted(it) && (!is_running || now.duration_since(it.status.at) <= FAILURE_REPORT_PERIOD)
+    })?;
     // Managers below format version 4 do not count restarts.
-    let count = failed.count().max(last.restarts.total as usize) + 1;
+    let stored = history.iter().filter(|task| is_counted(task) && task.has_ended_unexpectedly()).count();
+    let count = stored.max(last.restarts.total as usize + 1);
     let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
     let next = match starts.get(&last.id) {
         Some(DelayedStart::At(next)) if *next > now => {
@@ -90,50 +106,45 @@ fn recent_failures(
     Some(replicas.finding(last, &format!("{times}, {}{next}", failure.last_error()), &failure.advice()))
 }
 
-/// Describes the last task of a slot if it is not replaced.
-fn final_end(replicas: &Replicas<'_>, last: &Task) -> Option<Finding> {
-    let (service, state) = (replicas.service, last.status.state);
-    let is_expected =
-        state == TaskState::Shutdown || service.spec.mode.is_job() && state == TaskState::Complete;
-    if last.desired_state != TaskState::Shutdown || !state.is_terminal() || is_expected {
-        return None;
-    }
-    if orchestrator::revision::is_abandoned(replicas.view, service) {
+/// Describes a task that is not replaced.
+fn final_end(replicas: &Replicas<'_>, last: &Task) -> Finding {
+    if orchestrator::revision::is_abandoned(replicas.view, replicas.service) {
         let reason = "it ended, and its release was rolled back";
-        return Some(replicas.finding(last, reason, "the next deployment runs it again"));
+        return replicas.finding(last, reason, "the next deployment runs it again");
     }
-    let policy = "--restart-condition and --restart-max-attempts are the policy";
-    let help = format!("drover service update --force {} starts it again; {policy}", replicas.name());
-    Some(replicas.finding(last, "it ended, and by the service's restart policy it is not replaced", &help))
+    let reason = match is_result_unknown(last) {
+        true => "it may still run, and is not replaced",
+        false => "it ended, and by the service's restart policy it is not replaced",
+    };
+    replicas.finding(last, reason, &start_again(replicas, last).text)
 }
 
-fn inspect<'a>(
-    replicas: &Replicas<'_>,
-    tasks: &[&'a Task],
-    now: Timestamp,
-) -> Option<(Kind, FailingSlot<'a>)> {
-    let current = tasks[0];
-    let has_ended = |task: &&Task| task.has_ended_unexpectedly();
-    let is_complete = |task: &&Task| task.status.state == TaskState::Complete;
-    if replicas.service.spec.mode.is_job() && tasks.iter().any(is_complete) {
-        return None;
+fn inspect<'a>(replicas: &Replicas<'_>, tasks: &[&'a Task], now: Timestamp) -> Slot<'a> {
+    let (spec, current) = (&replicas.service.spec, tasks[0]);
+    let candidates = if current.desired_state.is_stop() { &tasks[..1] } else { tasks };
+    let failed = candidates
+        .iter()
+        .copied()
+        .find(|task| task.has_ended_unexpectedly() && task.spec_version == current.spec_version);
+    let kind = failed.and_then(Task::end_cause).map_or(Kind::CrashLoop, kind_of);
+    let slot = Slot { current, failed, state: SlotState::Normal };
+    let is_complete = spec.mode.is_job() && tasks.iter().any(|task| task.status.state == TaskState::Complete);
+    // A scheduled job is judged by its runs.
+    if is_complete || spec.schedule().is_some() {
+        return slot;
     }
     if current.desired_state.is_stop() {
-        let slot = FailingSlot { current, failed: Some(current).filter(has_ended) };
         // The nodes of a global service get a new task regardless of the restart policy, unless the last one has failed.
-        let is_final = slot.failed.is_some() || replicas.service.spec.mode.has_slots() || current.is_job;
-        return (is_final && !replicas.has_finished(current)).then_some((Kind::NotRestarted, slot));
+        let is_final = failed.is_some() || spec.mode.has_slots() || current.is_job;
+        let state =
+            if replicas.has_finished(current) { SlotState::Finished } else { SlotState::NotRestarted };
+        return if is_final { Slot { state, ..slot } } else { slot };
     }
-    if is_refused(current) || current.restarts.consecutive == 0 && !has_ended(&current) {
-        return None;
-    }
-    let failed =
-        tasks.iter().copied().filter(has_ended).find(|task| task.spec_version == current.spec_version);
-    let kind = failed.and_then(Task::end_cause).map_or(Kind::CrashLoop, kind_of);
-    let slot = FailingSlot { current, failed };
-    let is_harmless =
-        failed.is_some_and(|task| is_periodic(replicas, task)) || has_recovered(&slot, kind, now);
-    (!is_harmless).then_some((kind, slot))
+    let is_normal = is_refused(current)
+        || current.restarts.consecutive == 0 && !current.has_ended_unexpectedly()
+        || failed.is_some_and(|task| is_periodic(replicas, task))
+        || has_recovered(slot, kind, now);
+    if is_normal { slot } else { Slot { state: SlotState::Restarting(kind), ..slot } }
 }
 
 /// Returns `true` if a task has ended as part of periodic work, for which services use the restart delay.
@@ -142,7 +153,7 @@ pub(crate) fn is_periodic(replicas: &Replicas<'_>, task: &Task) -> bool {
     replicas.has_finished(task) && task.final_uptime().max(delay.unwrap_or_default()) >= PERIOD_MIN
 }
 
-fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: Kind, now: Timestamp) -> bool {
+fn has_recovered(Slot { current, failed, state: _ }: Slot<'_>, kind: Kind, now: Timestamp) -> bool {
     let may_recur = kind == Kind::OutOfMemory
         || !matches!(kind, Kind::ImageUnavailable | Kind::StartFailed) && current.restarts.consecutive > 1;
     let last_uptime = failed.map_or(Duration::ZERO, Task::final_uptime);
@@ -152,34 +163,29 @@ fn has_recovered(FailingSlot { current, failed }: &FailingSlot<'_>, kind: Kind, 
         && (!may_recur || now.duration_since(current.meta.updated_at) >= required)
 }
 
-fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[FailingSlot<'_>]) -> Detected {
+fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[Slot<'_>]) -> Detected {
     let tasks: Vec<&Task> = slots.iter().map(|slot| slot.current).collect();
     let last = slots.iter().filter_map(|slot| slot.failed).max_by_key(|task| task.status.at);
     let failure = last.map(|task| Failure::new(replicas, task));
     let is_final = tasks.iter().all(|task| task.desired_state.is_stop());
     let (cause, remedy) = match (&failure, is_final) {
         (Some(failure), false) => (failure.describe(), failure.remedy(reports)),
-        (Some(failure), true) => (
-            format!("{}, and it is not restarted", failure.describe()),
-            fix_and_start_again(replicas, failure.remedy(reports)),
-        ),
-        (None, true) if tasks[0].is_job && tasks[0].is_stopping() => {
-            let node = replicas.node_name(tasks[0]);
-            let text = format!(
-                "bring {node} back, which then reports the result; or switch it off, remove the node, and run the job again"
-            );
-            (
-                format!("its task on {node} may still run, or may have completed"),
-                Remedy::new(text, "a repetition may apply its work twice"),
-            )
+        (Some(failure), true) => {
+            let start = start_again(replicas, tasks[0]);
+            let text = format!("{}. {}", failure.remedy(reports).text, start.text);
+            (format!("{}, and it is not restarted", failure.describe()), Remedy { text, ..start })
         }
+        (None, true) if is_result_unknown(tasks[0]) => (
+            format!("its task on {} may still run, or may have completed", replicas.node_name(tasks[0])),
+            start_again(replicas, tasks[0]),
+        ),
         (None, true) => (
             "a task was stopped or lost with its node, and it is not restarted".to_owned(),
-            start_again(replicas, "start it again"),
+            start_again(replicas, tasks[0]),
         ),
         (None, false) => (
             "its tasks end again and again".to_owned(),
-            Remedy::new(advice(EndCause::Exit, replicas.name(), "its node"), REPLACES_TASKS),
+            Remedy::advice(advice(EndCause::Exit, replicas.name(), "its node")),
         ),
     };
     let restarts: u64 = tasks.iter().map(|task| u64::from(task.restarts.total)).sum();
@@ -196,20 +202,23 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[Fail
     }
 }
 
-/// Extends the remedy for a cause to a task that is not restarted.
-fn fix_and_start_again(replicas: &Replicas<'_>, fix: Remedy) -> Remedy {
-    let text = format!("{}. An update starts it again; after another fix, force one", fix.text);
-    let start = start_again(replicas, &text);
-    // The command for a cause is an update itself.
-    if fix.command.is_some() { Remedy { risk: both_risks(fix.risk, start.risk), ..fix } } else { start }
+fn is_result_unknown(task: &Task) -> bool {
+    task.is_job && task.is_stopping()
 }
 
-fn start_again(replicas: &Replicas<'_>, text: &str) -> Remedy {
-    let risk = match replicas.service.spec.mode.is_job() {
-        true => "the whole job runs again, including the tasks that have completed",
-        false => {
-            "replaces all tasks of the service, including those that run; they keep only the files in named volumes and bind mounts"
-        }
-    };
-    Remedy::new(text, risk).command(replicas.command("update", &["--force"]))
+/// Returns the remedy for a task that is not replaced. It has no command, since a new task may end in the same way.
+fn start_again(replicas: &Replicas<'_>, last: &Task) -> Remedy {
+    if is_result_unknown(last) {
+        let node = replicas.node_name(last);
+        let text = format!(
+            "bring {node} back, which then reports the result; or switch it off, remove the node, and run the job again"
+        );
+        return Remedy::new(text, "a repetition may apply its work twice");
+    }
+    let text = format!("`drover service update --force {}` starts it again", replicas.name());
+    match (replicas.service.spec.mode.is_job(), replicas.counts().0) {
+        (_, 0) => Remedy::advice(text),
+        (true, _) => Remedy::new(text, "the tasks that have completed run again too"),
+        (false, _) => Remedy::new(text, "the replicas that run are replaced too"),
+    }
 }

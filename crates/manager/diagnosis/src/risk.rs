@@ -62,10 +62,10 @@ fn detected(service: &Service, group: &[OpenRisk]) -> Option<Detected> {
     let (OpenRisk { finding, is_new: _ }, others) = group.split_first()?;
     let (risk, name) = (finding.risk, &service.spec.name);
     // It has no command, since acceptance is not safe for everyone.
-    let remedy = Remedy::new(
-        format!("{}. If it is intended: drover service update --accept-risk {risk} {name}", finding.remedy),
-        "the edit may replace tasks; acceptance replaces none",
-    );
+    let remedy = Remedy::advice(format!(
+        "{}. If it is intended: drover service update --accept-risk {risk} {name}",
+        finding.remedy
+    ));
     let cause = format!("risk {risk}: {}", finding.text);
     let detected = Detected::new(Kind::Risk, Severity::Warning, Object::service(service), cause, remedy);
     Some(detected.key(risk).evidence(others.iter().map(|other| other.finding.warning(name))))

@@ -53,10 +53,7 @@ fn overloaded(replicas: &Replicas<'_>) -> Option<Detected> {
                      otherwise add replicas, or set --update-failure-action continue",
             false => "give the service more replicas or resources, or limit its load with --max-concurrency",
         };
-        let remedy = Remedy::new(
-            action,
-            "the services that it calls may get more load",
-        );
+        let remedy = Remedy::advice(action);
         replicas
             .problem(Kind::Overloaded, Severity::Warning, cause, remedy)
             .evidence([replicas.affected(&tasks)])

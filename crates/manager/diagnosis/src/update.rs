@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use engine_json::Finding;
 use model::{
-    BlockReason, Blocker, RevisionOutcome, RevisionState, Service, ServiceId, Task, Timestamp, UpdateState,
+    BlockReason, Blocker, RevisionId, RevisionOutcome, RevisionState, Service, ServiceId, Task, Timestamp,
+    UpdateState,
 };
 use orchestrator::{AwaitedImage, Copies};
 use problem::node_report::Reports;
@@ -15,7 +16,7 @@ use store::View;
 use crate::Input;
 use crate::conditions::{Conditions, finding};
 use crate::failure::{Failure, advice};
-use crate::replicas::{REPLACES_TASKS, Replicas};
+use crate::replicas::Replicas;
 
 /// The time in which the deployment of a stack creates or updates a dependency.
 const DEPENDENCY_DELAY: Duration = Duration::from_secs(8);
@@ -49,7 +50,8 @@ fn progress(replicas: &Replicas<'_>, paused: Option<&Detected>) -> Option<Findin
     };
     let help = paused.map(|it| match &it.problem.remedy {
         Remedy { text, command: Some(command), .. } => format!("{text}. To roll back: `{command}`"),
-        Remedy { text, command: None, .. } => text.clone(),
+        Remedy { text, risk: Some(risk), .. } => format!("{text}, but {risk}"),
+        Remedy { text, .. } => text.clone(),
     });
     Some(finding(state, since, &status.message, &help.unwrap_or_default()))
 }
@@ -89,32 +91,23 @@ fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
             None if status.image_error.is_some() && has_images(replicas) => {
                 ("its image was missing, and is available now".to_owned(), "resume it".to_owned())
             }
-            Some(_) | None => {
-                (status.image_error.as_ref().unwrap_or(&status.message).clone(), "fix the cause".to_owned())
-            }
+            Some(_) | None => (
+                status.image_error.as_ref().unwrap_or(&status.message).clone(),
+                "deploy a correction".to_owned(),
+            ),
         },
     };
     let is_update = status.state == UpdateState::Paused;
     let remedy = match is_update && may_rollback_help(service) {
-        true if status.image_error.is_some() && updated().next().is_none() => Remedy::new(
-            format!(
-                "{advice}; `drover service update {0}` continues, and `drover service rollback {0}` cancels the update",
-                replicas.name()
-            ),
-            REPLACES_TASKS,
-        ),
-        true => Remedy::new(
-            format!("roll back, or {advice}"),
-            "the previous version runs on the data that the new one has written",
-        )
-        .command(replicas.command("rollback", &[])),
-        false => Remedy::new(
-            format!(
-                "{advice}; `drover service update {0}` continues, and `drover service history {0}` lists earlier versions",
-                replicas.name()
-            ),
-            REPLACES_TASKS,
-        ),
+        true if status.image_error.is_some() && updated().next().is_none() => Remedy::advice(format!(
+            "{advice}; `drover service update {0}` continues, and `drover service rollback {0}` cancels the update",
+            replicas.name()
+        )),
+        true => rollback(replicas, &advice),
+        false => Remedy::advice(format!(
+            "{advice}; `drover service update {0}` continues, and `drover service history {0}` lists earlier versions",
+            replicas.name()
+        )),
     };
     let cause = format!("its {} is paused: {reason}", if is_update { "update" } else { "rollback" });
     let restarted: Vec<_> =
@@ -129,6 +122,24 @@ fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
         Some(failure) => failure.add_evidence(problem, reports),
         None => problem,
     })
+}
+
+/// Returns the remedy for a paused update. It has a command only if a rollback has no risk.
+fn rollback(replicas: &Replicas<'_>, advice: &str) -> Remedy {
+    let (service, name) = (replicas.service, replicas.name());
+    let previous = service
+        .revisions
+        .previous
+        .and_then(|number| replicas.view.revision(RevisionId { service: service.id, number }));
+    let is_unproven = previous.is_some_and(|it| it.state != RevisionState::Succeeded);
+    let risk = service.previous_spec().and_then(|(spec, _)| crate::rollback::risk(replicas, spec));
+    match risk.or(is_unproven.then_some("the previous version may fail too")) {
+        Some(risk) => {
+            Remedy::new(format!("{advice}; `drover service rollback {name}` undoes the update"), risk)
+        }
+        None => Remedy::advice(format!("{advice}; a rollback undoes the update"))
+            .command(["drover", "service", "rollback", "--detach", name]),
+    }
 }
 
 /// Returns `true` if a node holds each image of the service.
@@ -162,7 +173,7 @@ fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
     };
     blockers.retain(|blocker| blocker.reason.is_failure());
     let text = dependency_advice(replicas.view, blockers.first()?);
-    let remedy = Remedy::new(text, format!("{subject} then starts by itself"));
+    let remedy = Remedy::advice(text);
     let cause = format!("{subject} {}", Blocker::describe(&blockers));
     Some(
         replicas

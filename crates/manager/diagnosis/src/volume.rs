@@ -61,10 +61,12 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task])
     };
     remedy.text += "; the replica then returns with its data";
     if remedy.command.is_none() {
-        remedy.text +=
-            &format!(". If that is lost, `drover service why {}` shows how to continue", replicas.name());
-        let risk =
-            "none; removing the node or binding the volume by force would start the replica without its data";
+        let restore = match model::is_host_directory(volume) {
+            true => "restore the directory on another node",
+            false => "restore a backup with `drover volume import`",
+        };
+        remedy.text += &format!(". If that is lost, {restore}, and choose it with `drover volume bind`");
+        let risk = "without a backup, removing the node or binding the volume by force would start the replica without its data";
         remedy.risk = Some(risk.to_owned());
     }
     replicas

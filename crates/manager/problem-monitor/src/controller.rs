@@ -93,7 +93,7 @@ impl ProblemMonitor {
         loop {
             let managers = manager::entries(&self.proposer.view(), &self.proposer.status().members);
             let last = self.outdated("nothing else is checked without a quorum");
-            self.publish(manager::without_quorum(last, managers, since));
+            self.publish(manager::without_quorum(&self.proposer.view(), last, managers, since));
             sleep(RETRY_INTERVAL).await;
         }
     }

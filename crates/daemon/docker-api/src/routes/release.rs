@@ -82,7 +82,7 @@ async fn create(
     for service in &mut response.services {
         service.warnings = warnings.remove(&service.name).unwrap_or_default();
     }
-    add_placement_warnings(&control, &view, &mut response.services).await;
+    add_diagnosis_warnings(&control, &view, &mut response.services).await;
     Ok(respond::json(StatusCode::CREATED, &response))
 }
 
@@ -179,14 +179,14 @@ async fn spec_warnings(
 }
 
 /// Adds the warnings that follow the write of a service.
-async fn add_placement_warnings(control: &Control, before: &View, services: &mut [json::ReleaseService]) {
+async fn add_diagnosis_warnings(control: &Control, before: &View, services: &mut [json::ReleaseService]) {
     for written in services {
         let is_written = matches!(written.action, json::ReleaseAction::Create | json::ReleaseAction::Update);
         let Some(id) = written.id.parse::<model::ServiceId>().ok().filter(|_| is_written) else { continue };
         if let Some(before) = before.service(id) {
             written.warnings.extend(service::capacity_warnings(control, before).await);
         }
-        written.warnings.extend(service::placement_warning(control, id).await);
+        written.warnings.extend(service::diagnosis_warnings(control, id).await);
         written.warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     }
 }

@@ -140,7 +140,7 @@ async fn create(
     warnings.extend(control::risk_warnings(&view, &spec, &facts));
     let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
-    warnings.extend(placement_warning(&control, id).await);
+    warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     let created =
         json::ServiceCreated { id: id.to_string(), warnings: (!warnings.is_empty()).then_some(warnings) };
@@ -213,7 +213,7 @@ async fn update(
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),
     };
     warnings.extend(capacity_warnings(&control, service).await);
-    warnings.extend(placement_warning(&control, id).await);
+    warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
@@ -230,9 +230,20 @@ pub(super) async fn capacity_warnings(control: &Control, before: &model::Service
     tokio::task::spawn_blocking(warnings).await.unwrap_or_default()
 }
 
+/// Returns the warnings about what keeps a written service from answering.
+pub(super) async fn diagnosis_warnings(control: &Control, id: ServiceId) -> Vec<String> {
+    let mut warnings = Vec::from_iter(placement_warning(control, id).await);
+    let view = control.view();
+    if let Some(service) = view.service(id) {
+        warnings.extend(diagnosis::ignored_route_warning(&view, service));
+        warnings.extend(diagnosis::stopped_dependency_warning(&view, service));
+    }
+    warnings
+}
+
 /// Returns a warning if a global service gets no task, or the maximum of an autoscaled one does not fit. There is then no
 /// pending task that could show the reason.
-pub(super) async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
+async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
     let spec = &control.view().service(id)?.clone().spec;
     if spec.mode.has_slots() && spec.autoscale_bounds().is_none() {
         return None;

@@ -21,9 +21,11 @@ pub(crate) fn order_remedy(view: &View, name: &str) -> Remedy {
     if failure.is_some_and(|failure| failure.rate_limited_by.is_some()) {
         return Remedy::advice("wait: the order is repeated when the ACME server allows it");
     }
-    let text = "remove this cause, then wait for the next order, or repeat it at once";
+    let renew = problem::command_line(["drover", "route", "renew", name]);
+    let text = format!(
+        "once the ACME server can validate the name, wait for the next order, or repeat it at once with `{renew}`"
+    );
     Remedy::new(text, "failed orders count towards the rate limits of the ACME server")
-        .command(["drover", "route", "renew", name])
 }
 
 fn object(certificate: &Certificate) -> Object {
@@ -40,8 +42,7 @@ fn failed_order(view: &View, certificate: &Certificate) -> Option<Detected> {
 fn failed_revocation(certificate: &Certificate) -> Option<Detected> {
     let failure = certificate.revocations.iter().find_map(|revocation| revocation.failure.as_ref())?;
     let cause = format!("the revocation of a certificate has failed: {}", failure.message);
-    let text =
-        "remove this cause and wait for the next attempt, or ask the authority to revoke the certificate";
+    let text = "wait for the next attempt, or ask the authority to revoke the certificate";
     let remedy = Remedy::new(text, "clients accept the certificate until then");
     Some(Detected::new(
         Kind::CertificateRevocationFailed,
@@ -56,7 +57,6 @@ fn refused_contact(view: &View, settings: &AcmeSettings) -> Option<Detected> {
     let account = view.cluster()?.acme_account.as_ref()?.find(settings.directory.as_ref()?)?;
     let reason = account.contact_error.as_ref().filter(|_| account.email == settings.email)?;
     let cause = format!("the ACME server has refused the contact address: {reason}");
-    let remedy =
-        Remedy::new("set another address with `drover swarm update --acme-email`", "none: orders continue");
+    let remedy = Remedy::advice("set another address with `drover swarm update --acme-email`");
     Some(Detected::new(Kind::AcmeContactRefused, Severity::Warning, Object::cluster(), cause, remedy))
 }

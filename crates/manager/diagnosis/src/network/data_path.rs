@@ -66,7 +66,7 @@ fn tunnel_remedy(port: u16) -> Remedy {
         "allow {port}/udp between these addresses, in security groups and in all firewalls on the way. If both nodes \
          are behind NAT, one needs this port forwarded, and its public address as --data-path-addr"
     );
-    Remedy::new(text, "none: WireGuard answers only the keys of nodes")
+    Remedy::advice(text)
 }
 
 /// Returns the paths that lack a handshake at both ends. Nodes behind NAT may have equal addresses, so ids identify them.

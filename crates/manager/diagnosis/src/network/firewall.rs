@@ -39,25 +39,28 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
         Traffic::DataPath => (
             Severity::Critical,
             "the packets of overlays",
-            "none: Drover accepts only the packets of nodes on this port",
+            None,
             services_on(view, nodes.keys().copied(), |_| true),
         ),
         Traffic::ManagerPort => (
             Severity::Warning,
             "new connections of other nodes to the manager port",
-            OPEN_PORT_RISK,
+            Some(OPEN_PORT_RISK),
             Vec::new(),
         ),
         Traffic::ImageContent => {
-            (Severity::Warning, "the requests of other nodes for images", OPEN_PORT_RISK, Vec::new())
+            (Severity::Warning, "the requests of other nodes for images", Some(OPEN_PORT_RISK), Vec::new())
         }
-        Traffic::PublishedPort(_) => {
-            (Severity::Warning, "connections to published ports", OPEN_PORT_RISK, publishers(view, drops))
-        }
+        Traffic::PublishedPort(_) => (
+            Severity::Warning,
+            "connections to published ports",
+            Some(OPEN_PORT_RISK),
+            publishers(view, drops),
+        ),
         Traffic::Forwarded => (
             Severity::Critical,
             "the forwarded packets of containers",
-            "this firewall no longer filters the traffic of containers",
+            Some("this firewall no longer filters the traffic of containers"),
             Vec::new(),
         ),
     };
@@ -65,8 +68,17 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
     let own = drops.iter().filter(|(node, _)| node.id == first_node.id).take(COMMANDS_MAX);
     let command = own.map(|(_, drop)| drop.command.as_str()).collect::<Vec<_>>().join(" && ");
     let text = "accept this traffic on each node that drops it, and keep the rule in the configuration of its firewall";
-    let remedy = Remedy { command: Some(command).filter(|line| !line.is_empty()), ..Remedy::new(text, risk) }
-        .on_node(first_node.name());
+    let remedy = match first_drop.traffic {
+        // Drover itself admits only nodes to these ports.
+        Traffic::DataPath | Traffic::ManagerPort | Traffic::ImageContent => {
+            Remedy { command: Some(command).filter(|line| !line.is_empty()), ..Remedy::advice(text) }
+        }
+        Traffic::PublishedPort(_) | Traffic::Forwarded if command.is_empty() => Remedy::advice(text),
+        Traffic::PublishedPort(_) | Traffic::Forwarded => Remedy::advice(format!(
+            "unless the drop is intended, {text}. The rule for all senders is `{command}`"
+        )),
+    };
+    let remedy = Remedy { risk: risk.map(str::to_owned), ..remedy }.on_node(first_node.name());
     let cause =
         format!("the firewall of {} drops {traffic}", name_some(nodes.values().map(|node| node.name())));
     let detected = Detected::new(Kind::FirewallDrop, severity, Object::cluster(), cause, remedy)

@@ -208,12 +208,12 @@ fn on_other_network(client: &Client<'_>, owners: &[Owner<'_>]) -> (String, Remed
         (Some((owner, None)), Some(network)) if owner.spec.task.networks.is_empty() => {
             (*owner, network, format!("{} is on no overlay network", owner.spec.name))
         }
-        // The `db` of another stack is probably not the one that is meant, so there is no command.
+        // The `db` of another stack is probably not the one that is meant.
         _ => {
             let names: BTreeSet<_> = owners.iter().map(|(service, _)| &service.spec.name).collect();
             let remedy = Remedy::new(
                 "if that service is meant, add both to one overlay network; otherwise correct the name",
-                "their tasks are replaced, keep only the files in named volumes and bind mounts, and can reach each other on all ports",
+                "they can then reach each other on all ports",
             );
             return (format!("it belongs to {}, with which they share no network", name_some(names)), remedy);
         }
@@ -221,25 +221,22 @@ fn on_other_network(client: &Client<'_>, owners: &[Owner<'_>]) -> (String, Remed
     let (name, network) = (joining.spec.name.as_str(), network.spec.name.as_str());
     let also = if stack.is_some() { ", also in the compose file" } else { "" };
     let remedy = Remedy::new(
-        format!("add {name} to the network {network}{also}"),
-        format!(
-            "the tasks of {name} are replaced and keep only the files in named volumes and bind mounts; they and all services on {network} can reach each other"
-        ),
+        format!("if they may connect, update {name} with --network-add {network}{also}"),
+        format!("{name} and all services on {network} can then reach each other"),
     );
-    (reason, remedy.command(["drover", "service", "update", "--network-add", network, name]))
+    (reason, remedy)
 }
 
 /// Returns the reason and the remedy for a name that no service has.
 fn unknown(similar: Option<&str>) -> (String, Remedy) {
-    let risk = "an update of the service replaces its tasks";
     match similar {
         Some(similar) => (
             format!("no service has it, but {similar} is similar"),
-            Remedy::new(format!("change the name to {similar} in the configuration of the program"), risk),
+            Remedy::advice(format!("change the name to {similar} in the configuration of the program")),
         ),
         None => (
             "no service has it".to_owned(),
-            Remedy::new("correct the name in the configuration of the program, or create that service", risk),
+            Remedy::advice("correct the name in the configuration of the program, or create that service"),
         ),
     }
 }

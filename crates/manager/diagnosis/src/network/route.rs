@@ -34,7 +34,7 @@ pub(crate) fn problems(view: &View, statuses: &[RouteStatus<'_>]) -> Vec<Detecte
 }
 
 /// Returns `true` if a service has no replicas, and no request starts one.
-fn is_stopped(service: &Service) -> bool {
+pub(crate) fn is_stopped(service: &Service) -> bool {
     service.spec.replicas() == Some(0) && service.spec.autoscale_bounds().is_none()
 }
 
@@ -51,8 +51,8 @@ fn route_problem(
     let route = route_object(&url, service);
     let detected = match problem.fault {
         RouteFault::NoTask if !served.contains(&url) => {
-            let remedy = Remedy::new("start a replica, or remove the route", "the service runs again")
-                .command(["drover", "service", "scale", &format!("{}=1", service.spec.name)]);
+            let remedy =
+                Remedy::advice("if it should answer, scale it up; with --autoscale 0..N, requests start it");
             let cause = format!("its route {url} has no backend, since it is scaled to 0");
             Detected::new(
                 Kind::RouteWithoutBackend,
@@ -64,7 +64,7 @@ fn route_problem(
         }
         RouteFault::Closed => {
             let remedy = Remedy::new(
-                "restore what the route needs; it then opens by itself",
+                "create the missing option set, middleware or authentication service; the route then opens by itself",
                 "a replacement may admit more clients",
             );
             Detected::new(Kind::RouteClosed, Severity::Critical, route, text, remedy)
@@ -76,7 +76,7 @@ fn route_problem(
         }
         RouteFault::Unsafe => {
             let remedy = Remedy::new(
-                "change the labels of the service as the cause says",
+                "give all routes of this URL the same restrictions (docs/route-options.md, docs/traefik.md)",
                 "clients that rely on the missing protection are refused",
             );
             Detected::new(Kind::RouteUnsafe, Severity::Warning, route, text, remedy)
@@ -94,7 +94,7 @@ fn certificate_problem(view: &View, status: &RouteStatus<'_>) -> Option<Detected
     let find = |fault| status.problems.iter().find(|problem| problem.fault == RouteFault::Certificate(fault));
     let replacement = || {
         let text = "create secrets with a new certificate and its key, and name them in the option certificate of the route";
-        Remedy::new(text, "none: open connections stay")
+        Remedy::advice(text)
     };
     let (kind, cause, remedy) = if let Some(failure) = find(OrderFailed) {
         let remedy = crate::network::certificate::order_remedy(view, &status.certificate_name);

@@ -42,10 +42,10 @@ pub(crate) fn problem(view: &View) -> Option<Detected> {
 
 fn tunnel_remedy(port: u16, vxlan_port: u16) -> Remedy {
     let text = format!(
-        "remove this cause; nodes retry by themselves. Tunnels need {port}/udp free on each node and open between \
+        "nodes retry by themselves. Tunnels need {port}/udp free on each node and open between \
          nodes, and {vxlan_port}/udp open on the link dwg0"
     );
-    Remedy::new(text, "none: WireGuard answers only the keys of nodes")
+    Remedy::advice(text)
 }
 
 fn clear_text_remedy(vxlan_port: u16) -> Remedy {

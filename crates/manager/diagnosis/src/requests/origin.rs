@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{MountKind, RevisionId, STACK_LABEL, ServiceSpec, Verdict, VerdictState};
+use model::{RevisionId, Verdict, VerdictState};
 use problem::Remedy;
 
 use super::failures::Failures;
@@ -52,40 +52,17 @@ pub(super) fn rollback(replicas: &Replicas<'_>, verdict: &Verdict) -> Remedy {
             "deploy a fix; `drover service history {name}` lists the revisions for `drover service rollback --to`"
         ));
     };
-    let risk = if may_have_changed_data(replicas) {
-        "the previous version runs on the data that the new one has written"
-    } else if !has_same_settings(&replicas.service.spec, previous) {
-        "a rollback also restores the previous labels, ports, networks and mounts"
+    let risk = if let Some(risk) = crate::rollback::risk(replicas, previous) {
+        risk
     } else if verdict.state != VerdictState::Worse || !has_baseline_answered(verdict) {
         "the previous version may fail too"
     } else {
         return Remedy::advice("roll back to the previous version, which has answered")
-            .command(replicas.command("rollback", &[]));
+            .command(["drover", "service", "rollback", "--detach", name]);
     };
     Remedy::new(format!("deploy a fix, or return with `drover service rollback {name}`"), risk)
 }
 
 fn has_baseline_answered(verdict: &Verdict) -> bool {
     verdict.old.errors.saturating_mul(20) < verdict.old.requests
-}
-
-/// Returns `true` if the service writes to a mount, or if a job of its stack or of its dependencies may be a migration.
-fn may_have_changed_data(replicas: &Replicas<'_>) -> bool {
-    let spec = &replicas.service.spec;
-    let stack = spec.labels.get(STACK_LABEL);
-    let mut writable = spec.task.container.mounts.iter().filter(|mount| !mount.read_only);
-    let mut jobs =
-        replicas.view.services().filter(|it| it.spec.mode.is_job() && it.spec.schedule().is_none());
-    writable.any(|mount| matches!(mount.kind, MountKind::Bind(_) | MountKind::Volume(_)))
-        || spec.labels.extensions().dependencies.iter().any(|it| it.condition == model::Condition::Completed)
-        || (stack.is_some() && jobs.any(|job| job.spec.labels.get(STACK_LABEL) == stack))
-}
-
-/// Returns `true` if both admit the same clients to the same data. Docker's own labels name the image.
-fn has_same_settings(a: &ServiceSpec, b: &ServiceSpec) -> bool {
-    let mut keys = a.labels.keys().chain(b.labels.keys()).filter(|key| !key.starts_with("com.docker."));
-    keys.all(|key| a.labels.get(key) == b.labels.get(key))
-        && a.endpoint == b.endpoint
-        && a.task.networks == b.task.networks
-        && a.task.container.mounts == b.task.container.mounts
 }

@@ -35,6 +35,7 @@ pub(crate) fn name(view: &View, member: &Member) -> String {
 
 /// Returns the list of a manager that has no leader, from the last one of a leader.
 pub(crate) fn without_quorum(
+    view: &View,
     mut list: ProblemList,
     managers: Vec<ManagerEntry>,
     since: Timestamp,
@@ -43,7 +44,7 @@ pub(crate) fn without_quorum(
     for problem in &mut list.problems {
         problem.evidence.retain(|fact| !fact.starts_with(REDUNDANCY_PREFIX));
     }
-    list.problems.insert(0, lost_quorum(&managers).since(since).problem);
+    list.problems.insert(0, diagnosis::with_autolock(view, lost_quorum(&managers)).since(since).problem);
     ProblemList { is_quorum_lost: true, managers, ..list }
 }
 
@@ -51,9 +52,9 @@ fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
     let silent: Vec<_> =
         managers.iter().filter(|manager| !manager.is_reachable).map(|manager| &manager.name).collect();
     let mut remedy = Remedy::new(
-        "start the other managers, unlock them, and check the network between them. Only if they are lost for good, \
+        "start the other managers, and check the network between them. Only if they are lost for good, \
          run `drover swarm init --force-new-cluster` on one manager (docs/operate/lost-quorum.md)",
-        "none for starting them. A forced new cluster loses the changes that only they have, and is a second cluster if they still run",
+        "a forced new cluster loses the changes that only they have, and is a second cluster if they still run",
     );
     if let Some(first) = silent.first() {
         remedy = remedy.command(["systemctl", "start", "drover"]).on_node(*first);

@@ -65,8 +65,8 @@ fn each_cause_is_one_problem() {
         ("node a manager | node b", healthy(), ""),
         ("node a | node b down", healthy(), "node-down"),
         ("node a | node b down drain", healthy(), ""),
-        ("node a manager | node cut manager down drain", healthy(), "node-down"),
-        ("node a manager | node cut manager", healthy(), "manager-unreachable"),
+        ("node a manager | node cut manager down drain", healthy(), "node-down two-managers"),
+        ("node a manager | node cut manager", healthy(), "two-managers manager-unreachable"),
         ("node a", disk(true), "disk-full"),
         ("node a", HostReport { unpublished_tags: vec!["shop:1".into()], ..healthy() }, "tag-unpublished"),
         ("node a | node b down", disk(false), "node-down disk-low"),
@@ -152,7 +152,8 @@ fn down_node_keeps_the_problems_of_its_host_until_it_is_a_drained_worker() {
 
 #[test]
 fn manager_behind_its_own_firewall_has_one_problem() {
-    let mut observation = observe("node a manager | node cut manager", Some(HostReport::default()));
+    let mut observation =
+        observe("node a manager | node b manager | node cut manager", Some(HostReport::default()));
 
     report_drop(&mut observation, "cut", Traffic::ManagerPort);
 
@@ -166,7 +167,7 @@ fn list_without_a_quorum_has_only_the_present_count_of_managers() {
     let mut managers = last.managers.clone();
     managers[1].is_reachable = false;
 
-    let list = manager::without_quorum(last, managers, NOW);
+    let list = manager::without_quorum(&notation::parse(cluster), last, managers, NOW);
 
     let facts = list.problems.iter().flat_map(|problem| &problem.evidence);
     let counts: Vec<_> = facts.filter(|fact| fact.contains("of 3")).collect();

@@ -98,8 +98,8 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
                     format!("{bind} leaves the data on {owners} behind, and starts here on {substitute}")
                 }
                 (false, _) => format!(
-                    "wait for {owners}; if it is lost for good, {bind} gives up its data, and starts here on \
-                     {substitute}"
+                    "wait for {owners}; if it is lost for good, first restore a backup here with `drover volume import`: \
+                     {bind} gives up its data, and starts here on {substitute}"
                 ),
             };
             let lacks = if node.has_volume(name) { "has another copy of" } else { "lacks" };

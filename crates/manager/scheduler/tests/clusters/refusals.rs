@@ -76,11 +76,13 @@ fn advice_for_a_down_node_with_data_states_the_data_loss() {
     says(
         "node a | node b volume=data down | node c volume=data | bound data b=web.1 | web volume=data",
         &[
-            "a lacks volume data, which is on b: wait for b; if it is lost for good, `drover volume bind data a \
+            "a lacks volume data, which is on b: wait for b; if it is lost for good, first restore a backup here with \
+             `drover volume import`: `drover volume bind data a \
              --force` gives up its data, and starts here on an empty volume",
             "b is down, and has the data of volume data: the task returns with this node: check its daemon and \
              its connection to the managers",
-            "c has another copy of volume data, which is on b: wait for b; if it is lost for good, `drover volume \
+            "c has another copy of volume data, which is on b: wait for b; if it is lost for good, first restore a backup here with \
+             `drover volume import`: `drover volume \
              bind data c --force` gives up its data, and starts here on the files that it has now",
         ],
     );
