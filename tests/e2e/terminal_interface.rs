@@ -34,7 +34,7 @@ fn cluster_is_operated_in_a_terminal() {
     follow(
         &terminal,
         &[
-            (&["0/service huge", "Enter", "Enter"], "Risk:"),
+            (&["0/service huge", "Enter", "Enter"], "Remedy:"),
             (&["q5"], "EXPIRES"),
             (&["w"], "asked for"),
             (&["q2/huge", "Enter", "By"], "Failed: drover service rollback --detach huge"),

@@ -34,3 +34,16 @@ pub(crate) fn advice(status: i64) -> Option<&'static str> {
         _ => return None,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signals_are_named() {
+        assert_eq!(
+            [128, 132, 159, 160].map(describe),
+            ["status 128", "status 132 (SIGILL)", "status 159 (SIGSYS)", "status 160"]
+        );
+    }
+}

@@ -125,4 +125,19 @@ mod tests {
             assert!(problems(&view).is_empty());
         }
     }
+
+    #[test]
+    fn automatic_rollback_of_a_stack_is_a_problem_until_the_next_release() {
+        let mut view = notation::parse("web stack=shop");
+        add_release(&mut view, 2, ReleaseState::Failed, Vec::new());
+        let mut release = Release::clone(view.releases_of_stack("shop").next().unwrap());
+        release.failure =
+            Some(model::ReleaseFailure { service: "new".into(), reason: "exit".into(), task: None });
+        release.rollback = Some(ReleaseId::from_bits(3));
+        view.apply_unchecked(&Change::Put(release.into()));
+
+        assert!(crate::rollback::problems(&view)[0].problem.cause.starts_with("revision 2 of stack shop"));
+        add_release(&mut view, 4, ReleaseState::Running, Vec::new());
+        assert!(crate::rollback::problems(&view).is_empty());
+    }
 }

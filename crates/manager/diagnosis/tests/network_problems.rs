@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
+#[path = "remedies/audit.rs"]
+mod audit;
+
 use std::net::IpAddr;
 
 use model::{
@@ -62,7 +65,7 @@ impl Cluster {
             Kind::StartStalled,
             Kind::CrashLoop,
         ];
-        let all = diagnosis::problems(&self.view, &self.reports, NOW).into_iter().map(|it| it.problem);
+        let all = diagnosis::problems(&self.view, &self.reports, NOW).into_iter().map(audit::checked);
         all.filter(|problem| !others.iter().any(|kind| problem.is(*kind))).collect()
     }
 
@@ -147,7 +150,8 @@ fn command_of_a_node_is_suggested_only_for_that_node() {
 
     let remedy = cluster.expect("the firewall of a, b drops").remedy;
 
-    assert_eq!((&*remedy.node, remedy.command.as_deref()), ("a", Some("open 80 && open 81")));
+    assert_eq!((&*remedy.node, remedy.command.as_deref()), ("a", None));
+    assert!(remedy.text.ends_with("`open 80 && open 81`"), "{remedy:?}");
 }
 
 #[test]
@@ -197,10 +201,10 @@ fn subnet_of_a_down_host_counts_until_it_is_drained() {
 
 #[test]
 fn failed_lookups_say_where_the_name_exists() {
-    for (other, name, cause, command) in [
-        ("db on=back", "db", "db has it on the network back", "back web"),
-        ("db on=back alias=sql", "tasks.sql", "name sql: db has it", "back web"),
-        ("db", "db", "db is on no overlay", "front db"),
+    for (other, name, cause, step) in [
+        ("db on=back", "db", "db has it on the network back", "web with --network-add back"),
+        ("db on=back alias=sql", "tasks.sql", "name sql: db has it", "web with --network-add back"),
+        ("db", "db", "db is on no overlay", "db with --network-add front"),
         ("blog_db stack=blog on=back alias=db", "db", "it belongs to blog_db", ""),
         ("redis on=front", "reids", "redis is similar", ""),
         ("redis on=front", "mail", "no service has it", ""),
@@ -214,14 +218,7 @@ fn failed_lookups_say_where_the_name_exists() {
         cluster.fail_lookups(name, true);
 
         let remedy = cluster.expect(cause).remedy;
-        assert_eq!(
-            remedy
-                .command
-                .as_deref()
-                .unwrap_or_default()
-                .trim_start_matches("drover service update --network-add "),
-            command
-        );
+        assert_eq!(remedy.text.strip_prefix("if they may connect, update ").unwrap_or_default(), step);
     }
 }
 

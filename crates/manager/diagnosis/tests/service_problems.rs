@@ -1,5 +1,8 @@
 //! Problems and states of the service `web` in small clusters.
 
+#[path = "remedies/audit.rs"]
+mod audit;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +35,7 @@ fn web(view: &View) -> &Service {
 
 fn problems(view: &View, reports: &Reports) -> Vec<Problem> {
     let others = [Kind::NodeDown, Kind::Risk, Kind::RouteWithoutBackend];
-    let all = diagnosis::problems(view, reports, NOW).into_iter().map(|found| found.problem);
+    let all = diagnosis::problems(view, reports, NOW).into_iter().map(audit::checked);
     all.filter(|problem| !others.iter().any(|kind| problem.is(*kind))).collect()
 }
 
@@ -194,29 +197,11 @@ fn refused_port_is_explained_by_the_sockets() {
 }
 
 #[test]
-fn command_corrects_only_the_wrong_port_and_drops_no_option() {
-    for (settings, expected) in [
-        ("host=1:80", "--publish-rm 80 --publish-add published=1,target=8080,mode=host web"),
-        (
-            "drover.route=http://a.test drover.route.port=8080 drover.routes.b=http://b.test",
-            "--label-add drover.routes.b.port=8080 web",
-        ),
-        ("publish=1:80 drover.port.80.host_ip=127.0.0.1", ""),
-    ] {
-        let remedy = listening(&format!("{settings} : 1→a running"), &[8080], None).unwrap().remedy;
+fn no_remedy_leads_clients_to_another_open_port() {
+    for settings in ["host=1:80", "publish=1:80", "drover.route=http://a.test"] {
+        let remedy = listening(&format!("{settings} : 1→a running"), &[9010], None).unwrap().remedy;
 
-        assert_eq!(
-            remedy
-                .command
-                .as_deref()
-                .unwrap_or_default()
-                .trim_start_matches("drover service update --detach "),
-            expected
-        );
-        assert_eq!(
-            remedy.risk.as_deref().unwrap_or_default().contains("named volumes"),
-            !expected.contains("--label-add")
-        );
+        assert!(remedy.command.is_none() && !remedy.text.contains("9010"), "{remedy:?}");
     }
 }
 
@@ -400,7 +385,8 @@ fn remedy_is_to_wait_if_only_the_old_version_lacks_a_node() {
 
 #[test]
 fn failed_replica_does_not_hide_the_faults_of_the_others() {
-    let mut view = cluster("node a | web x2 publish=1:80 restart=none : 1→a running, 2→a failed to-shutdown");
+    let mut view =
+        cluster("node a | web x2 publish=1:80 restart=none : 1→a running 300s, 2→a failed to-shutdown");
     change_tasks(&mut view, |task| task.status.listeners = Some(Arc::default()));
 
     let found = problems(&view, &Reports::new());

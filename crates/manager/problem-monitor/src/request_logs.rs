@@ -23,6 +23,7 @@ pub(crate) struct RequestLogs {
 impl RequestLogs {
     /// Sets the tasks whose logs are needed, and returns those that have been read.
     pub fn request(&self, tasks: BTreeMap<TaskId, NodeId>) -> BTreeMap<TaskId, Vec<String>> {
+        let tasks = BTreeMap::from_iter(tasks.into_iter().take(TASKS_MAX));
         let has_changed = *self.wanted.borrow() != tasks;
         if has_changed {
             self.wanted.send_replace(tasks);
@@ -38,9 +39,23 @@ impl RequestLogs {
                 // Some log drivers keep no log.
                 (task, client.log_excerpt(node, task).await.unwrap_or_default())
             };
-            let lines = join_all(tasks.into_iter().take(TASKS_MAX).map(read)).await;
+            let lines = join_all(tasks.into_iter().map(read)).await;
             self.lines.send_replace(lines.into_iter().collect());
             let _ = timeout(REFRESH_INTERVAL, wanted.changed()).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn number_of_logs_is_bounded() {
+        let logs = RequestLogs::default();
+
+        logs.request((1..100).map(|id| (TaskId::from_bits(id), NodeId::from_bits(1))).collect());
+
+        assert_eq!(logs.wanted.borrow().len(), TASKS_MAX);
     }
 }

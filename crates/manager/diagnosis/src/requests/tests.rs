@@ -63,3 +63,27 @@ fn only_the_load_remains_once_the_failing_version_is_replaced() {
 
     assert!(found.len() == 1 && found[0].is(Kind::Overloaded), "{found:?}");
 }
+
+#[test]
+fn load_is_a_problem_only_at_the_maximum() {
+    for (words, expected) in [("drover.autoscale=1..2", true), ("drover.autoscale=1..3", false), ("", false)]
+    {
+        let view = parse(&format!("web x2 {words}"));
+
+        assert_eq!(
+            saturated(&view, view.services().next().unwrap().id, "load").is_some(),
+            expected,
+            "{words}"
+        );
+    }
+}
+
+#[test]
+fn only_the_most_frequent_faults_are_listed() {
+    let found = problems(|failing, _, _| {
+        failing.faults = (1..=8_u16).map(|count| (RequestFault::Status(500 + count), count.into())).collect();
+    });
+
+    let listed = Vec::from_iter(found[0].evidence.iter().filter(|fact| fact.contains("status")));
+    assert!(listed.len() == 5 && listed[0].ends_with("508"), "{listed:?}");
+}

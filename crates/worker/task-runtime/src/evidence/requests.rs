@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use blocking_task::spawn_blocking;
 use problem::node_report::Reporter;
+use problem::node_report::requests::FailingRequests;
 
 use crate::Networks;
 use watch::Watch;
@@ -34,11 +35,7 @@ impl Networks {
                 watch.advance(outcomes.remove(service), now);
                 !watch.is_unused()
             });
-            let section: BTreeMap<_, _> = watches
-                .iter()
-                .filter_map(|(service, watch)| Some((service.clone(), watch.failing()?.clone())))
-                .take(SERVICES_MAX)
-                .collect();
+            let section = section(&watches);
             if last.as_ref() != Some(&section) {
                 reporter.update(|report| report.requests = section.clone());
                 last = Some(section);
@@ -46,4 +43,10 @@ impl Networks {
             tokio::time::sleep(INTERVAL).await;
         }
     }
+}
+
+fn section(watches: &BTreeMap<String, Watch>) -> BTreeMap<String, FailingRequests> {
+    let failing =
+        watches.iter().filter_map(|(service, watch)| Some((service.clone(), watch.failing()?.clone())));
+    failing.take(SERVICES_MAX).collect()
 }

@@ -128,3 +128,17 @@ fn service_that_is_known_for_long_polling_may_hold_all_requests() {
 
     assert_eq!(change(&mut Watch::default(), reading), None);
 }
+
+#[test]
+fn report_is_bounded() {
+    let watches = (0..101).map(|service: u32| {
+        let mut watch = Watch::default();
+        let faults = Vec::from_iter((510..530).map(|status| (RequestFault::Status(status), 1)));
+        change(&mut watch, |_| Some(RequestOutcomes { faults: faults.clone(), ..successes(0) })).unwrap();
+        (service.to_string(), watch)
+    });
+
+    let section = super::section(&watches.collect());
+
+    assert_eq!((section.len(), section["0"].faults.len()), (100, 8));
+}

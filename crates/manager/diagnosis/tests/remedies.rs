@@ -1,0 +1,258 @@
+//! What remedies say, and when they have a command.
+
+#![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
+
+#[path = "remedies/audit.rs"]
+mod audit;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{
+    Cluster, ErrorDetail, Listeners, Meta, RequestCounts, Revision, RevisionAction, RevisionId,
+    RevisionState, Service, SpecVersion, StatusText, Task, Timestamp, User, UserRole, Verdict, VerdictState,
+};
+use problem::node_report::requests::{FailingRequests, RequestFault};
+use problem::node_report::{NodeReport, Reports};
+use problem::{Kind, Problem, Severity};
+use store::{Change, Object, View};
+use testkit::notation::{NOW, node, parse};
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+fn find_at(view: &View, reports: &Reports, now: Timestamp, kind: Kind) -> Option<Problem> {
+    diagnosis::problems(view, reports, now).into_iter().map(audit::checked).find(|it| it.is(kind))
+}
+
+fn find(view: &View, kind: Kind) -> Option<Problem> {
+    find_at(view, &Reports::new(), NOW, kind)
+}
+
+fn put(view: &mut View, object: impl Into<Object>) {
+    view.apply_unchecked(&Change::Put(object.into()));
+}
+
+fn service(view: &View, name: &str) -> Service {
+    Service::clone(view.service_by_name(name).unwrap())
+}
+
+fn with_tasks(text: &str, change: impl Fn(&mut Task)) -> View {
+    let mut view = parse(text);
+    for task in view.clone().tasks() {
+        let mut task = Task::clone(task);
+        task.meta.updated_at = task.status.at;
+        change(&mut task);
+        put(&mut view, task);
+    }
+    view
+}
+
+fn revision(service: &Service, number: u32, action: RevisionAction) -> Revision {
+    Revision {
+        id: RevisionId { service: service.id, number },
+        meta: Meta::default(),
+        stack_number: 0,
+        at: NOW,
+        user: String::new(),
+        deployment: String::new(),
+        action,
+        restored_stack_number: None,
+        state: RevisionState::Succeeded,
+        spec: service.spec.clone(),
+        registry_auth: None,
+    }
+}
+
+#[test]
+fn manual_has_a_remedy_for_each_kind() {
+    let manual = include_str!("../../../../docs/operate/problems.md");
+
+    for kind in Kind::ALL {
+        assert!(manual.contains(&format!("\n| `{}` |", kind.as_str())), "{kind:?}");
+    }
+}
+
+#[test]
+fn each_start_error_has_its_own_step() {
+    let script = |has_crlf| ErrorDetail::MissingInterpreter { interpreter: "/bin/bash".into(), has_crlf };
+    for (detail, step) in [
+        (script(true), "to LF"),
+        (script(false), "install /bin/bash"),
+        (ErrorDetail::OtherArchitecture { program: "arm64".into(), node: "amd64".into() }, "linux/amd64"),
+        (ErrorDetail::MissingBindSource { path: "/a".into(), is_target_file: true }, "the file /a on a"),
+        (ErrorDetail::LogCollectorUnreachable, "--log-opt"),
+        (ErrorDetail::SubnetExhausted { network: "back".into() }, "larger --subnet"),
+    ] {
+        let is_waiting = matches!(detail, ErrorDetail::SubnetExhausted { .. });
+        let (task, kind) =
+            if is_waiting { ("1 new", Kind::Unschedulable) } else { ("1→a rejected", Kind::StartFailed) };
+        let error = StatusText::with_detail("error", Some(detail));
+        let view = with_tasks(&format!("node a | web : {task}"), |task| task.status.err = error.clone());
+
+        let text = find(&view, kind).unwrap().remedy.text;
+
+        assert!(text.contains(step), "{text}");
+        assert_eq!(diagnosis::explain(&view, &service(&view, "web"), NOW).findings[0].help, text);
+    }
+}
+
+#[test]
+fn lost_label_is_restored_only_on_the_node_of_the_data() {
+    let command = format!("drover node update --label-add db=1 {}", node("b").id);
+    for (rest, has_command) in [
+        (", 1→b shutdown to-shutdown", true),
+        ("", false),
+        (", 1→c shutdown to-shutdown", false),
+        (", 1→b shutdown to-shutdown | other x0 where=node.labels.db==1", false),
+    ] {
+        let db = "db bind=/data where=node.labels.db==1 : 1 pending err=no";
+        let view = with_tasks(&format!("node a | node b | node c drain | {db}{rest}"), |task| {
+            task.running_since = task.node.map(|_| NOW);
+        });
+
+        let remedy = find(&view, Kind::Unschedulable).unwrap().remedy;
+        let findings = format!("{:?}", diagnosis::explain(&view, &service(&view, "db"), NOW).findings);
+
+        assert_eq!(remedy.command.as_ref(), has_command.then_some(&command), "{rest}");
+        assert!(!findings.contains("--constraint-rm") && !findings.contains("--label-add"), "{findings}");
+    }
+}
+
+#[test]
+fn slow_start_gets_two_minutes() {
+    for (tasks, open, expected) in [
+        ("40s, 1→a shutdown to-shutdown", Some(9010), None),
+        ("121s, 1→a shutdown to-shutdown", Some(9010), Some(Severity::Critical)),
+        ("40s", None, Some(Severity::Warning)),
+        ("121s", None, Some(Severity::Critical)),
+    ] {
+        let view = with_tasks(&format!("node a | web publish=1:8080 : 1→a running {tasks}"), |task| {
+            let port: Option<u16> = if task.is_live() { open } else { Some(8080) };
+            task.status.listeners =
+                Some(Arc::new(Listeners { open: port.into_iter().collect(), ..Listeners::default() }));
+        });
+
+        assert_eq!(find(&view, Kind::NotListening).map(|it| it.severity), expected, "{tasks}");
+    }
+}
+
+#[test]
+fn rollback_is_a_command_only_without_a_risk() {
+    for (words, old_errors, has_command) in [
+        ("previous=v1", 0, true),
+        ("volume-ro=data previous=v1", 0, true),
+        ("previous=v1", 50, false),
+        ("previous=v2", 0, false),
+        ("volume=data previous=v1", 0, false),
+        ("bind=/data previous=v1", 0, false),
+        ("previous=v1 drover.route.allow=10.0.0.0/8", 0, false),
+        ("previous=v1 publish=1:80", 0, false),
+        ("stack=shop previous=v1 | migrate job=1/1 stack=shop", 0, false),
+    ] {
+        let mut view = parse(&format!("node a | web v3 {words}"));
+        let mut web = service(&view, "web");
+        web.request_check.verdicts.push(Verdict {
+            version: web.spec_version,
+            baseline: SpecVersion(1),
+            state: VerdictState::Worse,
+            is_failing: true,
+            old: RequestCounts { requests: 100, errors: old_errors },
+            ..Verdict::default()
+        });
+        put(&mut view, web);
+
+        assert_eq!(
+            find(&view, Kind::RequestsFailing).unwrap().remedy.command.is_some(),
+            has_command,
+            "{words}"
+        );
+    }
+}
+
+#[test]
+fn errors_are_attributed_to_a_revision_only_if_they_began_with_it() {
+    for (seconds, version, is_named) in [(5_i64, 2, true), (5, 1, false), (-5, 2, false), (61, 2, false)] {
+        let (mut view, mut report) = (parse("node a | web v2 : 1→a running"), NodeReport::default());
+        let mut web = service(&view, "web");
+        let failing = FailingRequests {
+            since: problem::milliseconds(NOW) + seconds * 1000,
+            faults: vec![(RequestFault::Status(500), 9)],
+            first_versions: [version].into(),
+            last_versions: [2].into(),
+            ..FailingRequests::default()
+        };
+        report.requests.insert(web.id.to_string(), failing);
+        web.revisions.active = Some(4);
+        put(&mut view, revision(&web, 4, RevisionAction::Update));
+        put(&mut view, web);
+
+        let found = find_at(&view, &[(node("a").id, report)].into(), NOW, Kind::RequestsFailing).unwrap();
+
+        assert_eq!(found.cause.contains("since revision 4"), is_named, "{seconds} {version}");
+    }
+}
+
+#[test]
+fn automatic_rollback_is_a_problem_for_a_day_or_until_the_next_revision() {
+    let mut view = parse("node a | web : 1→a running");
+    let web = service(&view, "web");
+    put(&mut view, revision(&web, 3, RevisionAction::AutomaticRollback));
+
+    assert!(!find(&view, Kind::RolledBack).unwrap().is_risk());
+    assert_eq!(find_at(&view, &Reports::new(), NOW.plus(DAY), Kind::RolledBack), None);
+    put(&mut view, revision(&web, 4, RevisionAction::Rollback));
+    assert_eq!(find(&view, Kind::RolledBack), None);
+}
+
+#[test]
+fn stopped_dependency_gets_its_earlier_replicas() {
+    let mut view = parse("db x0 | web after=db");
+    put(&mut view, revision(&service(&parse("db x3"), "db"), 1, RevisionAction::Create));
+
+    assert!(find(&view, Kind::DependencyStopped).unwrap().remedy.command.unwrap().ends_with(" db=3"));
+    for text in ["db x0 | web x0 after=db", "db x0 drover.autoscale=0..2 | web after=db"] {
+        assert_eq!(find(&parse(text), Kind::DependencyStopped), None, "{text}");
+    }
+}
+
+#[test]
+fn labels_of_traefik_need_a_reader() {
+    for (image, words, is_ignored) in
+        [("traefik/whoami", "", true), ("traefik:3", "", false), ("own", "host=443:443", false)]
+    {
+        let mut view = parse(&format!("web | other {words}"));
+        let (mut web, mut other) = (service(&view, "web"), service(&view, "other"));
+        web.spec.labels.insert("traefik.enable".into(), "true".into());
+        other.spec.task.container.image = image.into();
+        put(&mut view, web.clone());
+        put(&mut view, other);
+
+        assert_eq!(find(&view, Kind::RouteIgnored).is_some(), is_ignored, "{image}");
+        assert_eq!(diagnosis::ignored_route_warning(&view, &web).is_some(), is_ignored, "{image}");
+    }
+}
+
+#[test]
+fn settings_and_age_of_the_cluster_decide_its_problems() {
+    let mut view = parse("cluster | node a manager down | web x0");
+    let mut cluster = Cluster::clone(view.cluster().unwrap());
+    let user = User {
+        role: UserRole::Deploy,
+        stacks: Vec::new(),
+        certificate_digest: Vec::new(),
+        created_at: NOW,
+        expires_at: NOW.plus(90 * DAY),
+    };
+    cluster.users.insert("ci".into(), user);
+    (cluster.spec.autolock, cluster.meta.created_at) = (true, NOW);
+    put(&mut view, cluster);
+
+    let is_advice = |kind| {
+        [0_u32, 80, 91, 105]
+            .map(|days| find_at(&view, &Reports::new(), NOW.plus(days * DAY), kind).map(|it| it.is_risk()))
+    };
+
+    assert_eq!(is_advice(Kind::UserCertificateExpiring), [None, Some(false), Some(false), None]);
+    assert_eq!(is_advice(Kind::NoBackup), [None, Some(true), Some(true), Some(true)]);
+    assert_eq!(find(&view, Kind::NodeDown).unwrap().remedy.command.unwrap(), "drover swarm unlock");
+}
