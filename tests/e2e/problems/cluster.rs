@@ -4,7 +4,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::table::{Failure, Table, problems, wait_until_healthy};
+use super::application::{cluster_failure, create_database, start_lab};
+use super::table::{Table, problems, wait_until_healthy};
 use crate::support::{Lab, eventually};
 
 /// Hosts of a lab have no systemd, so that `lab start` stands for this remedy.
@@ -22,58 +23,79 @@ fn drop_new_connections(port: u16) -> String {
 
 #[test]
 fn failures_of_nodes_and_managers_are_named_and_remedied() {
-    let lab = Lab::start("problems-nodes", 3, 1);
-    let table = Table::open(&lab, "m1");
+    let lab = start_lab("problems-nodes", 3, 1);
+    create_database(&lab, "w1", "--constraint node.hostname==w1");
+    let table = Table::open(&lab);
     let run = |verb: &str, args: &[&str]| drop(lab.run_lab(verb, args).success());
 
     table.check(&[
-        Failure::new("node down", "node-down", "w1")
+        cluster_failure("node down", "node-down", "w1")
             .induce_with(|| run("kill", &["w1"]))
             .says(&["worker is down"])
             .repair(START, || run("start", &["w1"])),
-        Failure::new("daemon of a manager killed", "node-down", "m2")
+        cluster_failure("daemon of a manager killed", "node-down", "m2")
             .induce_with(|| run("kill", &["--daemon", "m2"]))
             .says(&["2 of 3; a quorum needs 2"])
             .repair(START, || run("start", &["m2"])),
     ]);
-    table.check(&[Failure::new("manager port blocked", "manager-unreachable", "m3")
+    table.check(&[cluster_failure("manager port blocked", "manager-unreachable", "m3")
         .induce_on("m3", BLOCK_MANAGER_PORT)
         .repair("2377/tcp", || drop(lab.sh("m3", "nft delete table inet blocked").success()))]);
-    table.check(&[Failure::new("manager port dropped by the leader's firewall", "firewall-drop", "")
+    table.check(&[cluster_failure("manager port dropped by the leader's firewall", "firewall-drop", "")
         .induce_on("w1", &drop_new_connections(2377))
         .induce_on("m1", &drop_new_connections(2377))
         .says(&["the firewall of m1 drops", "2377/tcp"])
         .remedy_on("m1", "tcp dport 2377 accept")]);
-    table.check(&[Failure::new("manager port dropped by a follower's firewall", "node-unreported", "")
+    table.check(&[cluster_failure("manager port dropped by a follower's firewall", "node-unreported", "")
         .induce_on("m2", &drop_new_connections(2377))
         .repair("drover network doctor", || {
             let doctor = lab.drover("m2", "network doctor").stdout;
             assert!(doctor.contains("tcp dport 2377 accept"), "{doctor}");
             lab.sh("m2", "nft delete table inet own").success();
         })]);
-    table.check(&[Failure::new("port of images dropped by the node's firewall", "firewall-drop", "")
+    table.check(&[cluster_failure("port of images dropped by the node's firewall", "firewall-drop", "")
         .induce_on("w1", &drop_new_connections(7946))
         .says(&["for images", "7946/tcp"])
         .remedy_on("w1", "tcp dport 7946 accept")]);
-    table.check(&[Failure::new("lost quorum", "quorum-lost", "")
+    table.check(&[cluster_failure("lost quorum", "quorum-lost", "")
         .induce_with(|| run("kill", &["m2", "m3"]))
         .says(&["no answer from m2, m3"])
         .repair(START, || run("start", &["m2", "m3"]))]);
+    table.check_timed(&[cluster_failure("locked manager", "node-down", "m3")
+        .prepare("drover swarm update --autolock=true")
+        .induce_with(|| restart_locked(&lab, "m3"))
+        .says(&["autolock is on"])
+        .remedy_on("m3", "drover swarm unlock")
+        .repair("drover swarm unlock", || {
+            let key = lab.drover("m1", "swarm unlock-key -q").success();
+            lab.sh("m3", &format!("echo {key} | drover swarm unlock")).success();
+        })]);
+}
+
+fn restart_locked(lab: &Lab, host: &str) {
+    eventually(60, "its key is encrypted", || {
+        let identity =
+            fs::read(lab.host_dir(host).join("data/swarm/identity.pem")).map_err(|it| it.to_string())?;
+        if identity.starts_with(b"-----BEGIN") { Err("it is in plain text".to_owned()) } else { Ok(()) }
+    });
+    lab.run_lab("kill", &["--daemon", host]).success();
+    lab.run_lab("start", &[host]).success();
 }
 
 #[test]
 fn failures_of_disks_and_backups_are_named_and_remedied() {
-    let lab = Lab::start("problems-disks", 1, 1);
+    let lab = start_lab("problems-disks", 1, 1);
     let data = move_data_root_to_tmpfs(&lab, "w1");
+    create_database(&lab, "w1", "--constraint node.hostname==w1");
     crate::backup_schedule::restart(&lab, &lab.host_dir("m1").join("backups"), "2s");
-    let table = Table::open(&lab, "m1");
+    let table = Table::open(&lab);
     let remount = |option: &str, column: &str, percent: u32| {
         format!(
             "mount -o remount,{option}=$(($(df -B1 --output={column} {data} | tail -1) * {percent} / 100)) {data}"
         )
     };
     let filled = |title, kind, percent| {
-        Failure::new(title, kind, "w1")
+        cluster_failure(title, kind, "w1")
             .induce_on(
                 "w1",
                 &format!("mount -o remount,size=2g {data} && drover create --name stopped drover/whoami"),
@@ -81,17 +103,20 @@ fn failures_of_disks_and_backups_are_named_and_remedied() {
             .induce_on("w1", "head -c 48M /dev/urandom > /run/large && drover cp /run/large stopped:/")
             .induce_on("w1", &remount("size", "used", percent))
             .says(&[&data])
-            .remedy_on("w1", "system prune")
+            .remedy_on("w1", "system df")
+            .repair("system prune", || {
+                drop(lab.sh("w1", "drover system df && drover system prune --force").success())
+            })
     };
 
     table.check(&[
-        Failure::new("backup without its passphrase", "backup-failing", "m1")
+        cluster_failure("backup without its passphrase", "backup-failing", "m1")
             .says(&["no earlier backup"])
             .repair("passphrase file", || write_passphrase(&lab)),
         filled("disk almost full", "disk-low", 108),
     ]);
     table.check(&[filled("full disk", "disk-full", 100)]);
-    table.check(&[Failure::new("no inodes left", "disk-full", "w1")
+    table.check(&[cluster_failure("no inodes left", "disk-full", "w1")
         .induce_on("w1", &format!("mkdir {data}/many && cd {data}/many && seq 2000 | xargs touch"))
         .induce_on("w1", &remount("nr_inodes", "iused", 100))
         .says(&["100 % of the inodes"])

@@ -1,33 +1,36 @@
 //! Failures of the data path, firewalls, names, routes and certificates.
 
-use super::table::{Failure, Table};
-use crate::support::{Lab, Pebble, add_name, create_certificate, eventually, image_archive};
+use super::application::{CREATE, SERVER, cluster_failure, create_database, shell, start_lab, update};
+use super::failure::Failure;
+use super::table::Table;
+use crate::support::{Lab, Pebble, add_name, create_certificate, eventually};
 
-const CREATE: &str = "drover service create --detach --no-resolve-image --stop-grace-period 0s --name";
-const WHOAMI: &str = "--label drover.route.port=8080 drover/whoami";
+const WEB: &str = "--label drover.route.port=8080 busybox httpd -f -h /app -p 8080";
 
 #[test]
 fn failures_of_the_data_path_are_named_and_remedied() {
-    let lab = &Lab::start("problems-paths", 1, 2);
-    let flags = "--constraint node.hostname==w1 --publish 8080:8080 --route http://web.test";
-    lab.sh("m1", &format!("{CREATE} web {flags} {WHOAMI}")).success();
-    let table = Table::open(lab, "m1");
+    let lab = &start_lab("problems-paths", 1, 2);
+    create_database(lab, "w1", "--constraint node.hostname==w1 --route http://web.test");
+    let table = Table::open(lab);
     let outside = |rule| nft_table("netdev outside", "ingress device eth0", rule);
     let own = |rule| nft_table("inet own", "input", rule);
 
     table.check(&[
-        Failure::new("4789/udp dropped before the node's firewall", "data-path-blocked", "")
+        cluster_failure("4789/udp dropped before the node's firewall", "data-path-blocked", "")
             .induce_on("w1", &outside("udp dport 4789 drop"))
             .says(&["4789/udp", "between w1 and m1, w2"])
             .repair("security groups", || {
                 other_commands_name_the_blocked_path(lab);
                 lab.sh("w1", "nft delete table netdev outside").success();
             }),
-        Failure::new("published port dropped by the node's firewall", "firewall-drop", "")
+        cluster_failure("published port dropped by the node's firewall", "firewall-drop", "")
             .induce_on("w2", &own("tcp dport 8080 drop"))
             .says(&["8080/tcp"])
-            .remedy_on("w2", "tcp dport 8080 accept"),
-        Failure::new("subnet of a host", "subnet-overlap", "office")
+            .remedy_on("w2", "tcp dport 8080 accept")
+            .repair("tcp dport 8080 accept", || {
+                lab.sh("w2", "nft insert rule inet own test tcp dport 8080 accept").success();
+            }),
+        cluster_failure("subnet of a host", "subnet-overlap", "office")
             .induce("drover network create --driver overlay --subnet 100.71.0.0/24 office")
             .induce_on("w2", "ip route add 100.71.0.0/16 dev eth0")
             .says(&["100.71.0.0/16", "w2"])
@@ -37,11 +40,11 @@ fn failures_of_the_data_path_are_named_and_remedied() {
             }),
     ]);
     table.check(&[
-        Failure::new("4789/udp dropped by the node's firewall", "firewall-drop", "")
+        cluster_failure("4789/udp dropped by the node's firewall", "firewall-drop", "")
             .induce_on("w1", &own("udp dport 4789 drop"))
             .says(&["the firewall of w1", "4789/udp"])
             .remedy_on("w1", "udp dport 4789 accept"),
-        Failure::new("path that is too small to adapt to", "mtu-too-large", "")
+        cluster_failure("path that is too small to adapt to", "mtu-too-large", "")
             .induce_on("w2", &outside("ip protocol != tcp ip length > 1100 drop"))
             .says(&["at most 1050 fits", "ingress (1450)"])
             .repair("repair the path", || {
@@ -60,7 +63,7 @@ fn failures_of_the_data_path_are_named_and_remedied() {
 }
 
 fn other_commands_name_the_blocked_path(lab: &Lab) {
-    for command in ["network doctor", "route ls", "service why web"] {
+    for command in ["network doctor", "route ls", "service why db"] {
         lab.drover("m1", command).prints(&["(4789/udp) do not pass between w1"]);
         assert_eq!(lab.drover("m1", &format!("{command} --exit-code")).code, Some(1), "{command}");
     }
@@ -75,18 +78,17 @@ fn nft_table(table: &str, hook: &str, rule: &str) -> String {
 
 #[test]
 fn failures_of_names_and_routes_are_named_and_remedied() {
-    let lab = &Lab::start("problems-names", 1, 0);
-    lab.load_on_all_hosts(&image_archive("busybox"));
+    let lab = &start_lab("problems-names", 1, 0);
     let pebble = Pebble::start(lab, "m1", 86_400);
     lab.drover("m1", &format!("swarm update {}", pebble.flags)).success();
     for network in ["front", "back"] {
         lab.drover("m1", &format!("network create --driver overlay --internal {network}")).success();
     }
-    lab.sh("m1", &format!("{CREATE} database --network back drover/whoami")).success();
+    lab.sh("m1", &format!("{CREATE} -d --name database --network back busybox {SERVER}")).success();
     let mut failures = failures_of_names(lab);
     failures.extend(failures_of_routes(lab));
 
-    Table::open(lab, "m1").check(&failures);
+    Table::open(lab).check(&failures);
 
     assert_eq!(
         lab.drover("m1", "route ls --quiet --filter service=idle").success().trim(),
@@ -98,9 +100,9 @@ fn failures_of_names_and_routes_are_named_and_remedied() {
 
 fn failures_of_names(lab: &Lab) -> Vec<Failure<'_>> {
     let client = |name: &str, network: &str, peer: &str| {
-        let script = "while :; do wget -qO /dev/null http://$PEER:8080/; sleep 1; done";
+        let script = "while :; do wget -qO- http://$PEER/; sleep 1; done";
         format!(
-            "{CREATE} {name} --network {network} --env PEER={peer} --update-monitor 1s busybox sh -c '{script}'"
+            "{CREATE} -d --name {name} --network {network} --env PEER={peer} --update-monitor 1s busybox sh -c '{script}'"
         )
     };
     vec![
@@ -109,16 +111,19 @@ fn failures_of_names(lab: &Lab) -> Vec<Failure<'_>> {
             .says(&["databse", "database is similar"])
             .repair("change the name to database", || {
                 lab.drover("m1", "service update --detach --env-add PEER=database typo").success();
-            }),
+            })
+            .logs_marker(),
         Failure::new("services on different networks", "name-unresolved", "apart")
             .induce(&client("apart", "front", "database"))
             .says(&["on the network back", "its networks: front"])
-            .remedy("--network-add back apart"),
+            .repair("update apart with --network-add back", update(lab, "--network-add back apart"))
+            .logs_marker(),
         Failure::new("service without a network", "name-unresolved", "reader")
-            .induce(&format!("{CREATE} cache --update-monitor 1s drover/whoami"))
+            .induce(&format!("{CREATE} -d --name cache --update-monitor 1s busybox {SERVER}"))
             .induce(&client("reader", "front", "cache"))
             .says(&["cache is on no overlay network"])
-            .remedy("--network-add front cache"),
+            .repair("update cache with --network-add front", update(lab, "--network-add front cache"))
+            .logs_marker(),
     ]
 }
 
@@ -126,12 +131,13 @@ fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
     add_name(lab, "shop.test", lab.address("m1"));
     vec![
         Failure::new("route without backend", "route-without-backend", "idle")
-            .induce(&format!("{CREATE} idle --replicas 0 --route http://idle.test {WHOAMI}"))
+            .induce(&format!("{CREATE} -d --name idle --replicas 0 --route http://idle.test {WEB}"))
             .says(&["http://idle.test"])
-            .remedy("scale idle=1"),
+            .repair("scale it up", shell(lab, "drover service scale -d idle=1"))
+            .answers_at("http://idle.test"),
         Failure::new("certificate order fails", "certificate-order-failed", "https://shop.test")
             .induce(&nft_table("inet outside", "output", "tcp dport { 80, 443 } reject with tcp reset"))
-            .induce(&format!("{CREATE} shop --route https://shop.test {WHOAMI}"))
+            .induce(&format!("{CREATE} -d --name shop --route https://shop.test {WEB}"))
             .says(&["check that firewalls allow ports 80 and 443"])
             .repair("route renew shop.test", || {
                 lab.sh("m1", "nft delete table inet outside").success();
@@ -139,11 +145,12 @@ fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
                 eventually(60, "the order succeeds", || {
                     lab.drover("m1", "route renew shop.test").into_result()
                 });
-            }),
+            })
+            .answers_at("https://shop.test"),
         Failure::new("certificate expires tomorrow", "certificate-expiring", "https://own.test")
             .induce_with(|| create_expiring_secret(lab))
             .induce(&format!(
-                "{CREATE} own --route https://own.test --label drover.route.certificate=old {WHOAMI}"
+                "{CREATE} -d --name own --route https://own.test --label drover.route.certificate=old {WEB}"
             ))
             .says(&["expires soon", "valid until"])
             .repair("create secrets with a new certificate", || {
@@ -151,7 +158,8 @@ fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
                 lab.sh("m1", &format!("cat {certificate} {key} | drover secret create new -")).success();
                 lab.drover("m1", "service update --detach --label-add drover.route.certificate=new own")
                     .success();
-            }),
+            })
+            .answers_at("https://own.test"),
     ]
 }
 

@@ -1,200 +1,199 @@
 //! Tables of failures. Each failure is induced, named by `drover why` and on the start page, and remedied as printed.
+//! Then the application has to answer with its data, and no entry point may be more open than before.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::failure::Failure;
 use crate::support::{BackgroundProcess, Browser, Lab, eventually, format_duration};
 
+pub const MANAGER: &str = "m1";
 /// The time limit on a busy machine. The time that each failure took is printed.
-const SECONDS_MAX: u64 = 90;
+pub const SECONDS_MAX: u64 = 90;
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
-
-type Step<'a> = Box<dyn Fn(&Table) + 'a>;
-
-/// A row of a table.
-pub struct Failure<'a> {
-    title: String,
-    kind: String,
-    object: String,
-    steps: Vec<Step<'a>>,
-    texts: Vec<String>,
-    /// A part of the remedy's command, or of its text if there is a `repair`.
-    remedy: String,
-    /// The node that the remedy has to name.
-    node: Option<String>,
-    repair: Option<Box<dyn Fn() + 'a>>,
-}
-
-impl<'a> Failure<'a> {
-    /// Creates a row for a kind of problem and the name of its object. An empty name matches any.
-    pub fn new(title: &str, kind: &str, object: &str) -> Self {
-        let [title, kind, object] = [title, kind, object].map(str::to_owned);
-        Self {
-            title,
-            kind,
-            object,
-            steps: Vec::new(),
-            texts: Vec::new(),
-            remedy: String::new(),
-            node: None,
-            repair: None,
-        }
-    }
-
-    /// Adds a shell command for the manager.
-    pub fn induce(self, line: &str) -> Self {
-        let line = line.to_owned();
-        self.step(move |table| drop(table.lab.sh(table.manager, &line).success()))
-    }
-
-    /// Adds a shell command for a host.
-    pub fn induce_on(self, host: &str, line: &str) -> Self {
-        let (host, line) = (host.to_owned(), line.to_owned());
-        self.step(move |table| drop(table.lab.sh(&host, &line).success()))
-    }
-
-    pub fn induce_with(self, action: impl Fn() + 'a) -> Self {
-        self.step(move |_| action())
-    }
-
-    /// Expects texts in the entry.
-    pub fn says(mut self, texts: &[&str]) -> Self {
-        self.texts.extend(texts.iter().map(|text| (*text).to_owned()));
-        self
-    }
-
-    /// Expects a command that contains a text, and runs it where the entry says.
-    pub fn remedy(self, part: &str) -> Self {
-        Self { remedy: part.to_owned(), ..self }
-    }
-
-    /// Also expects the node on which the command has to run.
-    pub fn remedy_on(self, node: &str, part: &str) -> Self {
-        Self { node: Some(node.to_owned()), ..self.remedy(part) }
-    }
-
-    /// Expects an instruction that contains a text, and follows it with a function.
-    pub fn repair(self, part: &str, action: impl Fn() + 'a) -> Self {
-        Self { repair: Some(Box::new(action)), ..self.remedy(part) }
-    }
-
-    fn step(mut self, step: impl Fn(&Table) + 'a) -> Self {
-        self.steps.push(Box::new(step));
-        self
-    }
-
-    /// Returns the problem once all interfaces show it.
-    fn find(&self, shown: &Shown) -> Result<Value, String> {
-        let is_match = |problem: &&Value| {
-            problem["Kind"] == self.kind
-                && (self.object.is_empty() || problem["Object"]["Name"] == self.object)
-        };
-        let checked = shown
-            .problems
-            .iter()
-            .filter(is_match)
-            .map(|problem| self.check(problem, shown).map(|()| problem.clone()));
-        checked.reduce(Result::or).unwrap_or_else(|| Err(format!("no {} of {:?}", self.kind, self.object)))
-    }
-
-    fn check(&self, problem: &Value, shown: &Shown) -> Result<(), String> {
-        let remedy = &problem["Remedy"];
-        let [cause, advice, risk, command] =
-            [&problem["Cause"], &remedy["Text"], &remedy["Risk"], &remedy["Command"]].map(text);
-        assert!(![cause, advice, risk].contains(&"") && problem["Since"].as_i64() > Some(0), "{problem}");
-        let is_expected =
-            command.contains(&self.remedy) || self.repair.is_some() && advice.contains(&self.remedy);
-        if !is_expected || self.node.as_ref().is_some_and(|node| remedy["Node"] != *node) {
-            return Err(format!("the remedy is not {:?}: {remedy}", self.remedy));
-        }
-        for (place, entry) in
-            [("`drover why`", shown.printed.as_str()), ("the page", text(&shown.page[text(&problem["ID"])]))]
-        {
-            let mut expected = self.texts.iter().map(String::as_str).chain([cause, advice, risk, command]);
-            if let Some(missing) = expected.find(|part| !normalize(entry).contains(&normalize(part))) {
-                return Err(format!("{place} lacks {missing:?}"));
-            }
-        }
-        Ok(())
-    }
-}
+/// The time from the beginning of a failure to its entry, on an idle machine.
+const NAMING_TIME: Duration = Duration::from_secs(30);
+/// The load of the machine delays the container, its node and the leader, each about as much as a read of the list.
+const DELAYED_STAGES: u32 = 3;
+/// The kinds that change no exit status.
+const ADVICE: [&str; 4] = ["risk", "two-managers", "no-backup", "route-without-backend"];
 
 /// What the interfaces show at one time.
-struct Shown {
-    problems: Vec<Value>,
-    printed: String,
+pub struct Shown {
+    pub problems: Vec<Value>,
+    pub printed: String,
     /// The text of each entry by its id.
-    page: Value,
+    pub page: Value,
 }
 
-/// A manager, and a browser with its start page.
+/// A failure that has been induced.
+struct Row<'a> {
+    failure: &'a Failure<'a>,
+    began: Instant,
+    /// The age of the failure at the start of the last read that did not name it. Slow reads do not add to it.
+    unnamed_for: Duration,
+    is_named: bool,
+    problem: Value,
+    /// The state of the current wait.
+    outcome: Result<(), String>,
+}
+
+/// A manager, and a browser with its start page. When it is dropped, it fails the test with all rows that have failed.
 pub struct Table<'a> {
     lab: &'a Lab,
-    manager: &'a str,
     browser: Browser,
+    errors: RefCell<Vec<String>>,
     _ui: BackgroundProcess,
 }
 
 impl<'a> Table<'a> {
-    pub fn open(lab: &'a Lab, manager: &'a str) -> Self {
-        let (ui, link) = lab.open_ui(&lab.socket(manager));
+    pub fn open(lab: &'a Lab) -> Self {
+        let (ui, link) = lab.open_ui(&lab.socket(MANAGER));
         let browser = Browser::start();
         browser.open(&link);
-        Self { lab, manager, browser, _ui: ui }
+        Self { lab, browser, errors: RefCell::default(), _ui: ui }
     }
 
-    /// Induces failures side by side, applies their remedies in order, and waits until the cluster has no problem.
+    /// Induces failures side by side, applies their remedies in order, and checks the results.
     pub fn check(&self, failures: &[Failure]) {
-        let induce = |failure: &Failure| {
-            failure.steps.iter().for_each(|step| step(self));
-            Instant::now()
-        };
-        let induced_at: Vec<Instant> = failures.iter().map(induce).collect();
-        for (failure, problem) in failures.iter().zip(self.wait_until_named(failures, &induced_at)) {
-            match &failure.repair {
-                Some(repair) => repair(),
-                None => self.run(&problem["Remedy"]),
+        self.check_within(Duration::MAX, failures);
+    }
+
+    /// Also requires that each failure is named within [`NAMING_TIME`].
+    pub fn check_timed(&self, failures: &[Failure]) {
+        self.check_within(NAMING_TIME, failures);
+    }
+
+    /// Runs a part of a row. Records a panic, and returns `false` then.
+    pub fn attempt(&self, title: &str, action: impl FnOnce()) -> bool {
+        let Err(panic) = catch_unwind(AssertUnwindSafe(action)) else { return true };
+        self.fail(title, panic.downcast_ref::<String>().map_or("see the panic above", String::as_str));
+        false
+    }
+
+    fn fail(&self, title: &str, reason: &str) {
+        self.errors.borrow_mut().push(format!("{title}: {reason}"));
+    }
+
+    fn check_within(&self, limit: Duration, failures: &[Failure]) {
+        let mut exposure = self.exposure();
+        let mut rows = self.induce(failures);
+        self.wait_until_named(&mut rows, limit);
+        if !rows.iter().any(|row| row.problem["Kind"] == "quorum-lost") {
+            exposure.extend(self.exposure());
+        }
+        rows.retain(|row| {
+            self.attempt(&row.failure.title, || row.failure.apply_remedy(self.lab, &row.problem))
+        });
+        self.wait_for_rows(&mut rows, |rows| {
+            let problems = problems(self.lab, MANAGER)?;
+            for row in rows.iter_mut().filter(|row| row.outcome.is_err()) {
+                row.outcome = row.failure.check_result(self.lab, &problems);
+            }
+            Ok(())
+        });
+        let repaired = rows.iter().filter(|row| row.failure.command(&row.problem).is_none());
+        let intended = Vec::from_iter(repaired.filter_map(|row| row.failure.opened));
+        for entry_point in self.exposure().difference(&exposure) {
+            if !intended.iter().any(|start| entry_point.starts_with(start)) {
+                self.fail("a remedy has opened an entry point", entry_point);
             }
         }
-        wait_until_healthy(self.lab, self.manager);
+        // A row that has failed may leave its problem open.
+        let has_passed = self.errors.borrow().is_empty();
+        if has_passed {
+            self.attempt("after all remedies", || self.wait_until_empty());
+        }
+    }
+
+    fn induce<'f>(&self, failures: &'f [Failure<'f>]) -> Vec<Row<'f>> {
+        let mut prepared = Vec::from_iter(failures);
+        prepared
+            .retain(|it| self.attempt(&it.title, || it.preparations.iter().for_each(|step| step(self.lab))));
+        let induced = prepared
+            .into_iter()
+            .filter(|it| self.attempt(&it.title, || it.steps.iter().for_each(|step| step(self.lab))));
+        Vec::from_iter(induced.map(|failure| Row {
+            failure,
+            began: Instant::now(),
+            unnamed_for: Duration::ZERO,
+            is_named: false,
+            problem: Value::Null,
+            outcome: Ok(()),
+        }))
+    }
+
+    fn wait_until_named(&self, rows: &mut [Row], limit: Duration) {
+        let mut slowest_read = Duration::ZERO;
+        self.wait_for_rows(rows, |rows| {
+            let start = Instant::now();
+            let shown = self.read()?;
+            slowest_read = slowest_read.max(start.elapsed());
+            rows.iter_mut().for_each(|row| row.observe(&shown, start));
+            Ok(())
+        });
+        let limit = limit.saturating_add(slowest_read * DELAYED_STAGES);
+        for row in rows.iter().filter(|row| row.is_named && row.unnamed_for > limit) {
+            self.fail(
+                &row.failure.title,
+                &format!("not yet named after {}", format_duration(row.unnamed_for)),
+            );
+        }
+    }
+
+    /// Polls until all rows have a good outcome, and records those that get none.
+    fn wait_for_rows(&self, rows: &mut [Row], mut poll: impl FnMut(&mut [Row]) -> Result<(), String>) {
+        rows.iter_mut().for_each(|row| row.outcome = Err("the list cannot be read".to_owned()));
+        let start = Instant::now();
+        while rows.iter().any(|row| row.outcome.is_err()) {
+            if start.elapsed().as_secs() > SECONDS_MAX {
+                println!("{}", self.lab.drover(MANAGER, "why").stdout);
+                break;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+            if let Err(reason) = poll(rows) {
+                println!("{reason}");
+            }
+        }
+        for row in rows {
+            if let Err(reason) = &row.outcome {
+                self.fail(&row.failure.title, reason);
+            }
+        }
+    }
+
+    fn wait_until_empty(&self) {
+        wait_until_healthy(self.lab, MANAGER);
         eventually(SECONDS_MAX, "the page lists no problem", || {
             let page = self.page();
-            if page == json!({}) { Ok(()) } else { Err(page.to_string()) }
-        });
-    }
-
-    fn wait_until_named(&self, failures: &[Failure], induced_at: &[Instant]) -> Vec<Value> {
-        let mut found = vec![Value::Null; failures.len()];
-        eventually(SECONDS_MAX, "each failure is named", || {
-            std::thread::sleep(POLL_INTERVAL);
-            let (shown, mut missing) = (self.read()?, String::new());
-            for ((failure, induced_at), found) in failures.iter().zip(induced_at).zip(&mut found) {
-                match failure.find(&shown) {
-                    Ok(problem) if found.is_null() => {
-                        println!("{}: named after {}", failure.title, format_duration(induced_at.elapsed()));
-                        *found = problem;
-                    }
-                    Ok(problem) => *found = problem,
-                    Err(reason) if found.is_null() => missing += &format!("\n{}: {reason}", failure.title),
-                    // Counts in an entry may change between two reads.
-                    Err(_) => {}
-                }
+            let advice = problems(self.lab, MANAGER)?;
+            let is_advice =
+                |id: &String| advice.iter().any(|it| it["ID"] == *id && ADVICE.contains(&text(&it["Kind"])));
+            if page.as_object().is_some_and(|entries| entries.keys().all(is_advice)) {
+                Ok(())
+            } else {
+                Err(page.to_string())
             }
-            if missing.is_empty() { Ok(()) } else { Err(format!("{missing}\n{}", shown.printed)) }
         });
-        found
     }
 
-    fn run(&self, remedy: &Value) {
-        let (node, command) = (text(&remedy["Node"]), text(&remedy["Command"]));
-        assert!(!command.is_empty(), "{remedy}");
-        self.lab.sh(if node.is_empty() { self.manager } else { node }, command).success();
+    /// Returns a line for each entry point of each service.
+    fn exposure(&self) -> BTreeSet<String> {
+        let script = r#"set -e; names=$(drover service ls --format '{{.Name}}'); for name in $names; do
+            drover service exposure --format "$name {{.Address}} {{.Target}} {{.Kind}} {{.Restrictions}}" $name; done"#;
+        let (lines, _) = eventually(SECONDS_MAX, "the entry points are listed", || {
+            self.lab.sh(MANAGER, script).into_result()
+        });
+        lines.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }
 
     fn read(&self) -> Result<Shown, String> {
-        let problems = problems(self.lab, self.manager)?;
-        Ok(Shown { problems, printed: self.lab.drover(self.manager, "why").stdout, page: self.page() })
+        let problems = problems(self.lab, MANAGER)?;
+        Ok(Shown { problems, printed: self.lab.drover(MANAGER, "why").stdout, page: self.page() })
     }
 
     fn page(&self) -> Value {
@@ -204,12 +203,45 @@ impl<'a> Table<'a> {
     }
 }
 
+impl Drop for Table<'_> {
+    fn drop(&mut self) {
+        let report = self.errors.take().join("\n\n");
+        if std::thread::panicking() {
+            println!("{report}");
+        } else {
+            assert!(report.is_empty(), "rows have failed:\n\n{report}");
+        }
+    }
+}
+
+impl Row<'_> {
+    fn observe(&mut self, shown: &Shown, read_at: Instant) {
+        if !self.is_named {
+            self.is_named = shown.problems.iter().any(|problem| self.failure.is_named_by(problem));
+            if self.is_named {
+                println!("{}: named after {}", self.failure.title, format_duration(self.began.elapsed()));
+            } else {
+                self.unnamed_for = read_at.duration_since(self.began);
+            }
+        }
+        match self.failure.find(shown) {
+            Ok(problem) => (self.problem, self.outcome) = (problem, Ok(())),
+            Err(reason) if self.outcome.is_err() => self.outcome = Err(reason),
+            // Counts in an entry may change between two reads.
+            Err(_) => {}
+        }
+    }
+}
+
 /// Returns the problems that a manager lists.
 pub fn problems(lab: &Lab, manager: &str) -> Result<Vec<Value>, String> {
     let output = lab.drover(manager, "why --format json");
     let list: Value = serde_json::from_str(&output.stdout).map_err(|_| format!("{output:?}"))?;
     let problems = list["Problems"].as_array().unwrap().clone();
-    assert!(problems.iter().all(|problem| problem["Kind"] == "risk") || output.code == Some(1), "{output:?}");
+    assert!(
+        problems.iter().all(|problem| ADVICE.contains(&text(&problem["Kind"]))) || output.code == Some(1),
+        "{output:?}"
+    );
     Ok(problems)
 }
 
@@ -221,11 +253,6 @@ pub fn wait_until_healthy(lab: &Lab, manager: &str) {
     });
 }
 
-fn text(value: &Value) -> &str {
+pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-/// Removes what interfaces may present differently: capitals, line breaks and the marks of code.
-fn normalize(text: &str) -> String {
-    text.to_lowercase().replace('`', "").split_whitespace().collect::<Vec<_>>().join(" ")
 }
