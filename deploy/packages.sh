@@ -103,6 +103,11 @@ link_program() {
     fish) ln -s ../etc "$ROOT/usr/etc" ;;
     qemu-system-*) for helper in {"$ROOT",}/usr/share/{qemu,seabios}; do after+=(-L "$helper"); done ;;
     skopeo) after=(--policy "$ROOT/etc/containers/policy.json") ;;
+    prometheus-alertmanager)
+        # It reads its templates from a fixed path, which only its mount namespace has.
+        # shellcheck disable=SC2016 # For the inner shell.
+        before=(unshare --mount sh -c 'mount --bind "$0" /usr/share && exec "$@"' "$ROOT/usr/share")
+        ;;
     sshd)
         # It needs a user of its own, which only its mount namespace has.
         { grep -v ^sshd: /etc/passwd && echo sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin; } >"$DIR/passwd"

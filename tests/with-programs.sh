@@ -5,7 +5,7 @@ set -eu
 
 docker=29.5 traefik=3.7 deny=0.19
 case $1 in
-clients) programs='docker docker-buildx docker-compose traefik' packages="docker-cli>=$docker docker-buildx>=0.34 docker-compose>=5.5 traefik=$traefik" ;;
+clients) programs='docker docker-buildx docker-compose traefik ntfy' packages="docker-cli>=$docker docker-buildx>=0.34 docker-compose>=5.5 traefik=$traefik ntfy>=2.17" ;;
 deny) programs=cargo-deny packages="cargo-deny=$deny" ;;
 *) echo "error: $1 is neither clients nor deny" >&2 && exit 2 ;;
 esac

@@ -53,6 +53,21 @@ class System(TestCase):
         self.assertIn(problems[0]["ID"], send(manager, "GET", "/drover/problems/state").text)
         self.assertIsInstance(send(manager, "GET", "/drover/problems/report").json(), dict)
 
+        path, selected = "/drover/problems/silences", {"id": problems[0]["ID"]}
+        silence = send(manager, "POST", path, params={**selected, "for": "1h", "comment": "planned"}).json()
+        self.assertEqual(send(manager, "GET", path).json(), [silence])
+        query = "/drover/problems?service=misplaced&orStackOrNode=true"
+        eventually("it is silenced", lambda: send(manager, "GET", query).json().get("Silenced"))
+        send(manager, "DELETE", path, params=selected)
+
+    def test_trial_reports_a_refusal(self) -> None:
+        # The metrics endpoint of this manager accepts no notification.
+        url = f"http://{manager.info()['Swarm']['NodeAddr']}:9323/absent"
+        send(manager, "POST", "/drover/swarm/settings", json={"WebhookUrl": url})
+        self.addCleanup(send, manager, "POST", "/drover/swarm/settings", json={"WebhookUrl": None})
+
+        self.assertTrue(send(manager, "POST", "/drover/problems/trial").json()["Error"])
+
     def test_load_of_tasks_is_streamed(self) -> None:
         [task] = running_tasks(self.create_service("measured", constraints=["node.role==manager"]), 1)
         query = {"Services": {task["ServiceID"]: {"Cgroups": True}}}

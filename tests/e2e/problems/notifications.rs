@@ -58,7 +58,10 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     let drover = Client { lab: &lab, host: followers[0], program: "drover" };
     drover.run("swarm update --webhook-url chat.test").fails_with(&["https://"]);
     let url = format!("http://{}:9000/cgi-bin/t0ken", lab.address("w1"));
-    drover.run(&format!("swarm update --webhook-url {url}")).success();
+    let update = drover.run(&format!("swarm update --webhook-url {url}"));
+    assert!(update.stderr.contains("302 Found"), "{}", update.stderr);
+    update.success();
+    drover.run("swarm test-webhook").fails_with(&["302 Found"]);
 
     let web = Service::create(&lab, drover.host, "web", "--constraint node.labels.a==b drover/whoami");
     drover.wait_for_output(60, "why", "302 Found");
@@ -74,6 +77,9 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     let metrics = format!("curl -sS http://{}:9323/metrics", lab.address(drover.host));
     lab.sh(drover.host, &metrics).prints(&["kind=\"unschedulable\"", "drover_problems_complete 1"]);
 
+    drover.run("swarm test-webhook").success();
+    check_silence(&lab, drover.host);
+
     lab.run_lab("kill", &[&leader]).success();
     drover.wait_for_output(60, "node ls", "Down");
     web.remove();
@@ -88,6 +94,17 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     lab.run_lab("kill", &[followers[1]]).success();
     receiver.wait_for("quorum-lost", &["open"]);
     receiver.wait_for("webhook-failing", &[]);
+}
+
+fn check_silence(lab: &Lab, host: &str) {
+    let id = lab.drover(host, "why web --format {{.ID}}").stdout.trim().to_owned();
+    lab.drover(host, &format!("why silence {id} --for 7d --comment planned")).success();
+    lab.drover(host, "why web").prints(&["No problems, except 1 silenced.", "planned"]);
+    lab.drover(host, "why silence ls").prints(&[id.as_str()]);
+    lab.drover(host, "audit --format json").prints(&["planned"]);
+    lab.drover(host, &format!("why silence rm {id}")).success();
+    lab.drover(host, "why silence").fails_with(&["no such service: silence"]);
+    lab.drover(host, "why w1 --severity critical").success();
 }
 
 fn check_that_the_url_is_hidden(lab: &Lab, host: &str, leader: &str) {

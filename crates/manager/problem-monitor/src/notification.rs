@@ -15,6 +15,6 @@ mod trial;
 
 pub use message::{Request, Webhook};
 pub use notifier::Notifier;
-pub use queue::Queue;
+use queue::Queue;
 pub use transport::{DeliveryError, HttpTransport, Transport};
 pub use trial::send_trial;

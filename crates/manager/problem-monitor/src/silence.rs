@@ -39,3 +39,48 @@ fn names(pattern: &str, problem: &Problem) -> bool {
         None => problem.kind == pattern,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use problem::{Detected, Kind, Remedy, Severity};
+    use testkit::notation;
+
+    use super::*;
+
+    #[test]
+    fn silence_covers_only_what_it_names_until_it_expires() {
+        let mut draft = store::Draft::new(notation::parse(""));
+        let mut cluster = model::Cluster::clone(draft.view().cluster().unwrap());
+        let silences = "1970-01-01T00:00:01Z disk-low/cluster/a,1970-01-01T00:00:01Z quorum-lost/cluster/a";
+        cluster.spec.labels.insert(label::SILENCES.name.into(), silences.into());
+        let mut service = notation::service("web x1");
+        service.spec.labels.insert(label::SILENCE.name.into(), "name-unresolved/a,crash-loop".into());
+        let (web, all) = (Object::service(&service), Object::cluster());
+        let other = Object::service(&notation::service("db x1"));
+        draft.put(cluster);
+        draft.put(service);
+
+        for (kind, object, key, now, expected) in [
+            (Kind::DiskLow, &all, "a", 999, 1),
+            (Kind::DiskLow, &all, "a", 1000, 0),
+            (Kind::DiskLow, &all, "b", 0, 0),
+            (Kind::QuorumLost, &all, "a", 0, 0),
+            (Kind::NameUnresolved, &web, "a", 0, 1),
+            (Kind::NameUnresolved, &web, "b", 0, 0),
+            (Kind::CrashLoop, &web, "b", 0, 1),
+            (Kind::CrashLoop, &other, "b", 0, 0),
+            (Kind::CrashLoop, &all, "b", 0, 0),
+        ] {
+            let detected = Detected::new(kind, Severity::Warning, object.clone(), "", Remedy::default());
+            let problem = detected.key(key).related([web.clone()]).problem;
+
+            let (counted, silenced) = split(draft.view(), vec![problem], now);
+
+            assert_eq!(
+                (counted.len(), silenced.len()),
+                (1 - expected, expected),
+                "{kind:?} {object} {key} {now}"
+            );
+        }
+    }
+}

@@ -2,6 +2,8 @@
 
 /// The start of the names of the jobs that need current releases of docker, buildx and compose.
 const CLIENTS: &str = "tests/clients::";
+/// The job that needs ntfy, which is installed with them.
+const RECEIVERS: &str = "problem-monitor/receivers";
 /// The start of the names of the jobs that need the previous release.
 const PREVIOUS_RELEASE: &str = "tests/previous_release::";
 /// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
@@ -32,7 +34,7 @@ impl Suite {
         if !filters.is_empty() && !filters.iter().any(|filter| job.contains(filter)) {
             return false;
         }
-        if job.starts_with(CLIENTS) {
+        if job.starts_with(CLIENTS) || job.starts_with(RECEIVERS) {
             self == Self::Clients
         } else if job.starts_with(PREVIOUS_RELEASE) {
             self == Self::Release

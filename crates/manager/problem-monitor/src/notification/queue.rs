@@ -17,7 +17,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The results of recent requests to one receiver. The keys are the ids of problems.
 #[derive(Default)]
-pub struct Queue {
+pub(crate) struct Queue {
     /// The failures that may concern any request.
     outage: Option<Retry>,
     failed: BTreeMap<String, Failed>,
