@@ -7,8 +7,15 @@ use super::table::{MANAGER, SECONDS_MAX, Shown, text};
 use crate::support::{Lab, eventually};
 
 /// The printed commands that only read, or that need systemd or input. The repair stands for them.
-const MANUAL_COMMANDS: [&str; 5] =
-    ["systemctl start", "swarm unlock", "system df", "network doctor", "drover logs"];
+const MANUAL_COMMANDS: [&str; 7] = [
+    "systemctl start",
+    "swarm unlock",
+    "system df",
+    "network doctor",
+    "drover logs",
+    "drover info",
+    "journalctl",
+];
 
 type Step<'a> = Box<dyn Fn(&Lab) + 'a>;
 type Request<'a> = Box<dyn Fn(&Lab) -> Result<String, String> + 'a>;
