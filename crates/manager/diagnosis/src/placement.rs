@@ -181,7 +181,7 @@ fn explain(
     let remedy = constraint::remedy(replicas).or_else(|| {
         let (node, refusal) = refusals.first()?;
         Some(volume::restore_node(node).unwrap_or_else(|| {
-            match volumes.iter().all(|name| has_data(node, name)) {
+            match volumes.iter().all(|name| has_data(node, name) || view.volume_binding(name).is_none()) {
                 true => Remedy::advice(&refusal.help),
                 false => Remedy::new(&refusal.help, format!("{} lacks the data of its volumes", node.name())),
             }
