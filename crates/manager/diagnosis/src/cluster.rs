@@ -25,8 +25,9 @@ fn certificate(name: &str, user: &User, now: Timestamp) -> Option<Detected> {
     }
     let cause =
         format!("the certificate of user {name} {}", if now < end { "expires soon" } else { "has expired" });
-    let remedy = Remedy::advice(
-        "issue a new one with `drover user renew` and give it to the clients, or remove the user",
+    let remedy = Remedy::new(
+        "remove the user with `drover user rm`, and create it again with the same role and stacks",
+        "its clients are refused until they have the new certificate",
     );
     let detected =
         Detected::new(Kind::UserCertificateExpiring, Severity::Warning, Object::cluster(), cause, remedy);
