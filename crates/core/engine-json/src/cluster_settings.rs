@@ -108,10 +108,7 @@ impl ClusterSettings {
                     invalid(key, "{\"NAME\": {\"OPTION\": \"VALUE\"}}, with names without dots")
                 })?);
             } else if let Some((name, kind)) = labeled_settings().find(|(name, _)| key_of(name) == *key) {
-                changes.insert(
-                    name.to_owned(),
-                    to_text(kind, value).map_err(|expected| invalid(key, expected))?,
-                );
+                changes.insert(name.to_owned(), to_text(key, kind, value)?);
             } else {
                 return Err(Invalid::because(format!(
                     "unknown setting {key:?}: `drover swarm settings` lists those of this manager"
@@ -164,12 +161,12 @@ fn to_value(kind: Type, text: &str) -> Value {
     typed.unwrap_or_else(|| text.into())
 }
 
-/// Returns the text of a label, `None` to remove it, or the expected type.
-fn to_text(kind: Type, value: &Value) -> Result<Option<String>, &'static str> {
+/// Returns the text of a label, or `None` to remove it.
+fn to_text(key: &str, kind: Type, value: &Value) -> Result<Option<String>, Invalid> {
     if value.is_null() {
         return Ok(None);
     }
-    match kind {
+    let text = match kind {
         Type::Boolean => value.as_bool().map(|is_set| Some(is_set.to_string())).ok_or("true or false"),
         Type::Port => value.as_u64().map(|port| Some(port.to_string())).ok_or("the number of a port"),
         Type::List(_) => {
@@ -184,7 +181,8 @@ fn to_text(kind: Type, value: &Value) -> Result<Option<String>, &'static str> {
         | Type::Choice(_)
         | Type::Text(_)
         | Type::Credential(_) => value.as_str().map(|text| Some(text.to_owned())).ok_or("a string"),
-    }
+    };
+    text.map_err(|expected| invalid(key, expected))
 }
 
 /// Returns a spec in which only one of [`FIELDS`] is set.

@@ -41,7 +41,7 @@ impl Budget {
 }
 
 /// What a task without a node lacks.
-enum Obstacle {
+enum PendingReason {
     /// The allocator has not seen it yet.
     Allocation,
     /// Addresses or ports, with the advice.
@@ -49,7 +49,7 @@ enum Obstacle {
     Node,
 }
 
-impl Obstacle {
+impl PendingReason {
     fn of(task: &Task, deferrals: &Deferrals<'_>) -> Self {
         let (is_new, error) = (task.status.state == TaskState::New, &task.status.err);
         if is_new && error.is_empty() {
@@ -82,10 +82,13 @@ pub(crate) fn examine(
         (task.spec_version != replicas.service.spec_version, task.status.state == TaskState::New)
     });
     if let Some(first) = waiting.first().filter(|_| !is_queue) {
-        let (evidence, remedy) = match Obstacle::of(first, &Deferrals::of(replicas.view, replicas.service)) {
-            Obstacle::Addresses(advice) => (Vec::new(), Remedy::advice(advice)),
-            Obstacle::Allocation | Obstacle::Node => explain(replicas, Some(first), budget, now),
-        };
+        let (evidence, remedy) =
+            match PendingReason::of(first, &Deferrals::of(replicas.view, replicas.service)) {
+                PendingReason::Addresses(advice) => (Vec::new(), Remedy::advice(advice)),
+                PendingReason::Allocation | PendingReason::Node => {
+                    explain(replicas, Some(first), budget, now)
+                }
+            };
         let remedy = replicas.wait_for_update(first).unwrap_or(remedy);
         let problem =
             replicas.problem(Kind::Unschedulable, replicas.severity(&waiting), &*first.status.err, remedy);
@@ -214,12 +217,14 @@ fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
     // Hundreds of tasks may wait for the same reasons.
     let mut cache = BTreeMap::new();
     let describe = |task: &Task| {
-        let reason = match (Obstacle::of(task, &deferrals), &*task.status.err) {
-            (Obstacle::Allocation, _) => return Some(replicas.finding(task, "it has no addresses yet", "")),
-            (Obstacle::Addresses(advice), error) => return Some(replicas.finding(task, error, &advice)),
-            (Obstacle::Node, "") if is_blocked => return None,
-            (Obstacle::Node, "") => "it waits for a node",
-            (Obstacle::Node, error) => error,
+        let reason = match (PendingReason::of(task, &deferrals), &*task.status.err) {
+            (PendingReason::Allocation, _) => {
+                return Some(replicas.finding(task, "it has no addresses yet", ""));
+            }
+            (PendingReason::Addresses(advice), error) => return Some(replicas.finding(task, error, &advice)),
+            (PendingReason::Node, "") if is_blocked => return None,
+            (PendingReason::Node, "") => "it waits for a node",
+            (PendingReason::Node, error) => error,
         };
         let (spec, slot) = (task.template_id(), if service.spec.binds_volumes() { task.slot } else { 0 });
         let all = cache.entry((spec, slot)).or_insert_with(|| refusals(replicas, Some(task), now));
