@@ -2,9 +2,9 @@
 
 use label::{Group, Type};
 
-/// Parts of the names of labels outside of the catalogue, such as Traefik's, in lower case: the users of a route, and
-/// headers that a proxy adds to requests.
-const CONFIDENTIAL_PARTS: [&str; 7] = [
+/// Parts of the names of labels outside of the catalogue, such as Traefik's, in lower case: the users of a route,
+/// headers that a proxy adds to requests, and misspellings or copies of the URL of the webhook.
+const CONFIDENTIAL_PARTS: [&str; 8] = [
     ".basic_auth",
     ".basicauth.users",
     ".digestauth.users",
@@ -12,6 +12,7 @@ const CONFIDENTIAL_PARTS: [&str; 7] = [
     ".auth.digest",
     ".customrequestheaders.",
     ".request_headers",
+    label::WEBHOOK_URL.name,
 ];
 
 /// Returns `true` if only those who may change an object get the value of this label.
@@ -39,6 +40,7 @@ mod tests {
     fn labels_of_the_catalogue_are_confidential_by_their_type() {
         for (name, expected) in [
             ("drover.webhook.url", true),
+            ("drover.webhook.url.old", true),
             ("drover.routes.a.request_headers", true),
             ("drover.options.a.basic_auth", true),
             ("drover.options.basic_auth.allow", false),
