@@ -43,7 +43,7 @@ impl Queue {
         self.failed.retain(|id, _| ids.contains(id));
         self.outage.take_if(|_| due.is_empty());
         let waits = |retry: Option<&Retry>| retry.is_some_and(|it| now < it.due_at);
-        if waits(self.outage.as_ref()) {
+        if waits(self.outage.as_ref().filter(|it| it.pauses_all())) {
             return Vec::new();
         }
         due.retain(|it| !self.failed.get(&it.problem.id).is_some_and(|it| waits(it.alone.as_ref())));
@@ -59,13 +59,15 @@ impl Queue {
         let (ids, outage) = (batch.iter().map(|it| it.problem.id.clone()), self.outage.take());
         let Err(error) = result else {
             self.delivered_at.retain(|_, time| now < *time + REPEAT_INTERVAL);
+            // Alerts are repeated together. One by one, they would leave no request for those that have failed.
+            let first = self.delivered_at.values().next().copied().unwrap_or(now);
             for id in ids {
                 self.failed.remove(&id);
-                self.delivered_at.insert(id, now);
+                self.delivered_at.insert(id, first);
             }
             return;
         };
-        for id in ids.filter(|_| !error.is_rate_limit()) {
+        for id in ids.filter(|_| !error.is_about_receiver()) {
             let failed = self.failed.entry(id).or_default();
             failed.attempts += 1;
             failed.batch_max = batch.len().div_ceil(2);
@@ -172,6 +174,62 @@ mod tests {
                 }
             }
         }
+    }
+
+    fn refused(status: u16, retry_after: Option<Duration>) -> DeliveryError {
+        DeliveryError::Refused { status: StatusCode::from_u16(status).unwrap_or_default(), retry_after }
+    }
+
+    fn notification(number: u64) -> Notification {
+        Notification {
+            action: Action::Open,
+            problem: Problem { id: number.to_string(), ..Problem::default() },
+        }
+    }
+
+    #[test]
+    fn notification_that_always_fails_delays_no_other() {
+        for error in [refused(500, None), refused(403, None), DeliveryError::Request("closed".into())] {
+            let (mut queue, start, mut failures) = (Queue::default(), Instant::now(), 0);
+            let mut due: Vec<u64> = (0..20).collect();
+
+            for second in 0..600 {
+                let now = start + Duration::from_secs(second);
+                due.extend((second % 100 == 99).then_some(second));
+                let batch = queue.select(due.iter().copied().map(notification).collect(), now);
+                if batch.iter().any(|it| it.problem.id == "0") {
+                    queue.record(&batch, Err(error.clone()), now);
+                    failures += 1;
+                } else if !batch.is_empty() {
+                    queue.record(&batch, Ok(()), now);
+                    due.retain(|it| batch.iter().all(|sent| sent.problem.id.parse::<u64>() != Ok(*it)));
+                }
+                assert!(second < 10 || due.len() == 1, "{error} at {second}");
+            }
+            assert!(failures < 25 && queue.problem().is_some(), "{error}: {failures}");
+        }
+    }
+
+    #[test]
+    fn receiver_that_is_unreachable_or_asks_for_a_pause_gets_no_other_request() {
+        let pause = Some(Duration::from_secs(9));
+        for error in [refused(429, None), refused(503, pause), DeliveryError::Unreachable(String::new())] {
+            let (mut queue, now) = (Queue::default(), Instant::now());
+
+            queue.record(&[notification(0)], Err(error), now);
+
+            assert!(queue.select(vec![notification(1)], now).is_empty());
+        }
+    }
+
+    #[test]
+    fn alerts_are_repeated_together() {
+        let (mut queue, start) = (Queue::default(), Instant::now());
+
+        queue.record(&[notification(0)], Ok(()), start);
+        queue.record(&[notification(1)], Ok(()), start + REPEAT_INTERVAL / 2);
+
+        assert!(queue.repetition(&notification(1).problem, start + REPEAT_INTERVAL).is_some());
     }
 
     #[test]

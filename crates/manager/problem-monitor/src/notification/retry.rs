@@ -26,10 +26,16 @@ impl Retry {
             DeliveryError::Refused { retry_after, .. } => {
                 retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)
             }
-            DeliveryError::Request(_) => Duration::ZERO,
+            DeliveryError::Request(_) | DeliveryError::Unreachable(_) => Duration::ZERO,
         };
         let backoff = Duration::from_secs(2_u64.saturating_pow(earlier)).min(BACKOFF_MAX);
         Self { due_at: now + backoff.max(requested), failures: earlier + 1, error }
+    }
+
+    /// Returns `true` if any other request would fail too, or the receiver has asked for a pause.
+    pub fn pauses_all(&self) -> bool {
+        self.error.is_about_receiver()
+            || matches!(self.error, DeliveryError::Refused { retry_after: Some(_), .. })
     }
 
     pub fn problem(&self) -> Option<Detected> {

@@ -15,6 +15,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub enum DeliveryError {
     #[error("the request fails: {0}")]
     Request(String),
+    /// There was no connection, so that the receiver has not seen the request.
+    #[error("the request fails: {0}")]
+    Unreachable(String),
     #[error("the receiver responds with {status}")]
     Refused { status: reqwest::StatusCode, retry_after: Option<Duration> },
 }
@@ -25,18 +28,24 @@ impl DeliveryError {
         matches!(self, Self::Refused { status, retry_after: None } if matches!(status.as_u16(), 400 | 413 | 422))
     }
 
-    pub(crate) fn is_rate_limit(&self) -> bool {
-        matches!(self, Self::Refused { status, .. } if status.as_u16() == 429)
+    /// Returns `true` if the content of the request cannot be the reason.
+    pub(crate) fn is_about_receiver(&self) -> bool {
+        match self {
+            Self::Request(_) => false,
+            Self::Unreachable(_) => true,
+            Self::Refused { status, .. } => status.as_u16() == 429,
+        }
     }
 }
 
 impl From<reqwest::Error> for DeliveryError {
     fn from(error: reqwest::Error) -> Self {
+        let is_unreachable = error.is_connect();
         let mut cause: &dyn Error = &error.without_url();
         while let Some(source) = cause.source() {
             cause = source;
         }
-        Self::Request(cause.to_string())
+        if is_unreachable { Self::Unreachable(cause.to_string()) } else { Self::Request(cause.to_string()) }
     }
 }
 
