@@ -171,7 +171,7 @@ async fn spec_warnings(
     let mut warnings = BTreeMap::new();
     for (spec, facts) in prepared.iter().filter_map(|it| it.step.spec().zip(it.facts.as_ref())) {
         let found =
-            [control::spec_warnings(trial.view(), spec), control::risk_warnings(trial.view(), spec, facts)];
+            [risk::spec_warnings(trial.view(), spec), control::risk_warnings(trial.view(), spec, facts)];
         warnings.insert(spec.name.clone(), found.concat());
         let _ = trial.put_service(spec.clone());
     }

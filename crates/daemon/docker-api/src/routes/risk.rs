@@ -38,9 +38,14 @@ pub(super) async fn facts(
     }
 }
 
+/// Returns the warnings about a spec, without its risks.
+pub(super) fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    [control::spec_warnings(view, spec), super::silence::label_warnings(spec)].concat()
+}
+
 /// Returns the warnings about a spec, and then the risks that the cluster state shows.
 pub(super) fn all_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
-    [control::spec_warnings(view, spec), control::risk_warnings(view, spec, &RiskFacts::default())].concat()
+    [spec_warnings(view, spec), control::risk_warnings(view, spec, &RiskFacts::default())].concat()
 }
 
 /// Returns the warnings and risks of a return to an earlier spec.
@@ -52,8 +57,7 @@ pub(super) fn rollback_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> 
             "the restored version of {name} has the verdict worse ({counts}): `drover service history {name}` lists others"
         )
     });
-    [control::spec_warnings(view, spec), Vec::from_iter(worse), control::risk_warnings(view, spec, &facts)]
-        .concat()
+    [spec_warnings(view, spec), Vec::from_iter(worse), control::risk_warnings(view, spec, &facts)].concat()
 }
 
 /// Returns the risks of each service after the changes before it. Refusals are left to the forecast and the writes.

@@ -134,7 +134,7 @@ async fn create(
     }
     let mut spec: model::ServiceSpec = spec.try_into()?;
     resolve_networks(&app, &mut spec).await?;
-    let mut warnings = control::spec_warnings(&control.view(), &spec);
+    let mut warnings = super::risk::spec_warnings(&control.view(), &spec);
     let view = control.view();
     let facts = super::risk::facts(&app, &view, &spec, credentials.as_ref()).await;
     warnings.extend(control::risk_warnings(&view, &spec, &facts));
@@ -174,7 +174,7 @@ async fn update(
                 spec.mode = Mode::Replicated { replicas };
             }
             resolve_networks(&app, &mut spec).await?;
-            let mut warnings = control::spec_warnings(&view, &spec);
+            let mut warnings = super::risk::spec_warnings(&view, &spec);
             let is_requested = query.strict_flag("resolveImage")?;
             if is_requested || query.text("resolveImage").is_empty() {
                 service_image::authorize(&app, &view, service)?;

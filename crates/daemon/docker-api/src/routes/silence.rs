@@ -1,8 +1,8 @@
 //! Silences of problems. Their ids contain slashes, and are thus parameters of the query.
 
 use control::{Control, ErrorKind, Rotation};
-use model::{Cluster, Silence};
-use problem::{Problem, SilenceEntry, milliseconds};
+use model::{Cluster, ServiceSpec, Silence};
+use problem::{Kind, Problem, SilenceEntry, milliseconds};
 
 use super::cluster_settings::{ATTEMPTS_MAX, read};
 use super::route_table::Routes;
@@ -18,6 +18,21 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Read(Content::Public), "/drover/problems/silences", list)
         .post(Permission::Administer, "/drover/problems/silences", create)
         .delete(Permission::Administer, "/drover/problems/silences", remove)
+}
+
+/// Returns a warning for each kind in the label of a service that silences nothing.
+pub(super) fn label_warnings(spec: &ServiceSpec) -> Vec<String> {
+    let warning = |pattern: &String| {
+        let kind = pattern.split('/').next()?;
+        let problem = Problem { kind: kind.to_owned(), ..Problem::default() };
+        let reason = match Kind::parse(kind) {
+            None => "is no kind of problem: `drover why --format '{{.Kind}}'` shows those of the open ones",
+            Some(_) if problem.can_be_silenced() => return None,
+            Some(_) => "cannot be silenced: follow its remedy in `drover why`",
+        };
+        Some(format!("{kind:.64} in the label {} of {} {reason}", label::SILENCE.name, spec.name))
+    };
+    spec.labels.extensions().silenced.iter().filter_map(warning).collect()
 }
 
 async fn list(app: App) -> RouteResult {

@@ -408,6 +408,19 @@ async fn dry_run_has_the_warnings_of_the_write() {
 }
 
 #[tokio::test]
+async fn kinds_that_silence_nothing_get_a_warning() {
+    let host = Host::manager().await;
+    let mut web = spec("web");
+    web["Labels"]["drover.silence"] = json!("crashloop,name-unresolved/statsd,risk");
+
+    let warnings = host.post("/services/create", &web).await.json()["Warnings"].to_string();
+
+    assert!(warnings.contains("crashloop in the label drover.silence of web is no kind"), "{warnings}");
+    assert!(warnings.contains("risk in the label drover.silence of web cannot be"), "{warnings}");
+    assert!(!warnings.contains("name-unresolved"), "{warnings}");
+}
+
+#[tokio::test]
 async fn unknown_and_misplaced_labels_are_accepted_with_a_warning() {
     let host = Host::manager().await;
     let mut web = spec("web");
