@@ -63,8 +63,12 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     update.success();
     drover.run("swarm test-webhook").fails_with(&["302 Found"]);
 
-    let web = Service::create(&lab, drover.host, "web", "--constraint node.labels.a==b drover/whoami");
+    let flags = "--label com.docker.stack.namespace=shop --constraint node.labels.a==b drover/whoami";
+    let web = Service::create(&lab, drover.host, "web", flags);
     drover.wait_for_output(60, "why", "302 Found");
+    let of_stack = drover.run("why shop --format {{.Kind}}");
+    assert!(!of_stack.is_success() && of_stack.stdout.contains("unschedulable"), "{}", of_stack.stderr);
+    assert!(!of_stack.stdout.contains("webhook-failing"), "{}", of_stack.stdout);
     check_that_the_url_is_hidden(&lab, drover.host, &leader);
     fs::write(receiver.dir.path().join("accept"), "").unwrap();
     receiver.wait_for("unschedulable", &["open"]);
@@ -82,6 +86,7 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
 
     lab.run_lab("kill", &[&leader]).success();
     drover.wait_for_output(60, "node ls", "Down");
+    check_audit_of_managers(&lab, followers[1], drover.host, &leader);
     web.remove();
     receiver.wait_for("unschedulable", &["open", "close"]);
     let events = "events --since 1h --until 0s --filter label=kind=unschedulable --format {{.Action}}";
@@ -105,6 +110,15 @@ fn check_silence(lab: &Lab, host: &str) {
     lab.drover(host, &format!("why silence rm {id}")).success();
     lab.drover(host, "why silence").fails_with(&["no such service: silence"]);
     lab.drover(host, "why w1 --severity critical").success();
+}
+
+fn check_audit_of_managers(lab: &Lab, reader: &str, writer: &str, down: &str) {
+    let all = lab.drover(reader, "audit --format '{{.Node}} {{.Action}}'");
+    assert!(all.stderr.contains(&format!("the records of node {down} are missing")), "{}", all.stderr);
+    let records = all.success();
+    assert_eq!(records.matches(&format!("{writer} service create")).count(), 1, "{records}");
+    let local = lab.drover(reader, "audit --local").success();
+    assert!(!local.contains("service create"), "{local}");
 }
 
 fn check_that_the_url_is_hidden(lab: &Lab, host: &str, leader: &str) {

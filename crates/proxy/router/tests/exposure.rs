@@ -114,6 +114,37 @@ fn restriction_is_removed_if_its_requests_arrive_without_it() {
 }
 
 #[test]
+fn returning_url_is_searched_in_a_limited_number_of_revisions() {
+    let [protected, removed, open] = ["http://a.w allow=192.0.2.1", "", "http://a.w"].map(|routes| {
+        let mut service = service("web", routes);
+        service.spec.labels.insert(model::STACK_LABEL.into(), "shop".into());
+        service
+    });
+    let mut view = cluster(&[], Vec::new());
+
+    for (numbers, expected) in [(1..=1000, 1), (1001..=1001, 0)] {
+        for number in numbers {
+            let revision = model::Revision {
+                id: model::RevisionId { service: protected.id, number },
+                meta: model::Meta::default(),
+                stack_number: number,
+                at: testkit::notation::NOW,
+                user: String::new(),
+                deployment: String::new(),
+                action: model::RevisionAction::Update,
+                restored_stack_number: None,
+                state: model::RevisionState::Succeeded,
+                spec: if number == 1 { protected.spec.clone() } else { removed.spec.clone() },
+                registry_auth: None,
+            };
+            view.apply_unchecked(&store::Change::Put(revision.into()));
+        }
+
+        assert_eq!(Exposure::of(&view, &open.spec).losses_of_added_urls(&open.spec).len(), expected);
+    }
+}
+
+#[test]
 fn hosts_and_comparisons_are_limited() {
     let view = cluster(&[], Vec::new());
     for (count, is_within) in [(100, true), (101, false)] {
