@@ -13,7 +13,7 @@ use crate::replicas::{Replicas, nodes_of};
 /// The time that a program has for opening its ports, before the delay.
 const START_TIME: Duration = Duration::from_secs(8);
 /// That time if other tasks of the service have opened the port, so that the setting is probably right. Until then,
-/// a task without any socket is not critical.
+/// a task that has not opened the port yet is not critical.
 const SLOW_START_TIME: Duration = Duration::from_secs(120);
 /// The time in which the report of a node follows the status of its task.
 const DELAY: Duration = Duration::from_secs(2);
@@ -78,8 +78,8 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
         let (sockets, remedy) = explain(replicas, first, port);
         let has_clients = is_served || first.open().iter().any(|open| targets.contains(&open));
         let may_be_starting = refusing.iter().all(|it| {
-            it.opened.is_empty()
-                && it.unreachable().next().is_none()
+            !contains(it.opened, port)
+                && !it.is_bound_elsewhere(port)
                 && now.duration_since(it.task.meta.updated_at) < SLOW_START_TIME
         });
         let severity = if has_clients || may_be_starting { Severity::Warning } else { Severity::Critical };
@@ -123,6 +123,12 @@ fn internal_problem(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detect
 pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
     replicas.live().all(|task| task.status.listeners.as_ref().is_some_and(|it| it.open.is_empty()))
         && !target_ports(&replicas.service.spec).is_empty()
+}
+
+/// Returns `true` if all replicas have started recently, and have not opened all target ports yet.
+pub(crate) fn is_starting(replicas: &Replicas<'_>, now: Timestamp) -> bool {
+    !has_opened_target_ports(replicas)
+        && replicas.live().all(|task| now.duration_since(task.meta.updated_at) < SLOW_START_TIME)
 }
 
 /// Returns `true` if the status of each live task whose sockets are observed lists all target ports.

@@ -13,8 +13,8 @@ use problem::node_report::Reports;
 use problem::{Detected, Kind, Problem, Remedy, Severity};
 use store::View;
 
-use crate::Input;
 use crate::replicas::Replicas;
+use crate::{Input, listener};
 use failures::Failures;
 
 /// The time in which the leader reads the log. Nodes have already waited.
@@ -76,6 +76,9 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
         }
         let id = failures.replicas.service.id.to_string();
         match found.iter_mut().find(|it| concerns(&it.problem, &id) && explains(&it.problem, &failures)) {
+            Some(cause)
+                if cause.problem.is(Kind::NotListening)
+                    && listener::is_starting(&failures.replicas, input.now) => {}
             Some(cause) => cause.problem.severity = cause.problem.severity.min(detected.problem.severity),
             None => found.push(detected),
         }

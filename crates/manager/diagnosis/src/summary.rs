@@ -64,14 +64,19 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Summarizes a service with the open problems that concern it. It is not healthy while there is one.
+    /// Summarizes a service with the open problems that concern it. It is not healthy while there is one, except for a
+    /// rollback, which concerns a version that runs no more.
     pub fn of(view: &View, service: &Service, problems: &[&Problem]) -> Self {
         let replicas = Replicas::of(view, service);
         let is_job = service.spec.mode.is_job();
         let by_tasks = if is_job { job_state(&replicas) } else { service_state(&replicas) };
         let state = match problems.iter().find_map(|problem| implied_state(problem)) {
             Some(state) => state,
-            None if by_tasks == ServiceState::Healthy && !problems.is_empty() => ServiceState::Degraded,
+            None if by_tasks == ServiceState::Healthy
+                && problems.iter().any(|it| !it.is(Kind::RolledBack)) =>
+            {
+                ServiceState::Degraded
+            }
             None => by_tasks,
         };
         let has_ended = is_job && replicas.live().next().is_none();

@@ -123,6 +123,8 @@ fn slow_start_gets_two_minutes() {
     for (tasks, open, expected) in [
         ("40s, 1→a shutdown to-shutdown", Some(9010), None),
         ("121s, 1→a shutdown to-shutdown", Some(9010), Some(Severity::Critical)),
+        ("40s", Some(9010), Some(Severity::Warning)),
+        ("121s", Some(9010), Some(Severity::Critical)),
         ("40s", None, Some(Severity::Warning)),
         ("121s", None, Some(Severity::Critical)),
     ] {
@@ -132,7 +134,23 @@ fn slow_start_gets_two_minutes() {
                 Some(Arc::new(Listeners { open: port.into_iter().collect(), ..Listeners::default() }));
         });
 
-        assert_eq!(find(&view, Kind::NotListening).map(|it| it.severity), expected, "{tasks}");
+        let faults = vec![(RequestFault::Refused, 9)];
+        let failing = FailingRequests {
+            faults,
+            is_outage: true,
+            last_versions: [0].into(),
+            ..FailingRequests::default()
+        };
+        let requests = [(service(&view, "web").id.to_string(), failing)].into();
+        let with_clients = Reports::from([(node("a").id, NodeReport { requests, ..NodeReport::default() })]);
+
+        for reports in [Reports::new(), with_clients] {
+            assert_eq!(
+                find_at(&view, &reports, NOW, Kind::NotListening).map(|it| it.severity),
+                expected,
+                "{tasks}"
+            );
+        }
     }
 }
 
@@ -177,6 +195,7 @@ fn errors_are_attributed_to_a_revision_only_if_they_began_with_it() {
         let failing = FailingRequests {
             since: problem::milliseconds(NOW) + seconds * 1000,
             faults: vec![(RequestFault::Status(500), 9)],
+            is_outage: true,
             first_versions: [version].into(),
             last_versions: [2].into(),
             ..FailingRequests::default()
@@ -198,7 +217,9 @@ fn automatic_rollback_is_a_problem_for_a_day_or_until_the_next_revision() {
     let web = service(&view, "web");
     put(&mut view, revision(&web, 3, RevisionAction::AutomaticRollback));
 
-    assert!(!find(&view, Kind::RolledBack).unwrap().is_risk());
+    let found = find(&view, Kind::RolledBack).unwrap();
+    assert!(!found.is_risk());
+    assert_eq!(diagnosis::Summary::of(&view, &web, &[&found]).state.as_str(), "healthy");
     assert_eq!(find_at(&view, &Reports::new(), NOW.plus(DAY), Kind::RolledBack), None);
     put(&mut view, revision(&web, 4, RevisionAction::Rollback));
     assert_eq!(find(&view, Kind::RolledBack), None);

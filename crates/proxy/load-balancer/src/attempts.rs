@@ -81,8 +81,8 @@ impl Attempts {
 
     /// Records the head of a response, for its backend and for the version of that.
     pub fn record_response(&self, backend: &mut BackendGuard, status: u16, class: ResponseClass) {
-        if self.source.is_some() {
-            backend.member().record_outcome(status, class);
+        if let Some(source) = self.source {
+            backend.member().record_outcome(source, status, class);
         }
         self.count_for_version(backend.member(), class);
         backend.record_response(class);

@@ -26,6 +26,7 @@ mod p2c;
 mod policy;
 mod pool;
 mod queue;
+mod repeated_errors;
 mod responses;
 mod retry;
 mod retry_budget;

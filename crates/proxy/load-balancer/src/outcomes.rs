@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use problem::node_report::requests::{RequestFault, RequestOutcomes};
 
+use crate::repeated_errors::RepeatedErrors;
 use crate::{PoolMember, ResponseClass, Service, Upstream, lock};
 
 #[derive(Debug, Default)]
@@ -17,6 +18,7 @@ pub(crate) struct Outcomes {
     has_ignored: AtomicBool,
     long_requests: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
+    repeated: RepeatedErrors,
 }
 
 impl Outcomes {
@@ -36,13 +38,19 @@ impl Outcomes {
 
 impl PoolMember {
     /// Records the head of the response to a client.
-    pub(crate) fn record_outcome(&self, status: u16, class: ResponseClass) {
+    pub(crate) fn record_outcome(&self, source: u32, status: u16, class: ResponseClass) {
         let failures = &self.replica.consecutive_failures;
+        let repeated = &self.service.outcomes.repeated;
         match class {
-            ResponseClass::Success if failures.load(Relaxed) == 0 => {}
-            ResponseClass::Success => failures.store(0, Relaxed),
+            ResponseClass::Success => {
+                repeated.record_success(source);
+                if failures.load(Relaxed) != 0 {
+                    failures.store(0, Relaxed);
+                }
+            }
             // Answers to the unknown methods and versions that scanners send.
             ResponseClass::Error if matches!(status, 501 | 505) => self.service.outcomes.record_error(None),
+            ResponseClass::Error if !repeated.record_error(source) => {}
             ResponseClass::Error => {
                 failures.fetch_add(1, Relaxed);
                 let fault = if status < 500 { RequestFault::Grpc } else { RequestFault::Status(status) };
@@ -67,7 +75,8 @@ impl Upstream {
 impl Service {
     /// Returns the outcomes since the last call, if there are any.
     pub(crate) fn take_outcomes(&self) -> Option<RequestOutcomes> {
-        let Outcomes { has_arrivals, has_ignored, long_requests, faults } = &self.outcomes;
+        let Outcomes { has_arrivals, has_ignored, long_requests, faults, repeated } = &self.outcomes;
+        repeated.end_reading();
         let mut taken = RequestOutcomes {
             has_arrivals: has_arrivals.swap(false, Relaxed),
             has_ignored: has_ignored.swap(false, Relaxed),

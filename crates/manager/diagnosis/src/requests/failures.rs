@@ -13,6 +13,10 @@ use super::reached_maximum;
 use crate::replicas::Replicas;
 
 const FAULTS_MAX: usize = 5;
+/// The errors in the streaks of several nodes that are an outage. One node contributes at most half of them.
+const STREAK_ERRORS: u64 = 8;
+/// The nodes with a streak of unanswered requests that are an outage.
+const UNANSWERED_STREAKS: usize = 3;
 
 pub(super) struct Failures<'a> {
     pub replicas: Replicas<'a>,
@@ -40,10 +44,13 @@ impl<'a> Failures<'a> {
             .collect()
     }
 
-    /// Returns `None` if the versions that have failed run no more.
+    /// Returns `None` if the versions that have failed run no more, or if there are only a few streaks.
     fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
         let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
         reports.retain(|_, it| replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions));
+        if !are_streaks_an_outage(&reports) {
+            reports.retain(|_, it| !is_streak(it));
+        }
         let mut sums = BTreeMap::<RequestFault, u64>::new();
         for (fault, count) in reports.values().flat_map(|it| &it.faults) {
             let sum = sums.entry(*fault).or_default();
@@ -140,16 +147,30 @@ impl<'a> Failures<'a> {
     }
 
     fn is_unanswered(&self) -> bool {
-        self.reports.values().any(|it| it.is_unanswered)
+        self.reports.values().any(|it| it.is_unanswered || (is_streak(it) && self.faults.is_empty()))
     }
 
     fn is_outage(&self) -> bool {
-        self.reports.values().any(|it| it.is_outage)
+        self.reports.values().any(|it| it.is_outage || is_streak(it))
     }
 
     fn is_partial(&self) -> bool {
         !self.is_outage() && (1..self.replicas.live().count()).contains(&self.tasks.len())
     }
+}
+
+/// Returns `true` if no recent request of a node has succeeded, and they are too few for its own decision.
+fn is_streak(report: &FailingRequests) -> bool {
+    report.successes == 0 && !report.is_outage && !report.is_unanswered && report.tasks.is_empty()
+}
+
+fn are_streaks_an_outage(reports: &BTreeMap<NodeId, &FailingRequests>) -> bool {
+    let (mut errors, mut unanswered) = (0, 0);
+    for streak in reports.values().filter(|it| is_streak(it)) {
+        errors += streak.faults.iter().map(|it| it.1).fold(0, u64::saturating_add).min(STREAK_ERRORS / 2);
+        unanswered += usize::from(streak.faults.is_empty());
+    }
+    errors >= STREAK_ERRORS || unanswered >= UNANSWERED_STREAKS
 }
 
 fn describe(fault: RequestFault) -> String {

@@ -49,7 +49,8 @@ fn each_fault_is_one_problem_with_counts_and_the_log() {
 
 #[test]
 fn known_cause_replaces_the_problem() {
-    let found = problems(|_, report, task| {
+    let found = problems(|failing, report, task| {
+        failing.is_unanswered = true;
         report.tasks.symptoms.insert(task, Symptoms { is_paused: true, ..Symptoms::default() });
     });
 
@@ -59,7 +60,7 @@ fn known_cause_replaces_the_problem() {
 
 #[test]
 fn only_the_load_remains_once_the_failing_version_is_replaced() {
-    let found = problems(|failing, _, _| failing.last_versions = [99].into());
+    let found = problems(|failing, _, _| (failing.is_outage, failing.last_versions) = (true, [99].into()));
 
     assert!(found.len() == 1 && found[0].is(Kind::Overloaded), "{found:?}");
 }
@@ -81,9 +82,32 @@ fn load_is_a_problem_only_at_the_maximum() {
 #[test]
 fn only_the_most_frequent_faults_are_listed() {
     let found = problems(|failing, _, _| {
+        failing.is_outage = true;
         failing.faults = (1..=8_u16).map(|count| (RequestFault::Status(500 + count), count.into())).collect();
     });
 
     let listed = Vec::from_iter(found[0].evidence.iter().filter(|fact| fact.contains("status")));
     assert!(listed.len() == 5 && listed[0].ends_with("508"), "{listed:?}");
+}
+
+#[test]
+fn streaks_of_several_nodes_are_an_outage() {
+    let view = parse("node a | node b | node c | node d | web : 1→a running");
+    let web = view.services().next().unwrap().id.to_string();
+    for (nodes, errors, expected) in [
+        (1, 50, None),
+        (3, 2, None),
+        (4, 2, Some("the application answers with status 500")),
+        (2, 0, None),
+        (3, 0, Some("replicas do not answer")),
+    ] {
+        let faults = Vec::from_iter((errors > 0).then_some((RequestFault::Status(500), errors)));
+        let streak = FailingRequests { faults, last_versions: [0].into(), ..FailingRequests::default() };
+        let report = NodeReport { requests: [(web.clone(), streak)].into(), ..NodeReport::default() };
+        let reports: Reports = view.nodes().take(nodes).map(|it| (it.id, report.clone())).collect();
+
+        let found = Failures::all(&view, &reports).pop().map(|it| (it.severity(), it.cause()));
+
+        assert_eq!(found, expected.map(|cause| (Severity::Critical, cause.to_owned())), "{nodes} {errors}");
+    }
 }

@@ -1,5 +1,6 @@
 //! The section of the node's report about services whose requests fail.
 
+mod streak;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -48,5 +49,7 @@ impl Networks {
 fn section(watches: &BTreeMap<String, Watch>) -> BTreeMap<String, FailingRequests> {
     let failing =
         watches.iter().filter_map(|(service, watch)| Some((service.clone(), watch.failing()?.clone())));
-    failing.take(SERVICES_MAX).collect()
+    let streaks =
+        watches.iter().filter_map(|(service, watch)| Some((service.clone(), watch.streak()?.clone())));
+    failing.chain(streaks).take(SERVICES_MAX).collect()
 }

@@ -142,3 +142,36 @@ fn report_is_bounded() {
 
     assert_eq!((section.len(), section["0"].faults.len()), (100, 8));
 }
+
+#[test]
+fn node_with_a_part_of_the_requests_reports_its_streak_within_16_seconds() {
+    for reading in [errors(RequestFault::Status(500), 1, 0), successes(0)] {
+        for period in 2..=5_usize {
+            let mut watch = Watch::default();
+
+            for index in 0..8_usize {
+                watch.advance(index.is_multiple_of(period).then(|| reading.clone()), 0);
+            }
+
+            let report = watch.streak().unwrap();
+            assert_eq!((report.successes, report.is_outage, report.is_unanswered), (0, false, false));
+            assert_eq!(report.faults.len(), reading.faults.len());
+            watch.advance(Some(successes(1)), 0);
+            assert_eq!(watch.streak(), None);
+        }
+    }
+}
+
+#[test]
+fn ordinary_traffic_on_ten_nodes_has_too_few_streaks_for_the_leader() {
+    let mut streaks = [0; HOUR];
+    for node in 0..10 {
+        let mut watch = Watch::default();
+        for (count, reading) in streaks.iter_mut().zip(ordinary_traffic(0.1, node)) {
+            watch.advance(Some(reading).filter(|it| *it != RequestOutcomes::default()), 0);
+            *count += u32::from(watch.streak().is_some());
+        }
+    }
+
+    assert!(streaks.iter().all(|count| *count < 3));
+}

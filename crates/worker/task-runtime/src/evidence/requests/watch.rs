@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
 
 use super::INTERVAL;
+use super::streak::Streak;
 
 /// The successes that outweigh an error, so that the score rises above about 5 % of errors. It is also the most that one
 /// reading changes the score, so that a short burst of any size is no failure.
@@ -17,7 +18,7 @@ const FAILING_SCORE: u64 = 6 * ERROR_WEIGHT;
 /// A replica fails after so many consecutive failures, in so many readings.
 const REPLICA_FAILURES: u32 = 6;
 const REPLICA_READINGS: u32 = 4;
-const UNANSWERED_TIME: u64 = readings(14);
+pub(super) const UNANSWERED_TIME: u64 = readings(14);
 /// Unanswered requests count as long polling while that is more probable than this.
 const SIGNIFICANCE: f64 = 1e-7;
 /// The share of long requests that any service is assumed to have.
@@ -25,13 +26,13 @@ const LONG_SHARE_MIN: f64 = 0.05;
 /// The number of recent successes from which that share is estimated.
 const SHARE_SAMPLES: u64 = 1000;
 /// The time after which a failure without a further one is forgotten, and the limit for long polling.
-const EXPIRY: u64 = readings(300);
+pub(super) const EXPIRY: u64 = readings(300);
 const RECOVERY_TIME: u64 = readings(4);
 const UNUSED_TIME: u64 = readings(24 * 3600);
 const COUNTED_READINGS: usize = 30;
-const NAMED_MAX: usize = 8;
+pub(super) const NAMED_MAX: usize = 8;
 
-const fn readings(seconds: u64) -> u64 {
+pub(super) const fn readings(seconds: u64) -> u64 {
     seconds / INTERVAL.as_secs()
 }
 
@@ -43,6 +44,7 @@ pub(super) struct Watch {
     successes: u64,
     long_requests: u64,
     episode: Option<Episode>,
+    streak: Option<Streak>,
 }
 
 /// The time from a first sign of failure to the recovery.
@@ -83,6 +85,7 @@ impl Watch {
         let time = self.time;
         self.used_at = time;
         let long_share = self.update_long_share(&outcomes);
+        self.streak = Streak::after(self.streak.take(), &outcomes, time, now);
         let episode = self.episode.get_or_insert_with(|| {
             let first_versions = outcomes.versions.clone();
             let report = FailingRequests { since: now, first_versions, ..FailingRequests::default() };
@@ -93,6 +96,11 @@ impl Watch {
 
     pub fn failing(&self) -> Option<&FailingRequests> {
         self.episode.as_ref().filter(|episode| episode.is_failing).map(|episode| &episode.report)
+    }
+
+    /// Returns the failures that count only together with those of other nodes.
+    pub fn streak(&self) -> Option<&FailingRequests> {
+        self.streak.as_ref().filter(|_| self.failing().is_none())?.report(self.time, self.long_share())
     }
 
     pub fn is_unused(&self) -> bool {
@@ -106,6 +114,10 @@ impl Watch {
             self.successes /= 2;
             self.long_requests /= 2;
         }
+        self.long_share()
+    }
+
+    fn long_share(&self) -> f64 {
         (self.long_requests as f64 / self.successes.max(1) as f64).clamp(LONG_SHARE_MIN, 1.0)
     }
 }
