@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench
+.PHONY: help build package demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -28,11 +28,11 @@ check: fmt clippy tidy test-pure ## What to run before a commit; no root
 test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
 
-test-clients: root packages-test ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
-	@./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask test --clients
+test-clients: root packages-test packages-clients ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
+	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/current-dockerd.sh $(CARGO) xtask test --clients
 
 test-release: root test-arm64 packages-test ## Run the long tests, and those with the previous release and on arm64; needs root
-	@./tests/previous-release.sh $(CARGO) xtask test --release
+	@./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
 	@./tests/minimal-root.sh bookworm
 	@./tests/minimal-root.sh trixie
@@ -86,5 +86,5 @@ root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }
 
 # deploy/packages.txt lists the packages of each set.
-packages-package packages-demo packages-test packages-vm packages-arm64 packages-bench:
+packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench:
 	@./deploy/packages.sh $(@:packages-%=%)
