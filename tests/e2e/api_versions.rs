@@ -18,6 +18,7 @@ fn responses_have_the_fields_of_their_version() {
 
     fields_are_added(&lab);
     fields_are_omitted(&lab);
+    short_id_is_an_alias_for_older_clients(&lab);
     events_have_the_accepted_type(&lab);
     swap_of_a_service_takes_effect(drover);
     update_of_docker_29_is_accepted(&lab);
@@ -46,6 +47,14 @@ fn fields_are_added(lab: &Lab) {
     let containers = change_in(lab, 51, "/images/json?filter=busybox", "/0/Containers");
     assert_eq!(containers, [Some(json!(-1)), Some(json!(2))]);
     assert_eq!(get(lab, "/v1.54/images/json?identity=1")[0]["Manifests"][0]["Kind"], "image");
+}
+
+fn short_id_is_an_alias_for_older_clients(lab: &Lab) {
+    let [before, after] = [44, 45].map(|minor| get(lab, &format!("/v1.{minor}/containers/db/json")));
+    let aliases = |container: &Value| container["NetworkSettings"]["Networks"]["near"]["Aliases"].clone();
+
+    assert_eq!(aliases(&before), json!([before["Config"]["Hostname"]]));
+    assert_eq!(aliases(&after), Value::Null);
 }
 
 fn fields_are_omitted(lab: &Lab) {

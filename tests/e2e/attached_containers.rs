@@ -168,7 +168,9 @@ fn running_containers_join_and_leave(drover: Client<'_>, docker: Client<'_>, on_
         client.run(&format!("network connect --alias late-{name} open {name}")).success();
         wait_until_reachable(on_m1, "home", &format!("late-{name}"));
         wait_until_reachable(client, name, "web");
-        client.run(&format!("network connect open {name}")).fails_with(&["already exists in network open"]);
+        client
+            .run(&format!("network connect open {name}"))
+            .fails_with(&["already exists in network open", "is already attached to network"]);
         client.run(&format!("network disconnect open {name}")).success();
         eventually(10, "its name no longer resolves", || {
             match exec_shell(on_m1, "home", &format!("nslookup late-{name}")) {

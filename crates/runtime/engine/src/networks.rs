@@ -126,8 +126,13 @@ impl Engine {
         }
         check_can_connect(&record.host_config.network_mode, &network.name)?;
         let name = network.name.clone();
-        if record.networking.endpoints_config.contains_key(&name) {
-            let text = format!("endpoint with name {} already exists in network {name}", record.name);
+        // A container that does not run has no endpoint, and takes the new settings.
+        let is_running = entry.lifecycle().state == LifecycleState::Running;
+        if is_running && record.networking.endpoints_config.contains_key(&name) {
+            let mut text = format!("endpoint with name {} already exists in network {name}", record.name);
+            if network.is_overlay() {
+                text = format!("{text}: {} is already attached to network {name}", record.name);
+            }
             return Err(Error::new(ErrorKind::Forbidden, text));
         }
         on_network(&NetworkMode::parse(&name)?, &settings)?;

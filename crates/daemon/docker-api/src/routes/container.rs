@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use engine::{DiskUsageQuery, RemoveOptions, StopOptions, TerminalSize, WaitCondition};
-use engine_json::container::{CreateBody, UpdateBody, WaitResponse};
+use engine_json::container::{CreateBody, EndpointSettings, UpdateBody, WaitResponse};
 use futures_util::stream;
 use http::StatusCode;
 
@@ -42,8 +42,23 @@ async fn create(app: App, query: Query, Json(body): Json<CreateBody>) -> RouteRe
 }
 
 async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Version) -> RouteResult {
-    let container = app.engine.container(&id, disk_usage_query(&query)).await?;
+    let mut container = app.engine.container(&id, disk_usage_query(&query)).await?;
+    if version < engine_json::ApiVersion::new(1, 45) {
+        let generated = [format::short_id(&container.id), container.config.hostname.as_str()];
+        for endpoint in container.network_settings.networks.values_mut() {
+            add_generated_aliases(endpoint, generated);
+        }
+    }
     Ok(omitted_fields::respond_with_details(&container, omitted_fields::CONTAINER, version))
+}
+
+/// Adds those of `names` that resolve on the network to the aliases, where older clients look for them.
+fn add_generated_aliases(endpoint: &mut EndpointSettings, names: [&str; 2]) {
+    for name in names.map(str::to_owned) {
+        if endpoint.dns_names.contains(&name) && !endpoint.aliases.contains(&name) {
+            endpoint.aliases.push(name);
+        }
+    }
 }
 
 async fn start(app: App, Name(id): Name, query: Query) -> RouteResult {

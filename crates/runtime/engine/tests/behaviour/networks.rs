@@ -103,7 +103,9 @@ pub fn networks_are_connected_and_disconnected(host: &TestHost) {
         (error.kind(), error.message()),
         (ErrorKind::Forbidden, "endpoint with name web already exists in network back")
     );
+    connect(host, "back", "later", "renamed").unwrap();
     host.start("later");
+    assert_eq!(host.inspect("later").network_settings.networks["back"].aliases, ["renamed"]);
     assert_eq!(resolve(host, "later", "shop"), web_address);
     let networks = host.inspect("later").network_settings.networks;
     assert_eq!(networks.keys().collect::<Vec<_>>(), ["back", "bridge"]);
