@@ -626,6 +626,18 @@ mod updating {
     }
 
     #[test]
+    fn repeated_failures_of_one_replica_count_once() {
+        runs(
+            "node a | node b | node c | web x2 v2 ratio=0.5 order=start-first : 1→a running v1, 2→a running v1",
+            &[
+                ("", "web updating | +web.1 running v2"),
+                ("web.1 @b failed", "web.1→b to-shutdown | +web.1 ready v2 | +web.2 running v2"),
+                ("web.1 @c failed", "web.1→c to-shutdown | +web.1 ready v2"),
+            ],
+        );
+    }
+
+    #[test]
     fn failures_up_to_the_ratio_are_accepted() {
         runs(
             "node a | node b | web x2 v2 ratio=0.5 order=start-first : 1→a running v1, 2→a running v1",

@@ -1,5 +1,6 @@
 //! Reaction to failed updates: pauses them or rolls them back.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,8 +58,8 @@ fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
     }
 }
 
-/// Pauses the update or rolls it back if the ratio of failed new tasks exceeds the limit. Tasks have failed if they
-/// ended unrequested before they ran or during the monitoring period, or did not listen in time.
+/// Pauses the update or rolls it back if the ratio of slots with failed new tasks exceeds the limit. Tasks have failed
+/// if they ended unrequested before they ran or during the monitoring period, or did not listen in time.
 fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(status) = &service_plan.service.update_status else { return };
     let config = config_of(&service_plan.service);
@@ -71,7 +72,8 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(last) = failed.last() else { return };
     let progress = UpdateProgress::of(service_plan, config.delay);
     let slot_count = progress.updated + progress.dirty.len();
-    if failed.len() as f64 <= f64::from(config.max_failure_ratio) * slot_count as f64 {
+    let failed_slots: BTreeSet<_> = failed.iter().map(|task| service_plan.slots.key_of(task)).collect();
+    if failed_slots.len() as f64 <= f64::from(config.max_failure_ratio) * slot_count as f64 {
         return;
     }
     let due_to = match last.is_awaiting_ports() {
