@@ -102,7 +102,10 @@ impl Addresses {
 
     /// Returns the address at which this host reaches its own manager.
     pub fn own_manager(&self) -> SocketAddr {
-        if self.advertise.ip() == self.data_path || is_on_host(self.advertise.ip()) {
+        let is_local = self.advertise.ip() == self.data_path || is_on_host(self.advertise.ip());
+        let is_listening = self.advertise.port() == self.listen.port()
+            && (self.listen.ip().is_unspecified() || self.listen.ip() == self.advertise.ip());
+        if is_local && is_listening {
             return self.advertise;
         }
         match self.listen.ip() {
@@ -304,6 +307,26 @@ mod tests {
 
     fn interfaces() -> Vec<Interface> {
         vec![("eth0".into(), "192.0.2.7".parse().unwrap()), ("eth1".into(), "198.51.100.7".parse().unwrap())]
+    }
+
+    #[test]
+    fn own_manager_is_reached_where_it_listens() {
+        for (listen, expected) in [
+            ("0.0.0.0:2377", "192.0.2.7:2377"),
+            ("0.0.0.0:2477", "127.0.0.1:2477"),
+            ("192.0.2.7:2477", "192.0.2.7:2477"),
+            ("192.0.2.8:2377", "192.0.2.8:2377"),
+        ] {
+            let addresses = Addresses {
+                listen: listen.parse().unwrap(),
+                advertise: "192.0.2.7:2377".parse().unwrap(),
+                data_path: [192, 0, 2, 7].into(),
+                public_data_path: None,
+                unknown: UnknownFields::default(),
+            };
+
+            assert_eq!(addresses.own_manager().to_string(), expected);
+        }
     }
 
     #[test]
