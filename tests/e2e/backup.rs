@@ -348,7 +348,7 @@ fn bad_input_is_named_and_changes_nothing() {
         ("good --force-new-cluster", "cannot be used with"),
         ("good --advertise-addr 192.0.2.1", "not an address of this host"),
         // The port of the metrics.
-        ("good --listen-addr 0.0.0.0:9323 --advertise-addr eth0", "Address already in use"),
+        ("good --listen-addr 0.0.0.0:9323 --advertise-addr eth0", "address already in use"),
     ] {
         sh("m2", &format!("echo secret | drover swarm init --restore {arguments}")).fails_with(&[expected]);
         assert!(!lab.host_dir("m2").join("data/swarm").exists(), "{arguments}");

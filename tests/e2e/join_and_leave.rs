@@ -42,6 +42,7 @@ fn bad_tokens_are_refused(lab: &Lab, remote: &str) {
     let valid_token = lab.drover("m1", "swarm join-token -q worker").success();
     let join = |token: &str, to: &str| lab.drover("w1", &format!("swarm join --token {token} {to}"));
     join("SWMTKN-1-nonsense", remote).fails_with(&["invalid join token"]);
+    lab.docker("w1", &format!("swarm join {remote}")).fails_with(&["join token is necessary"]);
     join("nonsense", remote).fails_with(&["invalid join token"]);
     let (rest, secret) = valid_token.rsplit_once('-').unwrap();
     let wrong_secret = format!("{rest}-{}", "0".repeat(secret.len()));

@@ -64,7 +64,8 @@ fn serves_a_service(client: Client<'_>, image: &str, config: &Path) {
         Service::named(lab, client.host, "box")
     };
     let without = create("--restart-condition none");
-    without.wait_for_error("denied");
+    let denied = without.wait_for_error("denied");
+    assert!(!denied.error.contains("No such image"), "{denied:?}");
     without.remove();
     let service = create("--with-registry-auth");
     service.wait_until_running(1);

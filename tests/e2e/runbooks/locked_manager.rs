@@ -22,7 +22,7 @@ fn manager_needs_its_unlock_key_after_a_restart() {
     lab.docker("m3", "node ls").fails_with(&locked);
     lab.drover("m3", "swarm leave").fails_with(&["Swarm is encrypted and locked."]);
     eventually(10, "its container still answers", || fetch_from_replicas(lab.address("m1"), 8080, 3));
-    unlock(&lab, "drover", "nonsense").fails_with(&["invalid unlock key"]);
+    unlock(&lab, "drover", "nonsense").fails_with(&["invalid key: an unlock key must be"]);
     page.set("UNLOCK_KEY", &first);
     page.follow("Command");
     page.follow("Result");

@@ -17,7 +17,7 @@ pub struct UnlockKey([u8; KEY_BYTES]);
 
 /// An error returned when parsing an [`UnlockKey`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("invalid unlock key: it must be {PREFIX} followed by 43 characters")]
+#[error("invalid key: an unlock key must be {PREFIX} followed by 43 characters")]
 pub struct InvalidUnlockKey;
 
 impl UnlockKey {

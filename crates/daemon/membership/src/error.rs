@@ -31,6 +31,8 @@ pub enum Error {
     InvalidUnlockKey(#[from] identity::InvalidUnlockKey),
     #[error("invalid data path port {requested}: it must be from {} to {}", .allowed.start(), .allowed.end())]
     DataPathPort { requested: u32, allowed: RangeInclusive<u16> },
+    #[error("invalid join token: a join token is necessary to join a cluster")]
+    NoToken,
     #[error("at least 1 RemoteAddr is required to join")]
     NoRemoteAddress,
     #[error("this node is part of the cluster already: change its availability with `drover node update`")]
@@ -98,6 +100,7 @@ impl Error {
             Self::Invalid(_)
             | Self::Address(_)
             | Self::InvalidToken(_)
+            | Self::NoToken
             | Self::InvalidUnlockKey(_)
             | Self::DataPathPort { .. }
             | Self::PortConflict(_)
@@ -238,6 +241,8 @@ pub enum NodeError {
     Authority(tonic::Status),
     #[error("listen on {address}")]
     Listen { address: SocketAddr, source: io::Error },
+    #[error("listen on {0}: address already in use")]
+    AddressInUse(SocketAddr),
     #[error("the certificate names no node id")]
     NodeId(#[source] <NodeId as FromStr>::Err),
     #[error("list this host's networks")]

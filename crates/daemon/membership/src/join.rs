@@ -25,6 +25,9 @@ impl Member {
             self.check_not_in_cluster(active.as_ref())?;
         }
         let availability = request.availability()?;
+        if request.join_token.is_empty() {
+            return Err(Error::NoToken);
+        }
         let token: JoinToken = request.join_token.parse()?;
         let remotes: Vec<String> = request.remote_addrs.iter().map(|remote| with_port(remote)).collect();
         let Some(first) = remotes.first() else {

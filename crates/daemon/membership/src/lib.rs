@@ -483,7 +483,8 @@ fn managers_of_agent(
 
 /// Binds the port of the manager.
 async fn listen(addresses: &Addresses) -> Result<Box<dyn Listener>, NodeError> {
-    identity::tcp::listen(addresses.listen)
-        .await
-        .map_err(|source| NodeError::Listen { address: addresses.listen, source })
+    identity::tcp::listen(addresses.listen).await.map_err(|source| match source.kind() {
+        std::io::ErrorKind::AddrInUse => NodeError::AddressInUse(addresses.listen),
+        _ => NodeError::Listen { address: addresses.listen, source },
+    })
 }
