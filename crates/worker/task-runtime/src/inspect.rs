@@ -54,14 +54,20 @@ fn cdi_request(name: String) -> DeviceRequest {
     DeviceRequest { driver: "cdi".into(), device_ids: vec![name], ..DeviceRequest::default() }
 }
 
+/// Returns the effective limit of memory plus swap.
+fn memory_swap(memory: i64, requested: Option<i64>) -> i64 {
+    requested.unwrap_or(memory.saturating_mul(2))
+}
+
 fn resources(assignment: &TaskAssignment, settings: &HostSettings) -> Resources {
     let limits = &settings.resources;
     let signed = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let ulimits = assignment.spec.task.container.ulimits.iter().cloned();
+    let memory = limits.memory_bytes.map_or(0, signed);
     Resources {
-        memory: limits.memory_bytes.map_or(0, signed),
+        memory,
         memory_reservation: limits.memory_reservation_bytes.map_or(0, signed),
-        memory_swap: limits.memory_swap_bytes.unwrap_or(0),
+        memory_swap: memory_swap(memory, limits.memory_swap_bytes),
         memory_swappiness: limits.memory_swappiness.map(signed),
         nano_cpus: limits.nano_cpus.map_or(0, signed),
         pids_limit: limits.pids.map(signed),
@@ -130,4 +136,18 @@ fn dns_names(assignment: &TaskAssignment) -> Vec<String> {
 
 fn format_mac(mac: [u8; 6]) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn swap_limit_is_twice_the_memory_by_default() {
+        for (memory, requested, shown) in
+            [(0, None, 0), (64, None, 128), (64, Some(96), 96), (64, Some(-1), -1)]
+        {
+            assert_eq!(memory_swap(memory, requested), shown);
+        }
+    }
 }
