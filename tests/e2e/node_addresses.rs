@@ -36,8 +36,7 @@ fn ipv6_needs_only_the_advertised_address() {
 fn nodes_behind_nat_connect_or_are_named() {
     let lab = separate_hosts("nat", 2);
     let router = Router::start(&lab);
-    lab.drover("m1", "swarm init --advertise-addr 203.0.113.1").fails_with(&["--data-path-addr 203.0.113.1"]);
-    lab.drover("m1", "swarm init --advertise-addr 203.0.113.1 --data-path-addr 203.0.113.1").success();
+    lab.drover("m1", "swarm init --advertise-addr 203.0.113.1").success();
     join(&lab, "w1", "worker", "--data-path-addr 203.0.113.2 203.0.113.1").success();
     let web = Service::create(&lab, "m1", "web", WEB);
     web.wait_until_running(2);

@@ -81,7 +81,6 @@ fn unreachable_manager_is_refused(lab: &Lab, manager: Ipv4Addr) {
 
     let nodes = lab.drover("m1", "node ls -q").success();
 
-    join(format!("--advertise-addr {unassigned}")).fails_with(&["is not an address of this host"]);
     join(format!("--advertise-addr {unassigned} --data-path-addr {own}"))
         .fails_with(&["the leader cannot connect to"]);
     let remaining = lab.drover("m1", "node ls -q").success();

@@ -13,6 +13,9 @@ pub const PORT_DEFAULT: u16 = model::DaemonPorts::MANAGER_DEFAULT;
 pub const LISTEN_DEFAULT: &str = "0.0.0.0:2377";
 /// Interfaces whose addresses are never advertised, since they lead to containers or into the tunnel.
 const INTERNAL_LINKS: [&str; 5] = ["drover0", "drover1", "dwg0", "docker0", "docker_gwbridge"];
+const OWN_BRIDGES: [&str; 2] = ["drover0", "drover1"];
+/// An address that is reserved for documentation, so that a lookup finds the default route.
+const BEYOND_DEFAULT_ROUTE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
 
 /// The addresses of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,6 +96,33 @@ impl Addresses {
         };
         let public_data_path = (public != data_path).then_some(public);
         Ok(Self { listen, advertise, data_path, public_data_path, unknown: UnknownFields::default() })
+    }
+
+    /// Chooses the addresses for `swarm init` and `swarm join`, to which installers give only an address to advertise.
+    pub fn choose_for_new_node(options: AddressOptions<'_>) -> Result<Self, AddressError> {
+        let chosen = match Self::choose(options) {
+            Err(AddressError::NotOnHost(public)) => {
+                tracing::warn!(%public, "this host lacks the advertised address: assuming that NAT translates it");
+                return Self::choose(AddressOptions { data_path: &public.to_string(), ..options });
+            }
+            result => result?,
+        };
+        // Installers skip Docker's bridges by their names, and mistake those of Drover for a private network.
+        let is_mistaken = options.data_path.is_empty()
+            && chosen.listen.ip().is_unspecified()
+            && chosen.link().is_some_and(|link| {
+                OWN_BRIDGES.contains(&link.as_str()) && !options.advertise.starts_with(&link)
+            });
+        if !is_mistaken {
+            return Ok(chosen);
+        }
+        let of_host = default_advertise_address(options.remote, &interfaces()).ok();
+        let Some(address) = of_host.or_else(|| source_to((BEYOND_DEFAULT_ROUTE, PORT_DEFAULT))) else {
+            return Ok(chosen);
+        };
+        tracing::warn!(requested = options.advertise, %address, "other hosts cannot reach a bridge: advertising the host's address");
+        let advertise = SocketAddr::new(address, chosen.advertise.port()).to_string();
+        Self::choose(AddressOptions { advertise: &advertise, ..options })
     }
 
     /// Returns the data path address on both sides of NAT.

@@ -226,7 +226,7 @@ impl ValidatedInit {
             data_path: &request.data_path_addr,
             remote: None,
         };
-        let addresses = with_free_port(Addresses::choose(options)?, options, swarm)?;
+        let addresses = with_free_port(Addresses::choose_for_new_node(options)?, options, swarm)?;
         let availability = request.availability()?;
         let mut address_pools = request.address_pools()?;
         if address_pools.is_empty() {

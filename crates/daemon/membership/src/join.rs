@@ -44,7 +44,8 @@ impl Member {
             return self.reconnect(&mut active, request).await;
         }
         let swarm = self.host.swarm_ports();
-        let addresses = with_free_port(Addresses::choose(addresses)?, addresses, swarm.as_ref())?;
+        let addresses =
+            with_free_port(Addresses::choose_for_new_node(addresses)?, addresses, swarm.as_ref())?;
         let (contacted, joined) = request_certificate(&remotes, &token, availability.as_str()).await?;
         let (tls, managers) = (Tls::new(joined.identity.clone()), [&remotes[..], &joined.managers].concat());
         let start = async {
