@@ -21,6 +21,36 @@ fn containers_communicate_on_local_networks() {
     lab.wait_until_clean();
 }
 
+#[test]
+fn services_use_a_bridge_with_the_configuration_of_their_node() {
+    let lab = Lab::start("node-net", 1, 0);
+    let [drover, docker] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    // Installers mistake the default bridge for a private network.
+    let bridge = docker.run("network inspect bridge --format '{{(index .IPAM.Config 0).Gateway}}'").success();
+    docker.run("swarm leave --force").success();
+    docker.run(&format!("swarm init --advertise-addr {bridge}")).success();
+    assert_ne!(docker.run("info --format '{{.Swarm.NodeAddr}}'").success(), bridge);
+
+    docker.run("network create -d bridge --scope swarm --attachable --config-from settings lan").success();
+    docker.run("run --rm --network lan busybox true").fails_with(&["configuration network"]);
+    docker.run("network create --config-only --subnet 10.98.0.0/24 settings").success();
+    let flags = "-d --no-resolve-image --name web --network lan --stop-grace-period 1s";
+    docker.run(&format!("service create {flags} {SERVER}")).success();
+    docker.run("run -d --name near --network lan busybox sleep 1000").success();
+    let fetch = || docker.run("exec near timeout 3 wget -q -O - http://web/").into_result().map(drop);
+    eventually(30, "the task answers", fetch);
+    assert!(docker.address("near", "lan").starts_with("10.98.0."));
+
+    lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lab.run_lab("start", &["m1"]).success();
+    eventually(30, "the task answers again", fetch);
+    docker.run("network rm settings").fails_with(&["is in use"]);
+    for command in ["rm -f near", "service rm web", "network rm lan", "network rm settings"] {
+        eventually(30, command, || docker.run(command).into_result().map(drop));
+    }
+}
+
 impl Client<'_> {
     /// Requests the page of a name or address from inside a container. Returns an empty string on failure.
     fn fetch(&self, container: &str, target: &str) -> String {

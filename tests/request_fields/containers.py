@@ -209,7 +209,7 @@ NETWORK_CREATE = [
     header_only("CheckDuplicate", True),
     warned("IPAM.Options", {"a": "b"}),
     refused("Ingress", True),
-    refused("ConfigOnly", True, "config-only"),
+    kept(ConfigOnly=True),
     refused("ConfigFrom", {"Network": NETWORK}, "config-from"),
 ]
 

@@ -53,13 +53,22 @@ fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
         body[field] = network.json[field].clone();
     }
     remove(&mut body["Options"], NetworkSpec::VNI_OPTION);
-    convert_mtu(&mut body, &mut findings);
+    if matches!(text(&body, "/Driver"), "" | "overlay") {
+        convert_mtu(&mut body, &mut findings);
+    }
     body["Labels"][label::IMPORT_ID.name] = network.id.as_str().into();
     let key = if body["Ingress"] == true { "Ingress" } else { "Name" };
     let existing = cluster.networks.iter().find(|existing| existing[key] == body[key]);
     let action = existing.map_or(Action::Create, |existing| compare(&body, existing, cluster, &mut findings));
-    if action != Action::Keep && !text(&network.json, "/ConfigFrom/Network").is_empty() {
-        findings.add(Level::Refused, "ConfigFrom is not supported");
+    let source = text(&network.json, "/ConfigFrom/Network");
+    if action != Action::Keep && !source.is_empty() {
+        body["ConfigFrom"] = json!({"Network": source});
+        if cluster.networks.iter().all(|it| it["Name"] != source || it["ConfigOnly"] != true) {
+            let message = format!(
+                "ConfigFrom: first create {source} in Drover on each node, with network create --config-only"
+            );
+            findings.add(Level::Refused, &message);
+        }
     }
     if action != Action::Keep || existing.and_then(import_id).is_some() {
         validate(&body, &mut findings);

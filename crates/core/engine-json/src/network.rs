@@ -234,9 +234,12 @@ impl NetworkInspect {
             attachable,
             ingress,
             ipam,
+            config_from,
         } = &network.spec;
         let state = driver_state(network);
-        let config = network.subnet.map(|subnet| {
+        let on_each_node =
+            ipam.pools.first().and_then(|pool| pool.subnet).filter(|_| !network.spec.is_overlay());
+        let config = network.subnet.or(on_each_node).map(|subnet| {
             let IpamConfig { subnet, range, gateway } = allocated(network, subnet);
             let auxiliary_addresses = ipam.pools.first().map(auxiliary).unwrap_or_default();
             NetworkIpamConfig { subnet, ip_range: range, gateway, auxiliary_addresses }
@@ -257,7 +260,7 @@ impl NetworkInspect {
             internal: *internal,
             attachable: *attachable,
             ingress: *ingress,
-            config_from: ConfigFrom::default(),
+            config_from: ConfigFrom { network: config_from.clone() },
             config_only: false,
             containers: BTreeMap::new(),
             options: state.options,
@@ -311,8 +314,17 @@ fn allocated(network: &model::Network, subnet: Subnet) -> IpamConfig {
 
 impl From<&model::NetworkSpec> for NetworkSpec {
     fn from(spec: &model::NetworkSpec) -> Self {
-        let model::NetworkSpec { name, labels, driver, driver_opts, internal, attachable, ingress, ipam } =
-            spec;
+        let model::NetworkSpec {
+            name,
+            labels,
+            driver,
+            driver_opts,
+            internal,
+            attachable,
+            ingress,
+            ipam,
+            config_from: _,
+        } = spec;
         let has_driver = !driver.is_empty() || !driver_opts.is_empty();
         let has_ipam = *ipam != model::Ipam::default();
         Self {

@@ -65,7 +65,7 @@ impl TryFrom<NetworkCreate> for model::NetworkSpec {
             attachable,
             ingress,
             config_only: _,
-            config_from: _,
+            config_from,
             options,
             labels,
         } = create;
@@ -73,7 +73,40 @@ impl TryFrom<NetworkCreate> for model::NetworkSpec {
             return Err(Invalid::because("IPv4 cannot be disabled in a Swarm scoped network"));
         }
         let ipam = ipam.map(Ipam::try_from).transpose()?.unwrap_or_default();
-        Ok(Self { name, labels, driver, driver_opts: options, internal, attachable, ingress, ipam })
+        let config_from = config_from.unwrap_or_default().network;
+        Ok(Self {
+            name,
+            labels,
+            driver,
+            driver_opts: options,
+            internal,
+            attachable,
+            ingress,
+            ipam,
+            config_from,
+        })
+    }
+}
+
+impl From<&model::Network> for NetworkCreate {
+    /// Returns the request with which a node creates its instance of a network that is not an overlay.
+    fn from(network: &model::Network) -> Self {
+        let crate::NetworkInspect {
+            name,
+            driver,
+            mut ipam,
+            internal,
+            attachable,
+            config_from,
+            options,
+            labels,
+            ..
+        } = crate::NetworkInspect::new(network);
+        for (config, pool) in ipam.config.iter_mut().zip(&network.spec.ipam.pools) {
+            config.gateway = pool.gateway.map(|gateway| gateway.to_string()).unwrap_or_default();
+        }
+        let (ipam, config_from) = (Some(ipam), Some(config_from));
+        Self { name, driver, ipam, internal, attachable, config_from, options, labels, ..Self::default() }
     }
 }
 

@@ -90,6 +90,8 @@ pub struct NetworkSpec {
     pub ingress: bool,
     /// IP address management.
     pub ipam: Ipam,
+    /// The name of the configuration-only network from which each node takes the settings; empty for none.
+    pub config_from: String,
 }
 
 /// The IP address management (IPAM) of a network.
@@ -197,10 +199,13 @@ impl NetworkSpec {
     pub const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
     /// The driver option that requires an encrypted cluster.
     pub const ENCRYPTED_OPTION: &str = "encrypted";
+    /// The reason for refusing a network that has both `config_from` and settings.
+    pub const SETTINGS_BESIDE_CONFIG: &str =
+        "a network with --config-from takes its addresses and options from the configuration network";
 
-    /// Returns the driver options that have no effect.
+    /// Returns the driver options that have no effect on an overlay.
     pub fn ignored_options(&self) -> impl Iterator<Item = &str> {
-        let options = self.driver_opts.keys().map(String::as_str);
+        let options = self.driver_opts.keys().map(String::as_str).filter(|_| self.is_overlay());
         options
             .filter(|option| ![Self::MTU_OPTION, Self::VNI_OPTION, Self::ENCRYPTED_OPTION].contains(option))
     }
@@ -213,6 +218,10 @@ impl NetworkSpec {
         }
         if self.ingress && self.attachable {
             return Err(Invalid::because("ingress network cannot be attachable"));
+        }
+        let has_settings = !self.driver_opts.is_empty() || !self.ipam.pools.is_empty();
+        if has_settings && !self.config_from.is_empty() {
+            return Err(Invalid::because(Self::SETTINGS_BESIDE_CONFIG));
         }
         let [pool, additional_pools @ ..] = &self.ipam.pools[..] else { return Ok(()) };
         if !additional_pools.is_empty() {

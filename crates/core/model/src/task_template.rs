@@ -43,6 +43,8 @@ pub struct TaskTemplate {
     pub registry_auth: Option<RegistryAuth>,
     /// The logins of the cluster that the tasks may use. Empty in the store: `dispatcher` adds them to assignments.
     pub registry_logins: Vec<crate::RegistryLogin>,
+    /// The networks of the tasks that are not overlays. Empty in the store: `dispatcher` adds them to assignments.
+    pub node_networks: Vec<crate::Network>,
     /// Set in the template of a one-off task. Written by: `control`, which also creates that task.
     pub one_off: Option<crate::OneOff>,
 }

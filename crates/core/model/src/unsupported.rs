@@ -16,8 +16,14 @@ impl ServiceSpec {
 impl NetworkSpec {
     /// Returns the reason for refusing a network of the cluster that uses an unsupported feature.
     pub fn unsupported_reason(&self) -> Option<String> {
-        if !self.is_overlay() {
-            return Some(format!("the driver of a cluster's network cannot be {}: use overlay", self.driver));
+        if self.is_overlay() && !self.config_from.is_empty() {
+            return Some("an overlay has the same settings on all nodes: leave out --config-from".to_owned());
+        }
+        if !self.is_overlay() && !matches!(self.driver.as_str(), "bridge" | "macvlan") {
+            return Some(format!(
+                "the driver of a cluster's network cannot be {}: use overlay, bridge or macvlan",
+                self.driver
+            ));
         }
         if !matches!(self.ipam.driver.as_str(), "" | "default") {
             return Some(format!("the ipam driver {} is not supported: use default", self.ipam.driver));

@@ -119,6 +119,7 @@ pub(crate) fn spec(service: u128, version: u32) -> TaskTemplate {
         endpoint: EndpointSpec::default(),
         registry_auth: None,
         registry_logins: Vec::new(),
+        node_networks: Vec::new(),
         one_off: None,
     }
 }

@@ -151,7 +151,7 @@ fn spec() -> BoxedStrategy<TaskTemplate> {
         task_spec(),
         endpoint_spec(),
         auth,
-        registry_logins(),
+        (registry_logins(), vec(network(), 0..2)),
         maybe(one_off),
     )
         .prop_map(
@@ -163,7 +163,7 @@ fn spec() -> BoxedStrategy<TaskTemplate> {
                 task,
                 endpoint,
                 registry_auth,
-                registry_logins,
+                (registry_logins, node_networks),
                 one_off,
             )| {
                 TaskTemplate {
@@ -175,6 +175,7 @@ fn spec() -> BoxedStrategy<TaskTemplate> {
                     endpoint,
                     registry_auth,
                     registry_logins,
+                    node_networks,
                     one_off,
                 }
             },
@@ -280,16 +281,19 @@ fn network() -> BoxedStrategy<Network> {
         options,
         pools,
     });
-    let spec = (text(), labels(), text(), labels(), any::<[bool; 3]>(), ipam).prop_map(
-        |(name, labels, driver, driver_opts, [internal, attachable, ingress], ipam)| NetworkSpec {
-            name,
-            labels,
-            driver,
-            driver_opts,
-            internal,
-            attachable,
-            ingress,
-            ipam,
+    let spec = (text(), labels(), text(), labels(), any::<[bool; 3]>(), ipam, text()).prop_map(
+        |(name, labels, driver, driver_opts, [internal, attachable, ingress], ipam, config_from)| {
+            NetworkSpec {
+                config_from,
+                name,
+                labels,
+                driver,
+                driver_opts,
+                internal,
+                attachable,
+                ingress,
+                ipam,
+            }
         },
     );
     let addresses_and_attachments = (maybe(address()), vec(attachment(), 0..3));

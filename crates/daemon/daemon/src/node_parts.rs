@@ -140,6 +140,7 @@ impl WorkerEnvironment for WorkerParts {
             tokio::select! {
                 never = overlays.release_unused_forever() => match never {},
                 never = overlays.reattach_forever(&runtime.engine) => never,
+                never = runtime.engine.network_service().remove_idle_instances_forever() => never,
                 never = host_report => never,
                 never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
                 never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
@@ -163,6 +164,7 @@ impl WorkerEnvironment for WorkerParts {
 
     async fn remove_networks(&self) {
         self.runtime.networks.leave().await;
+        self.runtime.engine.network_service().remove_idle_instances_now().await;
         // The last task is gone, and the managers of another cluster must not read its log.
         self.parts.log_archive.clear().await;
         self.parts.images.forget_cluster().await;

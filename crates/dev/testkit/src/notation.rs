@@ -544,6 +544,7 @@ pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
         endpoint: service.spec.endpoint.clone(),
         registry_auth: None,
         registry_logins: Vec::new(),
+        node_networks: Vec::new(),
         one_off: None,
     }
 }

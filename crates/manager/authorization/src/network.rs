@@ -20,6 +20,8 @@ pub(crate) fn check_new(scope: Scope<'_>, spec: &NetworkSpec) -> Result<(), Deni
         ingress: _,
         // The addresses exist only in the namespaces of the network's containers.
         ipam: _,
+        // Overlays cannot have it.
+        config_from: _,
     } = spec;
     if !spec.is_overlay() {
         return refuse("creates a network of the host: use the driver overlay");

@@ -79,6 +79,7 @@ pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Resul
         endpoint: _,
         registry_auth: _,
         registry_logins: _,
+        node_networks: _,
         one_off: _,
     } = template;
     if scope.view.template(template.id).is_none() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use allocator::{AttachError, AttachedContainer};
 use consensus::Proposer;
-use model::{Attachment, AttachmentId, Network, NetworkId, NetworkSpec, NodeId};
+use model::{Attachment, AttachmentId, Network, NetworkId, NodeId};
 use store::{Change, View};
 use tonic::{Code, Request, Response, Status};
 use wire::pb;
@@ -86,12 +86,6 @@ fn check_attachable(network: &Network, name: &str) -> Result<(), Error> {
     if !network.spec.attachable {
         let text = format!("network {name} not manually attachable");
         return Err(Error::new(ErrorKind::PermissionDenied, text));
-    }
-    if !network.spec.is_overlay() {
-        let NetworkSpec { name, driver, .. } = &network.spec;
-        let text =
-            format!("standalone containers can only join overlay networks, and network {name} is a {driver}");
-        return Err(Error::new(ErrorKind::Unimplemented, text));
     }
     Ok(())
 }

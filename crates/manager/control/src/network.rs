@@ -61,6 +61,14 @@ impl Control {
 pub(crate) fn create_changes(view: &View, id: NetworkId, spec: NetworkSpec) -> Result<Vec<Change>, Error> {
     spec.validate()?;
     unsupported::check_network(&spec)?;
+    let (active, required) = (view.format(), model::FormatVersion::V5);
+    if !spec.is_overlay() && active < required {
+        let text = format!(
+            "the driver {} requires format {required}, and the active format is {active}: use overlay",
+            spec.driver
+        );
+        return Err(Error::new(ErrorKind::FailedPrecondition, text));
+    }
     data_path::check_network(view, &spec)?;
     check_conflicts(view, &spec)?;
     let meta = Meta::default();
@@ -102,6 +110,9 @@ fn check_conflicts(view: &View, spec: &NetworkSpec) -> Result<(), Error> {
             ErrorKind::AlreadyExists,
             format!("ingress network ({}) is already present", existing_ingress.id),
         );
+    }
+    if !spec.is_overlay() {
+        return Ok(());
     }
     match allocator::check_network(view, spec) {
         Ok(()) => Ok(()),

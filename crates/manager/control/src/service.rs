@@ -243,6 +243,7 @@ impl Control {
             endpoint: spec.endpoint.clone(),
             registry_auth: self.registry_auth.clone().or(previous_auth),
             registry_logins: Vec::new(),
+            node_networks: Vec::new(),
             one_off: None,
         }
     }

@@ -57,7 +57,7 @@ impl NetworkDefinition {
             attachable,
             ingress,
             config_only: _,
-            config_from: _,
+            config_from,
             options,
             labels,
         } = create;
@@ -95,6 +95,7 @@ impl NetworkDefinition {
             attachable,
             options,
             labels,
+            config_from: config_from.unwrap_or_default(),
             ..NetworkInspect::default()
         };
         let definition = NetworkDefinition { inspect, has_chosen_subnet };
@@ -106,14 +107,19 @@ impl NetworkDefinition {
     pub fn warning(&self) -> String {
         let NetworkInspect { driver, options, .. } = &self.inspect;
         let ignored: Vec<&str> = options::ignored(driver, options).collect();
-        match ignored.is_empty() {
+        match ignored.is_empty() || self.inspect.config_only {
             true => String::new(),
             false => format!("these options have no effect on {driver} networks: {}", ignored.join(", ")),
         }
     }
 
+    /// Returns `true` for this node's instance of a network of the cluster.
+    pub fn is_instance(&self) -> bool {
+        self.inspect.scope == "swarm"
+    }
+
     pub fn subnet(&self) -> Option<Ipv4Net> {
-        self.inspect.ipam.config.first()?.subnet.parse().ok()
+        self.inspect.ipam.config.first().filter(|_| !self.inspect.config_only)?.subnet.parse().ok()
     }
 
     pub fn ipv6_subnet(&self) -> Option<Ipv6Net> {
@@ -171,7 +177,7 @@ fn usual_link(id: &str) -> String {
     format!("br-{}", format::short_id(id))
 }
 
-fn check_name(name: &str) -> Result<(), Error> {
+pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     if name.trim().is_empty() || name.contains('/') || name.chars().any(char::is_control) {
         return Err(Error::invalid(format!(
             "invalid name {name:?}: a network's name has neither '/' nor line breaks"

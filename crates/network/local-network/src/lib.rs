@@ -7,8 +7,9 @@
 //! Creation and removal survive a crash at any point: the file is written first and removed last, and the
 //! daemon creates whatever is missing when it starts.
 //!
-//! It never manages containers, except that connected ones block a removal, and never the cluster's networks.
+//! It never manages containers, except that connected ones block a removal, and never overlays.
 
+mod configuration;
 mod definition;
 mod error;
 mod file;

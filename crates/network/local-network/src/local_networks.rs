@@ -10,7 +10,7 @@ use rand::RngCore;
 
 use crate::definition::SubnetsInUse;
 use crate::ipv6::Ipv6SubnetSources;
-use crate::{Error, ErrorKind, NetworkDefinition, file};
+use crate::{Error, ErrorKind, NetworkDefinition, configuration, file};
 
 /// The networks that users created on this host; clones share them.
 #[derive(Clone)]
@@ -33,7 +33,7 @@ impl LocalNetworks {
         let read = file::read_all(&dir)
             .map_err(|error| Error::internal(&format!("read the networks in {}", dir.display()), &error))?;
         let mut desired = Vec::new();
-        for definition in &read {
+        for definition in read.iter().filter(|definition| !definition.inspect.config_only) {
             match definition.to_local_network() {
                 Ok(network) => desired.push(network),
                 Err(error) => {
@@ -82,19 +82,50 @@ impl LocalNetworks {
     /// Creates a network. The operation completes even if the caller drops the future.
     pub async fn create(&self, create: NetworkCreate) -> Result<Arc<NetworkDefinition>, Error> {
         let networks = self.clone();
-        joined(tokio::spawn(async move { networks.create_whole(create).await }).await)
+        joined(tokio::spawn(async move { networks.create_whole(create, None).await }).await)
     }
 
-    async fn create_whole(&self, create: NetworkCreate) -> Result<Arc<NetworkDefinition>, Error> {
+    /// Creates this node's instance of the cluster's network with this id.
+    pub async fn create_instance(
+        &self,
+        id: String,
+        create: NetworkCreate,
+    ) -> Result<Arc<NetworkDefinition>, Error> {
+        let networks = self.clone();
+        joined(tokio::spawn(async move { networks.create_whole(create, Some(id)).await }).await)
+    }
+
+    fn write_file(&self, definition: &NetworkDefinition) -> Result<(), Error> {
+        file::write(&self.inner.dir, definition)
+            .map_err(|error| Error::internal("write the network's file", &error))
+    }
+
+    async fn create_whole(
+        &self,
+        create: NetworkCreate,
+        cluster_id: Option<String>,
+    ) -> Result<Arc<NetworkDefinition>, Error> {
         let _changing = self.inner.change_lock.lock().await;
-        if self.all().iter().any(|definition| definition.inspect.name == create.name) {
+        if self
+            .all()
+            .iter()
+            .any(|definition| !definition.is_instance() && definition.inspect.name == create.name)
+        {
             let text = format!("network with name {} already exists", create.name);
             return Err(Error::new(ErrorKind::Conflict, text));
+        }
+        if create.config_only {
+            let definition = Arc::new(configuration::define(create, new_id(), Time::now())?);
+            self.write_file(&definition)?;
+            self.table().insert(definition.inspect.id.clone(), definition.clone());
+            return Ok(definition);
         }
         let network = &self.inner.network;
         let touched = network.subnets_in_use().await?;
         let own = [Bridge::Isolated, Bridge::Open].map(|bridge| network.subnet_of(bridge));
-        let existing = self.all();
+        let mut existing = self.all();
+        let create = configuration::apply(create, &existing)?;
+        existing.retain(|definition| !definition.inspect.config_only);
         let others: Vec<_> =
             existing.iter().filter_map(|definition| definition.subnet()).chain(own).collect();
         let subnets_in_use = SubnetsInUse { networks: &others, routes: &touched };
@@ -106,21 +137,24 @@ impl LocalNetworks {
             in_use: &in_use,
             global_id: rand::random(),
         };
-        let definition = Arc::new(NetworkDefinition::from_request(
+        let mut definition = NetworkDefinition::from_request(
             create,
-            new_id(),
+            cluster_id.clone().unwrap_or_else(new_id),
             Time::now(),
             &network.settings().address_pools,
             subnets_in_use,
             ipv6_choice,
-        )?);
+        )?;
+        if cluster_id.is_some() {
+            definition.inspect.scope = "swarm".into();
+        }
+        let definition = Arc::new(definition);
         if let Some(other) = existing.iter().find(|other| other.shares_link_with(&definition)) {
             let text = format!("network {} has a bridge of that name already", other.inspect.name);
             return Err(Error::new(ErrorKind::Forbidden, text));
         }
         // Written first, so that a crash leaves nothing in the kernel without a file.
-        file::write(&self.inner.dir, &definition)
-            .map_err(|error| Error::internal("write the network's file", &error))?;
+        self.write_file(&definition)?;
         let result = match definition.to_local_network() {
             Ok(desired) => network.create_local(&desired).await.map_err(Error::from),
             Err(error) => Err(error),
@@ -143,12 +177,20 @@ impl LocalNetworks {
         let _changing = self.inner.change_lock.lock().await;
         let not_found = || Error::new(ErrorKind::NotFound, format!("network {id} not found"));
         let definition = self.table().get(id).cloned().ok_or_else(not_found)?;
-        self.inner.network.remove_local(id).await.map_err(|error| match error {
-            network::Error::LocalNetworkInUse { containers, .. } => {
-                Error::InUse { network: definition.inspect.name.clone(), containers }
-            }
-            other => other.into(),
-        })?;
+        let name = &definition.inspect.name;
+        if !definition.inspect.config_only {
+            self.inner.network.remove_local(id).await.map_err(|error| match error {
+                network::Error::LocalNetworkInUse { containers, .. } => {
+                    Error::InUse { network: definition.inspect.name.clone(), containers }
+                }
+                other => other.into(),
+            })?;
+        } else if self.all().iter().any(|other| other.inspect.config_from.network == *name) {
+            return Err(Error::new(
+                ErrorKind::Forbidden,
+                format!("configuration network {name:?} is in use"),
+            ));
+        }
         self.table().remove(id);
         self.remove_file(id);
         Ok(definition)

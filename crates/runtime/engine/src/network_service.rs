@@ -1,6 +1,7 @@
 //! The networks of a host as its containers use them: endpoints, addresses and DNS names.
 
 mod container_network;
+mod instances;
 mod local_networks;
 
 use std::net::Ipv4Addr;
@@ -44,6 +45,8 @@ pub struct NetworkService {
     events: Events,
     /// Serializes updates of the DNS names of networks.
     dns_update_lock: Mutex<()>,
+    /// Locked while an instance is created or removed, and until a task has joined it.
+    reservations: tokio::sync::Mutex<instances::Reservations>,
 }
 
 impl NetworkService {
@@ -57,6 +60,7 @@ impl NetworkService {
             table,
             events,
             dns_update_lock: Mutex::default(),
+            reservations: tokio::sync::Mutex::default(),
         }
     }
 

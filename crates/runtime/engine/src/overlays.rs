@@ -20,6 +20,9 @@ pub struct AttachableNetwork {
     pub is_internal: bool,
     /// The subnet if it was chosen by the user, which is the condition for requesting addresses in it.
     pub subnet_chosen: Option<String>,
+    /// Set if it is not an overlay. Such a network is not stored in records.
+    #[serde(skip)]
+    pub node_network: Option<Box<model::Network>>,
 }
 
 /// A standalone container to attach to a cluster network.

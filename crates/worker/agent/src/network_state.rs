@@ -273,6 +273,7 @@ fn to_model(network: &AssignedNetwork) -> model::Network {
             attachable: *attachable,
             ingress: *ingress,
             ipam: Ipam { pools: vec![pool], ..Ipam::default() },
+            config_from: String::new(),
         },
         subnet: Some(*subnet),
         vni: Some(*vni),

@@ -71,7 +71,7 @@ impl DnsServer {
     /// Returns `true` if the container is a standalone container on an overlay.
     fn is_standalone_on_overlay(&self, id: &str) -> bool {
         let interfaces = self.network.local_attachment(id).unwrap_or_default().interfaces;
-        interfaces.iter().any(|interface| interface.network.parse::<NetworkId>().is_ok())
+        interfaces.iter().any(|it| it.gateway.is_unspecified() && it.network.parse::<NetworkId>().is_ok())
     }
 
     /// Restores the stacks of the containers that wait for [`resume_pending`](Self::resume_pending).

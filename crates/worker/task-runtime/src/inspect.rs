@@ -128,13 +128,13 @@ pub fn endpoints(assignment: &TaskAssignment) -> BTreeMap<String, EndpointSettin
 }
 
 /// Returns the DNS names of a task's container.
-fn dns_names(assignment: &TaskAssignment) -> Vec<String> {
+pub fn dns_names(assignment: &TaskAssignment) -> Vec<String> {
     let hostname = assignment.spec.task.container.hostname.clone();
     let names = [assignment.container_name(), short_id(assignment.task.id), hostname];
     names.into_iter().filter(|name| !name.is_empty()).collect()
 }
 
-fn format_mac(mac: [u8; 6]) -> String {
+pub fn format_mac(mac: [u8; 6]) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
 }
 

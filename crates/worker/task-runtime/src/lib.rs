@@ -30,6 +30,7 @@ mod network_error;
 mod network_monitor;
 pub mod network_report;
 mod networks;
+mod node_networks;
 mod node_tunnel;
 mod overlays;
 mod platform_check;
@@ -130,7 +131,9 @@ impl agent::Runtime for Runtime {
             attached,
         });
         let created = match task {
-            Ok(task) => self.engine.create_task(task).await.map_err(|error| end_cause::engine_error(&error)),
+            Ok(task) => {
+                self.create_container(task, assignment).await.map_err(|error| end_cause::engine_error(&error))
+            }
             Err(error) => Err(runtime_error(&error)),
         };
         if created.is_err() {
@@ -217,6 +220,7 @@ impl agent::Runtime for Runtime {
         let id = container_id(task);
         self.engine.release_task_volumes(&id).await;
         self.networks.detach(&id).await;
+        self.engine.network_service().update_instance_names();
     }
 
     async fn record_failure(&self, task: &model::Task) {
@@ -500,12 +504,13 @@ impl Runtime {
             .map_err(|error| runtime_error(&error))?;
         let host_ports =
             assignment.spec.endpoint.host_ports().map(host_ports).collect::<Result<Vec<_>, _>>()?.concat();
-        let isolated =
-            !assignment.networks.is_empty() && assignment.networks.iter().all(|network| network.internal);
         let dns = assignment.spec.task.container.dns.clone().unwrap_or_default();
-        let has_resolver = !overlays.is_empty() || self.engine.needs_embedded_dns(&dns.nameservers).await;
+        let has_resolver = !overlays.is_empty()
+            || !assignment.spec.node_networks.is_empty()
+            || self.engine.needs_embedded_dns(&dns.nameservers).await;
         let resolver = has_resolver.then(|| dns_server::parse_resolver(&dns.nameservers));
-        let attachment = Attachment { overlays, egress: !isolated, host_ports };
+        let attachment =
+            Attachment { overlays, egress: node_networks::needs_gateway_bridge(assignment), host_ports };
         let stack = assignment.spec.service_labels.get(model::STACK_LABEL).map(String::as_str);
         self.networks
             .attach(id, &attachment, resolver, stack)

@@ -220,6 +220,7 @@ impl engine::ClusterNetworks for Overlays {
             name: network.spec.name.clone(),
             is_internal: network.spec.internal,
             subnet_chosen: pool.and_then(|pool| pool.subnet).map(|subnet| subnet.to_string()),
+            node_network: (!network.spec.is_overlay()).then(|| Box::new(network.clone())),
         })
     }
 

@@ -170,7 +170,7 @@ mod tests {
   a: {{image: x, networks: [m, s], secrets: [k]}}
   {}: {{image: x}}
 networks:
-  m: {{attachable: true, driver: macvlan}}
+  m: {{attachable: true, driver: ipvlan}}
   s: {{ipam: {{config: [{{subnet: 10.0.0.1/24}}]}}}}
 secrets:
   k: {{content: k, name: a b}}",

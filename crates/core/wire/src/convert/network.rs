@@ -69,7 +69,17 @@ impl TryFrom<pb::Attachment> for Attachment {
 
 impl From<&NetworkSpec> for pb::NetworkSpec {
     fn from(spec: &NetworkSpec) -> Self {
-        let NetworkSpec { name, labels, driver, driver_opts, internal, attachable, ingress, ipam } = spec;
+        let NetworkSpec {
+            name,
+            labels,
+            driver,
+            driver_opts,
+            internal,
+            attachable,
+            ingress,
+            ipam,
+            config_from,
+        } = spec;
         Self {
             name: name.clone(),
             labels: labels.clone(),
@@ -79,6 +89,7 @@ impl From<&NetworkSpec> for pb::NetworkSpec {
             attachable: *attachable,
             ingress: *ingress,
             ipam: Some(ipam.into()),
+            config_from: config_from.clone(),
         }
     }
 }
@@ -87,7 +98,17 @@ impl TryFrom<pb::NetworkSpec> for NetworkSpec {
     type Error = Error;
 
     fn try_from(spec: pb::NetworkSpec) -> Result<Self, Error> {
-        let pb::NetworkSpec { name, labels, driver, driver_opts, internal, attachable, ingress, ipam } = spec;
+        let pb::NetworkSpec {
+            name,
+            labels,
+            driver,
+            driver_opts,
+            internal,
+            attachable,
+            ingress,
+            ipam,
+            config_from,
+        } = spec;
         Ok(Self {
             name,
             labels,
@@ -97,6 +118,7 @@ impl TryFrom<pb::NetworkSpec> for NetworkSpec {
             attachable,
             ingress,
             ipam: convert_required(ipam, "ipam")?,
+            config_from,
         })
     }
 }

@@ -16,6 +16,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             endpoint,
             registry_auth,
             registry_logins,
+            node_networks,
             one_off,
         } = spec;
         Self {
@@ -27,6 +28,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             endpoint: Some(endpoint.into()),
             registry_auth: to_optional_message(registry_auth),
             registry_logins: to_messages(registry_logins),
+            node_networks: to_messages(node_networks),
             one_off: to_optional_message(one_off),
         }
     }
@@ -45,6 +47,7 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             endpoint,
             registry_auth,
             registry_logins,
+            node_networks,
             one_off,
         } = spec;
         Ok(Self {
@@ -56,6 +59,7 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             endpoint: convert_required(endpoint, "endpoint")?,
             registry_auth: convert_optional(registry_auth, "registry_auth")?,
             registry_logins: convert_list(registry_logins, "registry_logins")?,
+            node_networks: convert_list(node_networks, "node_networks")?,
             one_off: convert_optional(one_off, "one_off")?,
         })
     }

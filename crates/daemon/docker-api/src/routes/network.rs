@@ -36,6 +36,12 @@ async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Versi
     let found_network = network_lookup::find(&app, &id, query.text("scope")).await?;
     let containers = app.engine.containers(DiskUsageQuery::Skip).await;
     let mut response = found_network.to_json();
+    // Each node has its own addresses on a network that is not an overlay.
+    if let Some(instance) =
+        app.engine.networks().into_iter().find(|it| it.scope == "swarm" && it.id == response.id)
+    {
+        response = json::NetworkInspect { created: response.created, ..instance };
+    }
     response.containers = network_usage::containers(&containers, &response.id);
     if let FoundNetwork::Cluster(Some(view), network) = &found_network
         && query.flag("verbose")
@@ -67,16 +73,11 @@ async fn create(app: App, Json(body): Json<json::NetworkCreate>) -> RouteResult 
         let text = format!("operation is not permitted on predefined {} network", body.name);
         return Err(ApiError::new(Status::Forbidden, text));
     }
-    if body.config_only || body.config_from.as_ref().is_some_and(|from| !from.network.is_empty()) {
-        return Err(ApiError::not_supported(
-            "--config-only and --config-from are not supported: give each network its own settings",
-        ));
-    }
     if network_lookup::is_name_taken(&app, &body.name).await {
         let text = format!("network with name {} already exists", body.name);
         return Err(ApiError::new(Status::Conflict, text));
     }
-    let created = if is_for_cluster(&body)? {
+    let created = if !body.config_only && is_for_cluster(&body)? {
         create_in_cluster(&app, body).await?
     } else {
         app.require_admin("creates a network of the host: use the driver overlay")?;
@@ -129,6 +130,9 @@ async fn remove(app: App, Name(id): Name) -> RouteResult {
             let text = format!("{} is a pre-defined network and cannot be removed", network.name);
             return Err(ApiError::new(Status::Forbidden, text));
         }
+        FoundNetwork::Local(network) if network.scope == "swarm" => {
+            app.control()?.remove_network(&network.id).await?;
+        }
         FoundNetwork::Local(network) => {
             app.require_admin("removes a network of the host")?;
             app.engine.remove_network(&network.id).await?;
@@ -141,10 +145,23 @@ async fn remove(app: App, Name(id): Name) -> RouteResult {
             return Err(ApiError::bad_request(text));
         }
         FoundNetwork::Cluster(_, network) => {
+            if !network.spec.is_overlay() {
+                check_no_standalone_container(&app, &network).await?;
+            }
             app.control()?.remove_network(&network.id.to_string()).await?;
         }
     }
     Ok(respond::no_content())
+}
+
+/// Refuses a network that a standalone container of this host uses. Managers know only those on overlays.
+async fn check_no_standalone_container(app: &App, network: &model::Network) -> Result<(), ApiError> {
+    let mut containers = app.engine.containers(DiskUsageQuery::Skip).await;
+    containers.retain(|container| !container.labels.contains_key(SERVICE_NAME_LABEL));
+    if network_usage::containers(&containers, &network.id.to_string()).is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::new(Status::Forbidden, format!("network {} has active endpoints", network.spec.name)))
 }
 
 async fn prune(app: App, query: Query) -> RouteResult {

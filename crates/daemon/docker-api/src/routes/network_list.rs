@@ -6,7 +6,7 @@ use crate::list_filter::NamePatterns;
 use engine::DiskUsageQuery;
 use engine_json as json;
 
-use super::network_lookup::is_predefined;
+use super::network_lookup::{host_networks, is_predefined};
 use super::network_usage;
 use crate::ApiError;
 use crate::request::{App, Query, RouteResult};
@@ -42,7 +42,7 @@ async fn with_usage(app: &App, wants_local: bool) -> Result<Vec<(json::NetworkIn
     let containers = app.engine.containers(DiskUsageQuery::Skip).await;
     let has_containers = |id: &str| network_usage::containers(&containers, id) != BTreeMap::new();
     let mut networks = Vec::new();
-    for network in app.engine.networks() {
+    for network in host_networks(app) {
         let is_used = has_containers(&network.id);
         networks.push((network, is_used));
     }

@@ -40,10 +40,17 @@ pub(super) fn is_predefined(name: &str) -> bool {
     matches!(name, "bridge" | "host" | "none")
 }
 
+/// Returns the networks of this host. A manager omits its instances of the cluster's networks, which its view has.
+pub(super) fn host_networks(app: &App) -> Vec<json::NetworkInspect> {
+    let mut networks = app.engine.networks();
+    networks.retain(|network| network.scope != "swarm" || app.backend.control().is_none());
+    networks
+}
+
 /// Returns `true` if a network of this host or of the cluster has the name. Without a leader, the last known networks of
 /// the cluster count, so that a network of this host can still be created.
 pub(super) async fn is_name_taken(app: &App, name: &str) -> bool {
-    if app.engine.networks().iter().any(|network| network.name == name) {
+    if host_networks(app).iter().any(|network| network.name == name) {
         return true;
     }
     let Some(control) = app.backend.control() else { return false };
@@ -57,7 +64,7 @@ pub(super) async fn is_name_taken(app: &App, name: &str) -> bool {
 pub(super) async fn find(app: &App, text: &str, scope: &str) -> Result<FoundNetwork, ApiError> {
     let mut candidates = Vec::new();
     if matches!(scope, "" | "local") {
-        let local = app.engine.networks().into_iter();
+        let local = host_networks(app).into_iter();
         candidates.extend(local.map(|network| Candidate::new(FoundNetwork::Local(Box::new(network)))));
     }
     if !matches!(scope, "" | "swarm") {

@@ -118,9 +118,9 @@ async fn invalid_networks_are_refused_with_docker_status_codes() {
         ),
         (json!({"Name": "n", "Driver": "overlay", "EnableIPv4": false}), 400, "IPv4 cannot be disabled"),
         (json!({"Name": "n", "Driver": "overlay", "EnableIPv6": true}), 501, "IPv6 is not supported"),
-        (json!({"Name": "n", "Driver": "overlay", "ConfigOnly": true}), 501, "--config-only"),
+        (json!({"Name": "n", "Driver": "overlay", "ConfigFrom": {"Network": "c"}}), 501, "--config-from"),
         (json!({"Name": "n", "Driver": "overlay", "Scope": "local"}), 400, "cannot have the scope local"),
-        (json!({"Name": "n", "Driver": "macvlan", "Scope": "swarm"}), 501, "cannot be macvlan: use overlay"),
+        (json!({"Name": "n", "Driver": "ipvlan", "Scope": "swarm"}), 501, "cannot be ipvlan: use overlay"),
         (
             json!({"Name": "n", "Driver": "overlay", "Options": {"encrypted": ""}}),
             400,

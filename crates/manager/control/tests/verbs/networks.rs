@@ -82,7 +82,7 @@ async fn invalid_network_specs_are_refused() {
         ),
         ("n com.docker.network.driver.mtu=9", ErrorKind::Invalid, "must be a number from 576 to 65000"),
         ("n encrypted=", ErrorKind::FailedPrecondition, "--opt encrypted needs an encrypted cluster"),
-        ("n driver=macvlan", ErrorKind::Unimplemented, "the driver of a cluster's network cannot be macvlan"),
+        ("n driver=ipvlan", ErrorKind::Unimplemented, "the driver of a cluster's network cannot be ipvlan"),
         ("n ipam=other", ErrorKind::Unimplemented, "the ipam driver other is not supported"),
     ];
 

@@ -53,7 +53,9 @@ impl<'a> OwnItems<'a> {
             ItemKey::TaskTemplate(id) => view
                 .template(id)
                 .filter(|_| self.used_templates.borrow().contains(&id) || self.uses_template(id, is_assigned))
-                .map(|template| AssignmentItem::TaskTemplate(self.with_logins(template))),
+                .map(|template| {
+                    AssignmentItem::TaskTemplate(with_node_networks(view, self.with_logins(template)))
+                }),
             ItemKey::Image(id) => crate::keepers::assignment(view, id, self.node)
                 .map(|image| AssignmentItem::Image(image.into())),
             ItemKey::Network(id) => self.network(id),
@@ -146,6 +148,16 @@ impl<'a> OwnItems<'a> {
             own_tasks.flat_map(|task| secrets_of(view, task)).collect()
         })
     }
+}
+
+/// Adds the networks of a template that each node creates for itself. They never change.
+fn with_node_networks(view: &View, mut template: Arc<TaskTemplate>) -> Arc<TaskTemplate> {
+    let all = template.task.networks.iter().filter_map(|it| view.network(it.target.parse().ok()?));
+    let networks: Vec<_> = all.filter(|it| !it.spec.is_overlay()).map(|it| (**it).clone()).collect();
+    if !networks.is_empty() {
+        Arc::make_mut(&mut template).node_networks = networks;
+    }
+    template
 }
 
 /// Returns a task as its node gets it. A job that has not started yet waits for the decision on its stop.

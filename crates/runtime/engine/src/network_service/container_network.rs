@@ -44,7 +44,7 @@ impl ContainerNetwork {
         }
     }
 
-    fn local(definition: Arc<NetworkDefinition>) -> ContainerNetwork {
+    pub(super) fn local(definition: Arc<NetworkDefinition>) -> ContainerNetwork {
         let inspect = &definition.inspect;
         let (id, name, driver) = (inspect.id.clone(), inspect.name.clone(), inspect.driver.clone());
         ContainerNetwork { id, name, driver, origin: NetworkOrigin::Local(definition) }
@@ -151,19 +151,36 @@ impl NetworkService {
         let exact =
             || self.local_networks.find(name).filter(|it| it.inspect.name == name || it.inspect.id == name);
         let definition = network_id.and_then(|id| self.local_networks.find(id)).or_else(exact);
+        if definition.as_ref().is_some_and(|definition| definition.inspect.config_only) {
+            return Err(Error::new(
+                ErrorKind::Forbidden,
+                format!("cannot join the configuration-only network {name}"),
+            ));
+        }
         definition.map(ContainerNetwork::local).ok_or_else(|| not_found(name))
     }
 
     /// Returns a network by a name or ID given by the user. The cluster is asked for networks unknown to this host.
     pub(crate) async fn find_network(&self, name: &str) -> Result<ContainerNetwork, Error> {
-        if let Ok(network) = self.find_known_network(name, &EndpointSettings::default(), &[]) {
+        // Managers decide whether an instance can be joined.
+        if let Ok(network) = self.find_known_network(name, &EndpointSettings::default(), &[])
+            && !matches!(&network.origin, NetworkOrigin::Local(definition) if definition.is_instance())
+        {
             return Ok(network);
         }
+        if self.local_networks.find(name).is_some_and(|it| it.inspect.config_only && it.inspect.name == name)
+        {
+            return self.find_known_network(name, &EndpointSettings::default(), &[]);
+        }
         let mut by_prefix = self.list();
-        by_prefix.retain(|network| !name.is_empty() && network.id.starts_with(name));
+        by_prefix
+            .retain(|network| network.scope == "local" && !name.is_empty() && network.id.starts_with(name));
         let error = match self.cluster_networks.find(name).await {
             Ok(overlay) if !overlay.name.eq_ignore_ascii_case(name) && !by_prefix.is_empty() => {
                 return Err(ambiguous(name));
+            }
+            Ok(AttachableNetwork { node_network: Some(network), .. }) => {
+                return self.reserve_instance(&network).await;
             }
             Ok(overlay) => return Ok(ContainerNetwork::cluster(overlay)),
             Err(error) => error,

@@ -30,6 +30,9 @@ impl NetworkService {
 
     /// Removes a network by its complete ID. It must not have containers.
     pub async fn remove(&self, id: &str) -> Result<(), Error> {
+        if self.local_networks.find(id).is_some_and(|definition| definition.inspect.config_only) {
+            self.remove_idle_instances_now().await;
+        }
         let removed = self.local_networks.remove(id).await.map_err(|error| self.network_error(&error))?;
         self.publish_network_event(&removed, Action::Destroy);
         Ok(())
@@ -42,7 +45,9 @@ impl NetworkService {
         let mut pruned = Vec::new();
         for definition in self.local_networks.all() {
             let network = &definition.inspect;
-            let is_kept = filters.has("label!") && filters.has_labels("label!", &network.labels);
+            let is_kept = network.config_only
+                || definition.is_instance()
+                || filters.has("label!") && filters.has_labels("label!", &network.labels);
             let is_selected = until.is_none_or(|until| network.created < until)
                 && filters.has_labels("label", &network.labels);
             // Networks that are in use, or were removed meanwhile, are skipped.
@@ -55,13 +60,13 @@ impl NetworkService {
         Ok(pruned)
     }
 
-    fn publish_network_event(&self, definition: &NetworkDefinition, action: Action) {
+    pub(super) fn publish_network_event(&self, definition: &NetworkDefinition, action: Action) {
         let NetworkInspect { id, name, driver, .. } = &definition.inspect;
         self.events.publish(EventSubject::network(id, name, driver), action, []);
     }
 
     /// Converts an error, and adds the names of the containers to that of a network in use.
-    fn network_error(&self, error: &local_network::Error) -> Error {
+    pub(super) fn network_error(&self, error: &local_network::Error) -> Error {
         let kind = match error.kind() {
             local_network::ErrorKind::NotFound => ErrorKind::NotFound,
             local_network::ErrorKind::Conflict => ErrorKind::Conflict,

@@ -66,6 +66,7 @@ impl engine::ClusterNetworks for FakeClusterNetworks {
                 name: "shared".into(),
                 is_internal: false,
                 subnet_chosen: Some(SUBNET.into()),
+                node_network: None,
             }),
             "shut" => Err(Error::new(ErrorKind::Forbidden, "network shut not manually attachable")),
             _ => Err(Error::not_found(format!("network {name} not found"))),
