@@ -227,6 +227,7 @@ fn containers_are_attached_again_after_a_rejoin(lab: &Lab, on_m1: Client<'_>, on
     let join = instructions.lines().find_map(|line| line.find("swarm join ").map(|at| &line[at..])).unwrap();
 
     on_w1.run("swarm leave").success();
+    assert_eq!(on_w1.run("inspect --format '{{json .NetworkSettings.Networks}}' moved").success(), "{}");
     on_m1.run("node rm -f w1").success();
     for (name, address) in [("first", &moved), ("second", &fixed)] {
         on_m1.run(&format!("create --name {name} --network open --ip {address} {SERVER}")).success();

@@ -16,7 +16,7 @@ use dataplane::Dataplane;
 use identity::{AnyManager, GrpcStream};
 use image::{ImageStore, LocalRegistry};
 use local_network::LocalNetworks;
-use membership::{ControllerResources, Member};
+use membership::{ControllerResources, LocalState, Member};
 use network::Network;
 use node_metrics::NodeMetrics;
 use problem_monitor::notification::{HttpTransport, Notifier};
@@ -57,7 +57,10 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
     let (environment, resources) = (Arc::new(parts.clone()), controller_resources(config));
     let member = Member::open(environment, resources, file_system::real(), &config.data_root).await;
     cluster.set_member(&member);
-    parts.overlays.set_inactive_if_unknown();
+    parts.overlays.set_if_unknown(match member.membership().state == LocalState::Inactive {
+        true => task_runtime::ClusterAccess::Inactive,
+        false => task_runtime::ClusterAccess::Stopped,
+    });
     let importer = import_node::Importer::new(parts.images.clone(), parts.engine.volume_service().clone());
     let daemon = Arc::new(Daemon {
         id,

@@ -265,6 +265,15 @@ impl Engine {
         if record.origin == Origin::Task {
             return endpoint_settings;
         }
+        if self.cluster_networks().is_outside_cluster() {
+            // The record keeps these overlays, so that the container is attached again after a join.
+            let interfaces = &network_status.local.interfaces;
+            for overlay in &record.overlays {
+                if interfaces.iter().any(|interface| interface.network == overlay.id) {
+                    endpoint_settings.remove(&overlay.name);
+                }
+            }
+        }
         for (name, settings) in &mut endpoint_settings {
             let Ok(network) = self.network_service().find_known_network(name, settings, &record.overlays)
             else {

@@ -38,6 +38,9 @@ pub struct AttachedContainer {
 /// Access to the networks of the cluster.
 #[async_trait]
 pub trait ClusterNetworks: Send + Sync + 'static {
+    /// Returns `true` if this host is known to be part of no cluster.
+    fn is_outside_cluster(&self) -> bool;
+
     /// Returns an attachable network by ID, by name or by a prefix of its ID.
     async fn find(&self, name: &str) -> Result<AttachableNetwork, Error>;
 

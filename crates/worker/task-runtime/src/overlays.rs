@@ -43,6 +43,8 @@ pub enum ClusterAccess {
     Unknown,
     /// The host is not part of a cluster.
     Inactive,
+    /// The host is a node that is locked or cannot start.
+    Stopped,
     /// The host is a node.
     Active(Arc<Cluster>),
 }
@@ -73,12 +75,12 @@ impl Overlays {
         self.access.send_replace(access);
     }
 
-    /// Sets that there is no cluster, unless the host is a node already.
-    pub fn set_inactive_if_unknown(&self) {
+    /// Sets the access to a cluster, unless it is known already.
+    pub fn set_if_unknown(&self, known: ClusterAccess) {
         self.access.send_if_modified(|access| {
             let is_unknown = matches!(access, ClusterAccess::Unknown);
             if is_unknown {
-                *access = ClusterAccess::Inactive;
+                *access = known;
             }
             is_unknown
         });
@@ -88,7 +90,7 @@ impl Overlays {
     pub fn in_use(&self) -> Vec<model::Network> {
         match &*self.access.borrow() {
             ClusterAccess::Active(cluster) => cluster.networks.cluster_networks(),
-            ClusterAccess::Unknown | ClusterAccess::Inactive => Vec::new(),
+            ClusterAccess::Unknown | ClusterAccess::Inactive | ClusterAccess::Stopped => Vec::new(),
         }
     }
 
@@ -96,7 +98,7 @@ impl Overlays {
     pub fn port_failures(&self) -> Vec<model::PortFailure> {
         match &*self.access.borrow() {
             ClusterAccess::Active(cluster) => cluster.networks.port_failures().borrow().clone(),
-            ClusterAccess::Unknown | ClusterAccess::Inactive => Vec::new(),
+            ClusterAccess::Unknown | ClusterAccess::Inactive | ClusterAccess::Stopped => Vec::new(),
         }
     }
 
@@ -105,7 +107,9 @@ impl Overlays {
         let access = self.access.borrow().clone();
         match access {
             ClusterAccess::Active(cluster) => cluster.networks.take_over_port(port).await,
-            ClusterAccess::Unknown | ClusterAccess::Inactive => Err(PortTakeoverError::NoCluster),
+            ClusterAccess::Unknown | ClusterAccess::Inactive | ClusterAccess::Stopped => {
+                Err(PortTakeoverError::NoCluster)
+            }
         }
     }
 
@@ -165,7 +169,9 @@ impl Overlays {
         match tokio::time::timeout(START_TIMEOUT, known).await.map(|known| known.map(|access| access.clone()))
         {
             Ok(Ok(ClusterAccess::Active(cluster))) => Ok(cluster),
-            Ok(Ok(ClusterAccess::Inactive)) => Err(Error::not_found(format!("network {network} not found"))),
+            Ok(Ok(ClusterAccess::Inactive | ClusterAccess::Stopped)) => {
+                Err(Error::not_found(format!("network {network} not found")))
+            }
             Ok(Ok(ClusterAccess::Unknown) | Err(_)) | Err(_) => {
                 Err(Error::new(ErrorKind::Unavailable, "this node has not started yet"))
             }
@@ -211,6 +217,10 @@ fn unused_attachments(
 
 #[async_trait]
 impl engine::ClusterNetworks for Overlays {
+    fn is_outside_cluster(&self) -> bool {
+        matches!(*self.access.borrow(), ClusterAccess::Inactive)
+    }
+
     async fn find(&self, name: &str) -> Result<AttachableNetwork, Error> {
         let cluster = self.cluster(name).await?;
         let network = cluster.managers.find(name).await.map_err(docker_error)?;

@@ -59,6 +59,10 @@ impl FakeClusterNetworks {
 
 #[async_trait]
 impl engine::ClusterNetworks for FakeClusterNetworks {
+    fn is_outside_cluster(&self) -> bool {
+        false
+    }
+
     async fn find(&self, name: &str) -> Result<AttachableNetwork, Error> {
         match name {
             "shared" | SHARED => Ok(AttachableNetwork {
