@@ -6,8 +6,8 @@ use std::sync::Arc;
 use allocator::AllocationError;
 use authorization::Operation;
 use model::{
-    EndpointSpec, Meta, Network, NetworkId, NetworkSpec, Service, ServiceSpec, TaskSpec, TaskTemplateId,
-    UpdateState,
+    EndpointSpec, FailureAction, Meta, Network, NetworkId, NetworkSpec, Service, ServiceSpec, TaskSpec,
+    TaskTemplateId, UpdateState,
 };
 use store::{Change, Key, View};
 
@@ -173,10 +173,17 @@ fn service_uses(service: &Service, network: &Network) -> bool {
         .previous
         .iter()
         .chain(&service.fallback)
-        .filter(|_| may_roll_back)
+        .filter(|_| may_roll_back && former_specs_count(service, network))
         .map(|previous| &previous.0);
     let names = |spec: &ServiceSpec| uses_network(&spec.task, &spec.endpoint, network);
     service.active_specs().any(names) || previous.into_iter().any(names)
+}
+
+/// Returns `true` if former specs and outdated tasks of a service keep a network in use. Published ports end with the
+/// spec that has them, so that only an automatic rollback needs the ingress network.
+fn former_specs_count(service: &Service, network: &Network) -> bool {
+    let update = service.spec.update.as_ref();
+    !network.spec.ingress || update.is_some_and(|update| update.failure_action == FailureAction::Rollback)
 }
 
 fn uses_network(task: &TaskSpec, endpoint: &EndpointSpec, network: &Network) -> bool {
@@ -194,7 +201,7 @@ fn find_task_on(view: &View, network: &Network) -> Option<String> {
     let specs: BTreeSet<TaskTemplateId> = specs.map(|spec| spec.id).collect();
     let services: BTreeSet<_> = specs.iter().map(|spec| spec.service).collect();
     let services = services.into_iter().filter_map(|service| view.service(service));
-    services.into_iter().find_map(|service| {
+    services.filter(|service| former_specs_count(service, network)).find_map(|service| {
         let mut tasks = view.tasks_of_service(service.id);
         let task = tasks.find(|task| task.is_live() && specs.contains(&task.template_id()))?;
         Some(format!("{}.{}.{}", service.spec.name, task.slot, task.id))

@@ -195,6 +195,27 @@ async fn outdated_tasks_block_network_removal_unless_their_service_is_removed() 
 }
 
 #[tokio::test]
+async fn ingress_network_is_free_after_the_last_port_unless_a_rollback_is_automatic() {
+    for (action, is_free) in [("pause", true), ("rollback", false)] {
+        let cluster = Cluster::new().await;
+        let id = cluster.control.create_service(spec("web publish=80:80")).await.unwrap();
+        let version = cluster.service("web").meta.version;
+        cluster.control.update_service(id, version, spec(&format!("web on-failure={action}"))).await.unwrap();
+        let mut updating = cluster.service("web");
+        updating.update_status = Some(UpdateStatus {
+            state: UpdateState::Updating,
+            started_at: None,
+            completed_at: None,
+            message: String::new(),
+            image_error: None,
+        });
+        cluster.put(vec![Change::Put(updating.into())]).await;
+
+        assert_eq!(cluster.control.remove_network("ingress").await.is_ok(), is_free, "{action}");
+    }
+}
+
+#[tokio::test]
 async fn prune_removes_unused_networks_that_match_the_filter() {
     let cluster = Cluster::new().await;
     for name in ["used", "kept", "one", "two"] {
