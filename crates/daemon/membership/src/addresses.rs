@@ -340,6 +340,13 @@ mod tests {
     }
 
     #[test]
+    fn listen_address_may_be_empty() {
+        let options = AddressOptions { listen: "", advertise: "127.0.0.1", data_path: "", remote: None };
+
+        assert_eq!(Addresses::choose(options).unwrap().listen.to_string(), LISTEN_DEFAULT);
+    }
+
+    #[test]
     fn own_manager_is_reached_where_it_listens() {
         for (listen, expected) in [
             ("0.0.0.0:2377", "192.0.2.7:2377"),

@@ -169,3 +169,11 @@ fn empty_service_has_every_struct_and_no_status() {
             "Spec": {"Labels": {}, "TaskTemplate": {"ForceUpdate": 0}, "Mode": {}}})
     );
 }
+
+#[test]
+fn default_endpoint_spec_is_shown() {
+    let body = json!({"Name": "web", "TaskTemplate": {"ContainerSpec": {"Image": "web"}}});
+    let spec: ServiceSpec = serde_json::from_value(body).unwrap();
+
+    assert_eq!(spec.normalized().unwrap().endpoint_spec.unwrap().mode, "vip");
+}
