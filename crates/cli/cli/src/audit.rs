@@ -7,6 +7,8 @@ use engine_json::{AuditRecord, Info};
 use format::{Listing, json};
 use serde_json::{Value, json};
 
+/// The size at which a result is cut off, since the longest one pads all rows. `.Error` has the whole text.
+const RESULT_BYTES_MAX: usize = 100;
 const COLUMNS: &[(&str, &str)] = &[
     ("Time", "TIME"),
     ("User", "USER"),
@@ -96,6 +98,8 @@ fn row(record: &AuditRecord) -> Value {
         200 => format!("failed: {}", error.replace(['\t', '\n'], " ")),
         _ => format!("{status} {}", error.replace(['\t', '\n'], " ")),
     };
+    let (start, rest) = result.split_at(result.floor_char_boundary(RESULT_BYTES_MAX));
+    let result = format!("{start}{}", if rest.is_empty() { "" } else { "…" });
     let log_index = log_index.map(|index| index.to_string()).unwrap_or_default();
     // Names are short, but a client may send any text.
     let object = object.replace(['\t', '\n'], " ");

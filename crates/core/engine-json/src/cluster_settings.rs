@@ -125,7 +125,8 @@ fn invalid(key: &str, expected: &str) -> Invalid {
 }
 
 fn mask<'t>(name: &str, text: &'t str) -> &'t str {
-    if is_confidential_label(name) { MASK } else { text }
+    let may_have_token = name.ends_with(".forward_auth") && text.contains('?');
+    if may_have_token || is_confidential_label(name) { MASK } else { text }
 }
 
 /// Returns the names and types of the labels that store one setting each.

@@ -4,18 +4,20 @@ mod entry_point;
 mod gap;
 mod selection;
 mod succession;
+mod write;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::ServiceSpec;
-use route::{Host, Route};
+use route::{AddressRange, Host, Middleware, Route};
 use store::View;
 
 pub use entry_point::{Address, EntryPoint, restriction_name};
 pub use gap::{Comparison, Gap, missing_in_share};
 pub use succession::Loss;
+pub use write::{Transfer, Write, rollback_opens};
 
 /// The entry points of a service.
 pub struct Exposure<'v> {
@@ -23,8 +25,8 @@ pub struct Exposure<'v> {
     view: &'v View,
     service: String,
     routes: Arc<[Route]>,
-    /// The routes of all services on its hosts, with the names of these. Few services need them.
-    by_host: OnceCell<BTreeMap<String, Vec<(String, Route)>>>,
+    /// The routes of all services on its hosts. Few services need them.
+    by_host: OnceCell<BTreeMap<String, Vec<Route>>>,
 }
 
 impl<'v> Exposure<'v> {
@@ -36,6 +38,16 @@ impl<'v> Exposure<'v> {
         Self { entry_points, view, service: spec.name.clone(), routes, by_host: OnceCell::new() }
     }
 
+    /// Returns the entry points whose address lists have no effect, since all clients are trusted proxies.
+    pub fn with_ineffective_lists(&self) -> Vec<&EntryPoint> {
+        let proxies = self.view.cluster().map(|it| &it.spec.labels.extensions().trusted_proxies);
+        if !proxies.is_some_and(|it| AddressRange::are_all(&it.ranges)) {
+            return Vec::new();
+        }
+        let is_list = |it: &Middleware| matches!(it, Middleware::Allow(_) | Middleware::Deny(_));
+        self.entry_points.iter().filter(|it| !it.is_closed() && it.restrictions.iter().any(is_list)).collect()
+    }
+
     /// Returns the path with which a request reaches the replicas through an entry point, if it can and is admitted.
     /// The request has the scheme of the entry point. A pattern as `host` stands for a name that nothing else mentions.
     pub fn forwards(&self, entry: &EntryPoint, host: &str, path: &str) -> Option<String> {
@@ -45,7 +57,7 @@ impl<'v> Exposure<'v> {
         }
         let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}")).unwrap_or_default();
         let candidates = [host, wildcard.as_str(), Host::ANY].into_iter().flat_map(|it| self.routes_on(it));
-        let selected = selection::select(candidates.map(|(_, it)| it), route, host, path)?;
+        let selected = selection::select(candidates, route, host, path)?;
         let is_own = is_same_url(selected, route)
             && selected.distinct_hosts().into_iter().find(|it| it.includes(host)) == Some(own);
         if is_own { entry.target_path(host, path) } else { None }
@@ -80,15 +92,15 @@ impl<'v> Exposure<'v> {
         shares
     }
 
-    fn routes_on(&self, pattern: &str) -> &[(String, Route)] {
+    fn routes_on(&self, pattern: &str) -> &[Route] {
         let by_host = self.by_host.get_or_init(|| {
             let services = self.view.services_with_routes_on(self.routes.iter().map(|route| &route.host));
             let others = services.into_iter().filter(|it| it.spec.name != self.service);
-            let others = others.map(|it| (&it.spec.name, crate::routes(self.view, &it.spec)));
-            let mut by_host: BTreeMap<String, Vec<(String, Route)>> = BTreeMap::new();
-            for (name, routes) in others.chain([(&self.service, self.routes.clone())]) {
+            let others = others.map(|it| crate::routes(self.view, &it.spec));
+            let mut by_host: BTreeMap<String, Vec<Route>> = BTreeMap::new();
+            for routes in others.chain([self.routes.clone()]) {
                 for route in routes.iter() {
-                    by_host.entry(route.host.to_string()).or_default().push((name.clone(), route.clone()));
+                    by_host.entry(route.host.to_string()).or_default().push(route.clone());
                 }
             }
             by_host

@@ -1,7 +1,7 @@
 //! The exposure of a service, as the API shows it. It has no credentials, so that all roles may read it.
 
 use engine_json as json;
-use model::{PortSpec, PublishMode, Service};
+use model::{PortSpec, PredefinedNetwork, PublishMode, Service};
 use route::Middleware;
 use route_resolution::{Address, EntryPoint, Exposure, restriction_name};
 use store::View;
@@ -24,7 +24,14 @@ pub fn entry_points(view: &View, service: &Service) -> Vec<json::EntryPoint> {
             shared_with: exposure.shares(entry).into_iter().map(|(name, _)| name.to_owned()).collect(),
         },
     };
-    exposure.entry_points.iter().map(to_json).collect()
+    let mut networks = service.spec.task.networks.iter();
+    let is_on_host = networks.any(|it| PredefinedNetwork::find(&it.target) == Some(PredefinedNetwork::Host));
+    let all_ports = is_on_host.then(|| json::EntryPoint {
+        address: "all ports".to_owned(),
+        kind: "host network".to_owned(),
+        ..json::EntryPoint::default()
+    });
+    exposure.entry_points.iter().map(to_json).chain(all_ports).collect()
 }
 
 fn of_port(service: &Service, port: &PortSpec) -> json::EntryPoint {

@@ -110,7 +110,8 @@ pub use registry_login::Grants;
 pub use release::{ReleaseRequest, check_release_format, find_release, release_wait_reason};
 pub use restore::{NewManager, restored_view};
 pub use risk::{
-    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, risk_warnings, risks,
+    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, removal_risks, risk_warnings,
+    risks,
 };
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};

@@ -19,7 +19,7 @@ use store::View;
 
 pub use deployment::deployment_report;
 pub(crate) use enforcement::with_acceptance;
-pub use exposure::exposure_warnings;
+pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{is_restriction, opens_routes, route_warnings, unprotected_share};
 
 /// What is known about a service beyond its spec.
@@ -173,7 +173,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         }
         Risk::RemovedRestriction => {
             let ports = spec.ports_with_host_ips();
-            parts = ports.map(|it| format!("{} {}", it.target, it.is_restricted())).collect();
+            parts = ports.map(|it| format!("{} {:?}", it.target, it.host_ips)).collect();
             parts.push(spec.route_labels_hash());
         }
         Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],

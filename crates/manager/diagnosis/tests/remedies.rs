@@ -169,6 +169,10 @@ fn rollback_is_a_command_only_without_a_risk() {
     ] {
         let mut view = parse(&format!("node a | web v3 {words}"));
         let mut web = service(&view, "web");
+        // The notation gives both versions the same labels and ports.
+        let previous = &mut web.previous.as_mut().unwrap().0;
+        previous.labels.edit(|labels| labels.retain(|name, _| name != "drover.route.allow"));
+        previous.endpoint.ports.clear();
         web.request_check.verdicts.push(Verdict {
             version: web.spec_version,
             baseline: SpecVersion(1),

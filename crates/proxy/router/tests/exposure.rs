@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
 use route::{AuthServer, Route, Scheme};
-use route_resolution::{Comparison, Exposure, Gap, Resolution, assigned_routes};
+use route_resolution::{Comparison, Exposure, Gap, Resolution, Write, assigned_routes};
 use router::{AuthError, AuthTransport, Client, RequestHead, Router};
 use store::{Draft, View};
 use testkit::encryption::change_cluster;
@@ -94,7 +94,8 @@ fn restriction_is_removed_if_its_requests_arrive_without_it() {
         ("a/admin use=office | a", "a", ["https://a"; 2]),
         ("a use=office | *", "*", ["https://*"; 2]),
         ("a use=office", "a use=office | a/x", ["https://a/x"; 2]),
-        ("a allow=::1", "a allow=::2", ["", "https://a"]),
+        ("a allow=::1", "a allow=::2", ["https://a"; 2]),
+        ("a deny=::1", "a deny=::2", ["https://a"; 2]),
         ("a allow=::1", "a allow=::1,::2", ["https://a"; 2]),
         ("a allow=::/64", "a allow=::1,::/64", ["", "https://a"]),
         ("a deny=::1,::2", "a deny=::1", ["https://a"; 2]),
@@ -110,6 +111,53 @@ fn restriction_is_removed_if_its_requests_arrive_without_it() {
             [Comparison::Options, Comparison::Values].map(|it| open(&new.removed_restrictions(&old, it)));
 
         assert_eq!(found, expected, "{before} to {after}");
+    }
+}
+
+#[test]
+fn protected_requests_are_followed_through_a_whole_write() {
+    for (admin, is_removed, added, expected) in [
+        ("a/admin use=office", true, "", "web"),
+        ("a/admin use=office", true, "a/admin use=office", ""),
+        ("a/admin use=office", false, "a/admin/x", "new"),
+        ("a/admin use=office", false, "a/x", ""),
+        ("a/admin", true, "", ""),
+    ] {
+        let [web, old, new] = [("web", "a"), ("admin", admin), ("new", added)].map(|(name, routes)| {
+            let mut service = service(name, routes);
+            service.spec.task.container.image = format!("shop:{name}");
+            service
+        });
+        let view = cluster(&[], vec![web, old]);
+        let mut write = Write::of(&view, &new.spec);
+        write.specs.extend(is_removed.then_some(("admin", None)));
+
+        let found: String = write.transfers(Comparison::Options).into_iter().map(|it| it.to).collect();
+
+        assert_eq!(found, expected, "{admin}, {added}");
+    }
+}
+
+#[test]
+fn host_addresses_are_ordered_by_their_clients() {
+    let view = cluster(&[], Vec::new());
+    let services = ["127.0.0.1", "10.0.0.1", "192.0.2.1", ""].map(|address| {
+        let mut web = service("web", "a port=80 use=office");
+        web.spec.endpoint.ports.push(model::PortSpec {
+            name: String::new(),
+            protocol: model::Protocol::Tcp,
+            target: 80,
+            published: 80,
+            mode: model::PublishMode::Ingress,
+            host_ips: address.parse::<std::net::IpAddr>().into_iter().collect(),
+        });
+        Exposure::of(&view, &web.spec)
+    });
+    for (from, old) in services.iter().enumerate() {
+        assert_eq!(old.open_entry_points().is_empty(), from < 2);
+        for (to, new) in services.iter().enumerate() {
+            assert_eq!(new.removed_restrictions(old, Comparison::Options).is_empty(), to <= from);
+        }
     }
 }
 

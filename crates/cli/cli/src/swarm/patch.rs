@@ -14,10 +14,10 @@ pub(super) const PATH: &str = "/drover/swarm/settings";
 pub(crate) struct RiskOptions {
     /// Accept these comma-separated risks for this change
     #[arg(long, value_name = "RISK", value_delimiter = ',')]
-    accept_risk: Vec<Risk>,
+    pub accept_risk: Vec<Risk>,
     /// Change nothing if that adds a risk that is not accepted
     #[arg(long)]
-    refuse_risks: bool,
+    pub refuse_risks: bool,
 }
 
 /// Stores the settings that `edit` changes, and returns the new spec with the warnings of the daemon. It tries again

@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{Swarm, SwarmSpec};
+use engine_json::{Risk, Swarm, SwarmSpec};
 
 use super::encryption::{self, Goal, Output};
 use super::settings::Settings;
@@ -14,6 +14,9 @@ use super::{Rotate, active_format, patch, trusted_proxies, unlock_key};
 pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
+    /// Accept these comma-separated risks for this change
+    #[arg(long, value_name = "RISK", value_delimiter = ',', conflicts_with = "rotate_data_path_keys")]
+    accept_risk: Vec<Risk>,
     /// Replace the keys with which nodes encrypt their traffic
     #[arg(long)]
     rotate_data_path_keys: bool,
@@ -36,12 +39,16 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         let route = |version| Rotate::Nothing.route(version).with("rotateDataPathKeys", "true");
         store(context, swarm, route, |spec| arguments.settings.apply(spec)).await?
     } else {
-        patch::store(context, |spec| {
+        let risks = patch::RiskOptions { accept_risk: arguments.accept_risk.clone(), refuse_risks: false };
+        let (spec, warnings) = patch::store_with(context, &risks, |spec| {
             arguments.settings.apply(spec);
             Ok(())
         })
-        .await?
-        .0
+        .await?;
+        for warning in warnings {
+            context.console.write_error_line(&format!("WARNING: {warning}"));
+        }
+        spec
     };
     trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     // The response has no body in which the daemon could report them.

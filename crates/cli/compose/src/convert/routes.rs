@@ -74,10 +74,10 @@ mod tests {
         let [base, empty, reset] = ["192.0.2.1", "null", "!reset null"]
             .map(|value| file(&format!("    routes: [{{url: a.test, allow: {value}}}]")));
 
-        let error = stack(&[("compose.yaml", &base), ("prod.yaml", &empty)]).unwrap_err().to_string();
+        let error = stack(&[("compose.yaml", &base), ("compose.prod.yaml", &empty)]).unwrap_err().to_string();
 
         assert!(error.contains("prod.yaml:4:"), "{error}");
-        stack(&[("compose.yaml", &base), ("prod.yaml", &reset)]).unwrap();
+        stack(&[("compose.yaml", &base), ("compose.prod.yaml", &reset)]).unwrap();
     }
 
     #[test]

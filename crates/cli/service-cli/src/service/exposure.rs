@@ -36,10 +36,11 @@ pub(super) async fn run(context: &mut Context, Arguments { service, format }: Ar
 fn row(entry: &EntryPoint) -> Value {
     let EntryPoint { address, kind, target_port, target_path, restrictions, bound_sets, shared_with } = entry;
     let restrictions = if restrictions.is_empty() { "none".to_owned() } else { restrictions.join(" ") };
+    let target = if *target_port == 0 { "*".to_owned() } else { format!("{target_port}{target_path}") };
     json!({
         "Address": address,
         "Kind": kind,
-        "Target": format!("{target_port}{target_path}"),
+        "Target": target,
         "Restrictions": restrictions,
         "BoundSets": bound_sets.join(","),
         "SharedWith": shared_with.join(","),

@@ -1,6 +1,8 @@
 //! Compares entry points: those of one exposure, and those before and after a write.
 
-use model::Protocol;
+use std::net::IpAddr;
+
+use model::{PortSpec, Protocol};
 use route::{AddressRange, Middleware, Route};
 
 use super::entry_point::restrictions;
@@ -20,7 +22,7 @@ pub struct Gap<'e> {
 /// What counts as the same restriction after a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
-    /// The same option with any value that admits no greater number of addresses.
+    /// The same option with any value that admits no further address.
     Options,
     /// The same value. An earlier one may have a revoked password or address.
     Values,
@@ -41,10 +43,10 @@ fn is_kept(restriction: &Middleware, before: &[Middleware], after: &[Middleware]
     after.iter().any(|it| it == restriction || restriction_name(it) == name && !before.contains(it))
 }
 
-/// Returns `true` if the successors of a list of addresses admit a greater number of them.
+/// Returns `true` if the successors of a list of addresses admit one that it refuses.
 fn is_weakened(restriction: &Middleware, before: &[Middleware], after: &[Middleware]) -> bool {
     let has_more = |one: &[AddressRange], other: &[AddressRange]| {
-        AddressRange::count(one).into_iter().zip(AddressRange::count(other)).any(|(a, b)| a > b)
+        AddressRange::count(&[one, other].concat()) != AddressRange::count(other)
     };
     if after.contains(restriction) {
         return false;
@@ -54,6 +56,30 @@ fn is_weakened(restriction: &Middleware, before: &[Middleware], after: &[Middlew
         return !successors.any(|it| matches!(it, Middleware::Allow(new) if !has_more(new, old)));
     }
     matches!(restriction, Middleware::Deny(_)) && has_more(&denied(before), &denied(after))
+}
+
+/// The clients that can connect to a published port, from the fewest to the most.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Reach {
+    Loopback,
+    Private,
+    Public,
+    AllAddresses,
+}
+
+fn reach(port: &PortSpec) -> Reach {
+    let of_address = |address: &IpAddr| match address.to_canonical() {
+        it if it.is_loopback() => Reach::Loopback,
+        // VPNs use the shared addresses of RFC 6598.
+        IpAddr::V4(it)
+            if it.is_private() || it.is_link_local() || matches!(it.octets(), [100, 64..=127, ..]) =>
+        {
+            Reach::Private
+        }
+        IpAddr::V6(it) if it.is_unique_local() || it.is_unicast_link_local() => Reach::Private,
+        IpAddr::V4(_) | IpAddr::V6(_) => Reach::Public,
+    };
+    port.host_ips.iter().map(of_address).max().unwrap_or(Reach::AllAddresses)
 }
 
 fn denied(restrictions: &[Middleware]) -> Vec<AddressRange> {
@@ -136,7 +162,7 @@ pub(super) fn removed_option(
     comparison: Comparison,
 ) -> Option<&'static str> {
     if let (Address::Port(new), Address::Port(old)) = (&open.address, &restricted.address) {
-        return (old.is_restricted() && !new.is_restricted()).then_some("host_ip");
+        return (reach(new) > reach(old)).then_some("host_ip");
     }
     let (before, after) = (&restricted.restrictions, &open.restrictions);
     let removed = before.iter().find(|it| match comparison {
@@ -184,7 +210,10 @@ fn have_same_target(sides: Sides<'_>) -> bool {
         return false;
     }
     if let Address::Port(port) = &open.address {
-        return port.protocol == Protocol::Tcp && !port.is_restricted();
+        return match &restricted.address {
+            Address::Port(other) => port.protocol == other.protocol,
+            Address::Route { .. } => port.protocol == Protocol::Tcp && reach(port) >= Reach::Public,
+        };
     }
     let mut targets = [restricted, open].into_iter().filter_map(|it| it.target_path(it.host(), it.path()));
     targets.any(|target| {

@@ -1,4 +1,4 @@
-//! The restrictions that a URL loses when it returns, or when another service gets its requests.
+//! The restrictions that a URL loses when it returns.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use route::Route;
 use store::View;
 
 use super::gap::removed_option;
-use super::{Comparison, EntryPoint, Exposure, is_same_url, selection};
+use super::{Comparison, EntryPoint, Exposure};
 
 /// The limit of the revisions of a stack in which a URL is searched.
 const REVISIONS_MAX: usize = 1000;
@@ -40,30 +40,6 @@ impl Exposure<'_> {
             losses.extend(option.map(|option| Loss { entry, option, service: last.name.clone() }));
         }
         losses
-    }
-
-    /// Returns its URLs that are missing `after` a write, and whose requests then go to a less restricted route that
-    /// another service has on the same host.
-    pub fn losses_of_removed_urls(&self, after: &Exposure<'_>) -> Vec<Loss<'_>> {
-        let removed = self.entry_points.iter().filter(|it| it.is_protected() && !after.has_address_of(it));
-        let losses = removed.filter_map(|entry| {
-            let route = entry.route()?;
-            let others =
-                || self.routes_on(route.host.as_str()).iter().filter(|(name, _)| *name != self.service);
-            let own = after.routes.iter().filter(|it| it.host == route.host);
-            let candidates = own.chain(others().map(|(_, it)| it));
-            let selected = selection::select(candidates, route, entry.host(), entry.path())?;
-            let (service, _) = others().find(|(_, it)| it == selected && !is_same_url(it, route))?;
-            let open = EntryPoint::of_route(selected)
-                .into_iter()
-                .find(|it| it.host() == entry.host() && !it.is_closed())?;
-            Some(Loss {
-                entry,
-                option: removed_option(&open, entry, Comparison::Options)?,
-                service: service.clone(),
-            })
-        });
-        losses.collect()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::body::Body;
+use axum::response::{IntoResponse, Response};
 use control::{Control, ErrorKind, Rotation};
 use engine_json::{ClusterSettings, SettingsUpdated, SwarmSpec};
 use http::{HeaderMap, header};
@@ -30,21 +31,28 @@ pub(super) async fn read(control: &Control) -> Result<Cluster, ApiError> {
     cluster.ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))
 }
 
-/// Writes an update that is derived from `current`. The response has the changes for the audit log.
+/// Writes an update that is derived from `current`.
 pub(super) async fn write(
     control: &Control,
     (current, version): (&Cluster, Version),
     spec: ClusterSpec,
     rotate: Rotation,
-) -> Result<axum::response::Response, control::Error> {
+) -> Result<(), control::Error> {
     if version != current.meta.version {
         return Err(control::Error::new(ErrorKind::OutOfSequence, "update out of sequence"));
     }
-    let details = audit_details::of_cluster_update(&current.spec, &spec, &rotate);
     control.update_cluster(version, spec, rotate).await?;
-    let mut response = respond::empty();
+    Ok(())
+}
+
+/// Returns the response with the requested changes for the audit log, also if they are refused.
+pub(super) fn with_details(
+    result: Result<Response, control::Error>,
+    details: audit_details::Details,
+) -> Response {
+    let mut response = result.unwrap_or_else(|error| ApiError::from(error).into_response());
     response.extensions_mut().insert(details);
-    Ok(response)
+    response
 }
 
 async fn inspect(app: App) -> RouteResult {
@@ -72,16 +80,18 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
         let rotate = Rotation { unlock_key, ..Rotation::default() };
         let before = control.linearizable_view().await?;
         let next = Cluster { spec: spec.clone(), ..cluster.clone() };
-        if query.strict_flag("refuseRisks")? {
-            control.refuse_risks_of_sets(&before, &next)?;
+        let details = audit_details::of_cluster_update(&cluster.spec, &spec, &rotate);
+        if query.strict_flag("refuseRisks")?
+            && let Err(error) = control.refuse_risks_of_sets(&before, &next)
+        {
+            return Ok(with_details(Err(error), details));
         }
         let warnings = warnings(&before, next, &accepted);
         match write(&control, (&cluster, version.unwrap_or(cluster.meta.version)), spec, rotate).await {
             Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
             result => {
-                let mut response = respond::ok(&SettingsUpdated { warnings });
-                response.extensions_mut().extend(result?.into_parts().0.extensions);
-                return Ok(response);
+                let response = result.map(|()| respond::ok(&SettingsUpdated { warnings }));
+                return Ok(with_details(response, details));
             }
         }
     }

@@ -74,6 +74,7 @@ pub(super) async fn assess(
         )));
     }
     let mut trial = app.control()?.with_accepted_risks(Risk::ALL.into()).dry_run().await?;
+    let initial = trial.view().clone();
     for name in &request.removed {
         let _ = trial.remove_service(name);
     }
@@ -114,6 +115,10 @@ pub(super) async fn assess(
         for OpenRisk { finding, is_new } in open {
             risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&step.spec.name, &finding) });
         }
+    }
+    let specs: Vec<&ServiceSpec> = steps.iter().map(|step| &step.spec).collect();
+    for (name, finding) in control::removal_risks(&initial, &request.removed, &specs) {
+        risks.push(json::ServiceRisk { is_new: true, ..json::ServiceRisk::new(&name, &finding) });
     }
     reports.retain(|_, report| *report != json::ReportedRisks::default());
     let stores_acceptance = view.format() >= model::FormatVersion::V5;

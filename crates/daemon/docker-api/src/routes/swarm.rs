@@ -166,7 +166,9 @@ async fn update(
         root_ca,
         data_path_keys: query.strict_flag("rotateDataPathKeys")?,
     };
-    Ok(cluster_settings::write(&control, (&cluster, version), spec, rotate).await?)
+    let details = crate::audit_details::of_cluster_update(&cluster.spec, &spec, &rotate);
+    let result = cluster_settings::write(&control, (&cluster, version), spec, rotate).await;
+    Ok(cluster_settings::with_details(result.map(|()| respond::empty()), details))
 }
 
 async fn unlock_key(app: App) -> RouteResult {

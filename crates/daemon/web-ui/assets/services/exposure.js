@@ -14,7 +14,7 @@ import { element } from "../core/dom.js";
 const COLUMNS = [
   { title: "Address", value: ({ Address }) => Address },
   { title: "Kind", class: "hide-small", value: ({ Kind }) => Kind },
-  { title: "Target", value: ({ TargetPort, TargetPath }) => `${TargetPort}${TargetPath}` },
+  { title: "Target", value: ({ TargetPort, TargetPath }) => `${TargetPort || "*"}${TargetPath}` },
   { title: "Restrictions", class: "wide", cell: ({ Restrictions: all }) => (all.length > 0 ? all.map((text) => element("div", {}, text)) : tag("none")) },
   { title: "Bound option sets", class: "hide-small", value: ({ BoundSets }) => BoundSets.join(", ") },
   { title: "Shared with", class: "hide-small", value: ({ SharedWith }) => SharedWith.join(", ") },

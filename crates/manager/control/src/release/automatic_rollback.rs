@@ -1,10 +1,11 @@
-//! The limits of an automatic rollback: it undoes no later write, and opens no route.
+//! The limits of an automatic rollback: it undoes no later write, and opens no route or port.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Release, ReleaseState, Service, ServiceSpec, SpecPart, StepAction};
 use orchestrator::revision::{Action, Rollback};
+use route_resolution::{Comparison, Write};
 use store::View;
 
 use super::edit::is_valid;
@@ -38,6 +39,23 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) {
         Arc::make_mut(target).spec = spec;
         true
     });
+    while let Some(name) = opening_step(view, rollback) {
+        rollback.steps.retain(|step| step.name != name);
+    }
+}
+
+/// Returns the name of a step through which the whole rollback adds a risk of exposure.
+fn opening_step(view: &View, rollback: &Rollback) -> Option<String> {
+    let mut write = Write { view, specs: BTreeMap::new() };
+    for step in &rollback.steps {
+        if let Action::Create { target } | Action::Update { target, .. } = &step.action {
+            write.specs.insert(step.name.as_str(), Some(&target.spec));
+        } else if matches!(step.action, Action::Remove { .. }) {
+            write.specs.insert(step.name.as_str(), None);
+        }
+    }
+    let names = write.transfers(Comparison::Values).into_iter().flat_map(|it| [it.from, it.to]);
+    names.chain(write.with_new_open_entry_points()).find(|it| write.specs.contains_key(it.as_str()))
 }
 
 /// Returns a restored spec with the later edits that are valid for it.

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use model::{Cluster, LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
 use route::{Middleware, Reference, Route};
-use route_resolution::{Comparison, Exposure, Gap, Loss, missing_in_share, restriction_name};
+use route_resolution::{
+    Comparison, Exposure, Gap, Loss, Transfer, Write, missing_in_share, restriction_name,
+};
 use store::{Draft, View};
 
 use super::{RiskFacts, rollback};
@@ -24,6 +26,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
     let spec = with_format(view, spec);
     let after = Exposure::of(view, &spec);
     let mut found = open_entry_points(&after, &spec);
+    found.extend(ineffective_lists(&after, Risk::OpenEntryPoint));
     let service = view.service_by_name(&spec.name);
     let (present, comparison, remedy) = match facts.is_rollback {
         true => (service.map(|it| &it.spec), Comparison::Values, rollback::REMEDY),
@@ -40,27 +43,40 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
         let before = Exposure::of(view, present);
         causes.extend(removals(&before, &after, comparison));
         causes.extend(removals_of_dependents(view, service, &spec, comparison));
-        for Loss { entry, option, service } in before.losses_of_removed_urls(&after) {
-            // Another program does not have the protected pages.
-            if view.service_by_name(&service).is_some_and(|it| repository(&it.spec) == repository(present)) {
-                causes.push(format!(
-                    "service '{service}' gets requests of {entry} without its option {option}"
-                ));
-            }
-        }
     }
+    causes.extend(Write::of(view, &spec).transfers(comparison).iter().map(describe_transfer));
     found.extend(short_list(causes).map(|text| RiskFinding::new(Risk::RemovedRestriction, text, remedy)));
     found
 }
 
-/// Returns the image of a service without its tag and digest.
-fn repository(spec: &ServiceSpec) -> &str {
-    let name = spec.task.container.image.split('@').next().unwrap_or_default();
-    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
+/// Returns the risks of the services that a deployment of these specs removes, with their names.
+pub fn removal_risks(view: &View, removed: &[String], specs: &[&ServiceSpec]) -> Vec<(String, RiskFinding)> {
+    let removed = removed.iter().filter_map(|it| crate::find::service(view, it).ok());
+    let names: BTreeSet<String> = removed.map(|it| it.spec.name.clone()).collect();
+    if names.is_empty() {
+        return Vec::new();
+    }
+    let specs: Vec<_> = specs.iter().map(|it| with_format(view, it)).collect();
+    let written = specs.iter().map(|it| (it.name.as_str(), Some(&**it)));
+    let write = Write { view, specs: names.iter().map(|it| (it.as_str(), None)).chain(written).collect() };
+    let transfers = write.transfers(Comparison::Options).into_iter().filter(|it| names.contains(&it.from));
+    let remedy = "give that service a route with this URL and option";
+    let finding = |it: &Transfer| RiskFinding::new(Risk::RemovedRestriction, describe_transfer(it), remedy);
+    transfers.take(WARNINGS_MAX).map(|it| (it.from.clone(), finding(&it))).collect()
+}
+
+fn describe_transfer(Transfer { from: _, to, url, option }: &Transfer) -> String {
+    format!("service '{to}' gets requests of {url} without its option {option}")
+}
+
+fn ineffective_lists(exposure: &Exposure<'_>, risk: Risk) -> Option<RiskFinding> {
+    let entry = *exposure.with_ineffective_lists().first()?;
+    let text = format!("all clients are trusted proxies, and can claim an address that {entry} admits");
+    Some(RiskFinding::new(risk, text, "list only the load balancers in --trusted-proxies"))
 }
 
 impl Control {
-    /// Fails if the option sets of the `next` cluster add a risk that is not accepted.
+    /// Fails if the settings of the `next` cluster add a risk that is not accepted.
     pub fn refuse_risks_of_sets(&self, view: &View, next: &Cluster) -> Result<(), Error> {
         let mut draft = Draft::new(view.clone());
         draft.put(next.clone());
@@ -72,7 +88,7 @@ impl Control {
             return Ok(());
         }
         let text = format!(
-            "{}. Risks are refused: accept them with `drover route options set --accept-risk NAME`",
+            "{}. Risks are refused: accept them with `drover route options set --accept-risk NAME`, or that flag of `swarm update`",
             refused.join("; ")
         );
         Err(Error::new(ErrorKind::FailedPrecondition, text))
@@ -104,21 +120,29 @@ pub fn exposure_warnings(before: &View, after: &View, accepted: &BTreeSet<Risk>)
     warnings
 }
 
-/// Returns the services whose exposure differs between the option sets of two views, with both exposures.
+/// Returns the services whose exposure differs between the settings of two views, with both exposures.
 fn changed_exposures(views: [&View; 2]) -> impl Iterator<Item = (&ServiceSpec, [Exposure<'_>; 2])> {
     let [old, new] = views.map(|view| {
-        view.cluster().map(|it| it.spec.labels.extensions()).map(|it| (&it.option_sets, &it.bound_sets))
+        view.cluster()
+            .map(|it| it.spec.labels.extensions())
+            .map(|it| (&it.option_sets, &it.bound_sets, &it.trusted_proxies.ranges))
     });
     let services = (old != new).then_some(views[1]).into_iter().flat_map(|view| view.services());
-    services
-        .map(move |it| (&it.spec, views.map(|view| Exposure::of(view, &it.spec))))
-        .filter(|(_, [old, new])| old.entry_points != new.entry_points)
+    services.map(move |it| (&it.spec, views.map(|view| Exposure::of(view, &it.spec)))).filter(
+        |(_, [old, new])| {
+            old.entry_points != new.entry_points
+                || old.with_ineffective_lists() != new.with_ineffective_lists()
+        },
+    )
 }
 
 fn added_risks(spec: &ServiceSpec, [old, new]: &[Exposure<'_>; 2], accepted: &BTreeSet<Risk>) -> Vec<String> {
     let [known, mut found] = [old, new].map(|it| open_entry_points(it, spec));
     // The label of a service does not decide about the removal of an administrator's restriction.
     found.retain(|it| !known.contains(it) && !Risk::accepted_in(&spec.labels).contains(&it.risk));
+    if old.with_ineffective_lists().is_empty() {
+        found.extend(ineffective_lists(new, Risk::RemovedRestriction));
+    }
     let removed = short_list(removals(old, new, Comparison::Options));
     found.extend(
         removed.map(|text| RiskFinding::new(Risk::RemovedRestriction, text, "restore the option set")),
@@ -160,13 +184,12 @@ pub(crate) fn unprotected_share(
     Some(RiskFinding::new(Risk::OpenEntryPoint, text, format!("give both {}", restriction_name(&missing)?)))
 }
 
-/// Returns `true` if a rollback to a spec removes or changes a restriction of a route.
+/// Returns `true` if a rollback to a spec, as it would be stored, opens a route or a port.
 pub(crate) fn opens_routes(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
-    let spec = with_format(view, spec);
-    let (before, after) = (Exposure::of(view, &service.spec), Exposure::of(view, &spec));
-    let removed = after.removed_restrictions(&before, Comparison::Values);
-    removed.iter().any(|gap| gap.restricted.route().is_some())
-        || !removals_of_dependents(view, service, &spec, Comparison::Values).is_empty()
+    let mut spec = with_format(view, spec).into_owned();
+    let is_sharing = shares_middlewares(view, &spec, Some(service));
+    spec.endpoint.shares_middlewares |= is_sharing;
+    route_resolution::rollback_opens(view, service, &spec)
 }
 
 pub(crate) fn is_restriction(middleware: &Middleware) -> bool {

@@ -111,3 +111,18 @@ async fn rollback_of_a_failed_update_keeps_its_restrictions_from_format_5_on() {
         assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
     }
 }
+
+#[tokio::test]
+async fn rollback_of_a_failed_update_restores_no_open_entry_point() {
+    let web = "web drover.route=http://a.test drover.route.port=80 drover.route.allow=::1";
+    for open in ["publish=9000:80", "drover.routes.b=http://b.test drover.routes.b.port=80"] {
+        let mut cluster =
+            PlannedCluster::with_format(FormatVersion::V5, &[&format!("{web} image=v1 {open}")]).await;
+
+        cluster.update(&format!("{web} image=bad on-failure=rollback")).await;
+        cluster.run(40).await;
+
+        let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
+        assert_eq!((&*cluster.running("web"), entry_points.len()), ("v1", 1), "{open}");
+    }
+}

@@ -292,3 +292,15 @@ async fn open_route_for_an_internal_traefik_is_a_risk() {
         assert_eq!(found.contains("open-entry-point"), is_risk, "{rest}: {found}");
     }
 }
+
+#[tokio::test]
+async fn trust_in_all_clients_removes_address_lists() {
+    let cluster = start().await;
+    set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
+    refer(&cluster, "office@file").await;
+    set(&cluster, "refuse_risks", Some("true")).await.unwrap();
+
+    let refusal = set(&cluster, "trusted_proxies", Some("0.0.0.0/0")).await.unwrap_err().to_string();
+
+    assert!(refusal.contains("risk removed-restriction"), "{refusal}");
+}

@@ -97,8 +97,9 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
         match route_restrictions::rollback_target(service_plan.view(), &service_plan.service) {
             Some(target) => roll_back(service_plan, target, format!("update rolled back {due_to}")),
             None => {
-                let message =
-                    format!("update paused {due_to}; a rollback would remove a restriction of a route");
+                let message = format!(
+                    "update paused {due_to}; a rollback would remove a restriction of a route or port"
+                );
                 set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
             }
         }
