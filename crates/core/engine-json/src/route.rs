@@ -28,7 +28,7 @@ pub struct RouteSummary {
 pub struct EntryPoint {
     /// A URL, or `PORT/PROTOCOL`.
     pub address: String,
-    /// `route`, `ingress` or `host`.
+    /// `route`, `ingress`, `host` or `host network`.
     pub kind: String,
     pub target_port: u16,
     /// The path that replicas get for that of the URL; empty for a port.

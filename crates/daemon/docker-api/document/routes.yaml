@@ -88,7 +88,7 @@ components:
       required: [Address, Kind, TargetPort, TargetPath, Restrictions, BoundSets, SharedWith]
       properties:
         Address: {type: string, description: 'A URL, or `PORT/PROTOCOL`, with `*` for a port that each node chooses.'}
-        Kind: {type: string, enum: [route, ingress, host]}
+        Kind: {type: string, enum: [route, ingress, host, host network]}
         TargetPort: {type: integer, description: The port inside the containers.}
         TargetPath: {type: string, description: The path that replicas get for that of the URL; empty for a port.}
         Restrictions: {type: array, items: {type: string}, description: 'The options that refuse requests, or `closed`.'}

@@ -38,6 +38,8 @@ pub struct RiskFacts {
     pub deployment: Option<Arc<DeploymentFacts>>,
     /// The locations that were reported with earlier services of that deployment.
     pub abandoned: Vec<String>,
+    /// The services that the same deployment creates. Their routes had no requests before it.
+    pub created: Arc<[String]>,
 }
 
 /// A build that the service may not get, since the registry has another image for its tag.
@@ -107,6 +109,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
         is_automatic: _,
         deployment: _,
         abandoned: _,
+        created: _,
     } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));

@@ -165,11 +165,13 @@ async fn spec_warnings(
 ) -> Result<BTreeMap<String, Vec<String>>, ApiError> {
     // The release reports refusals.
     let mut trial = control.dry_run().await?;
+    let created = risk::created(trial.view(), prepared.iter().filter_map(|it| it.step.spec()));
     for name in removed {
         let _ = trial.remove_service(name);
     }
     let mut warnings = BTreeMap::new();
     for (spec, facts) in prepared.iter().filter_map(|it| it.step.spec().zip(it.facts.as_ref())) {
+        let facts = &RiskFacts { created: created.clone(), ..facts.clone() };
         let found =
             [risk::spec_warnings(trial.view(), spec), control::risk_warnings(trial.view(), spec, facts)];
         warnings.insert(spec.name.clone(), found.concat());

@@ -97,12 +97,15 @@ pub(super) async fn assess(
         step.apply_pending(&mut view);
     }
     let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
+    let specs: Vec<&ServiceSpec> = steps.iter().map(|step| &step.spec).collect();
+    let created = created(&initial, specs.iter().copied());
     let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
     for (step, facts) in steps.iter().zip(found) {
         tokio::task::yield_now().await;
         let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
         let facts =
             RiskFacts { deployment: deployment.clone(), abandoned, is_rollback: step.is_rollback, ..facts };
+        let facts = RiskFacts { created: created.clone(), ..facts };
         let mut open = control::risks(&step.before, &step.spec, &facts);
         reports.insert(step.spec.name.clone(), control::deployment_report(&step.before, &step.spec, &facts));
         if let Some(mut writers) = step.two_writers(&view) {
@@ -116,13 +119,17 @@ pub(super) async fn assess(
             risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&step.spec.name, &finding) });
         }
     }
-    let specs: Vec<&ServiceSpec> = steps.iter().map(|step| &step.spec).collect();
     for (name, finding) in control::removal_risks(&initial, &request.removed, &specs) {
         risks.push(json::ServiceRisk { is_new: true, ..json::ServiceRisk::new(&name, &finding) });
     }
     reports.retain(|_, report| *report != json::ReportedRisks::default());
     let stores_acceptance = view.format() >= model::FormatVersion::V5;
     Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance, reports }))
+}
+
+/// Returns the names of the specs that have no service yet.
+pub(super) fn created<'s>(view: &View, specs: impl Iterator<Item = &'s ServiceSpec>) -> Arc<[String]> {
+    specs.filter(|it| view.service_by_name(&it.name).is_none()).map(|it| it.name.clone()).collect()
 }
 
 /// The write of one service in a dry run.

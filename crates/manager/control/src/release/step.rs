@@ -119,6 +119,12 @@ impl Transaction {
     fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {
         let mut facts = self.risk_facts.get(&step.name).cloned().unwrap_or_default();
         facts.is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
+        if step.spec().is_some_and(|it| route::LabelFormat::detect(&it.labels).is_some()) {
+            let created = release.services.iter().filter(|it| it.action == StepAction::Create);
+            let planned =
+                release.steps.iter().map(|it| &it.name).filter(|it| self.view.service_by_name(it).is_none());
+            facts.created = created.map(|it| &it.name).chain(planned).cloned().collect();
+        }
         self.control_of(release).with_registry_auth(step.registry_auth.clone()).with_risk_facts(facts)
     }
 }

@@ -44,7 +44,8 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
         causes.extend(removals(&before, &after, comparison));
         causes.extend(removals_of_dependents(view, service, &spec, comparison));
     }
-    causes.extend(Write::of(view, &spec).transfers(comparison).iter().map(describe_transfer));
+    let transfers = Write::of(view, &spec).transfers(comparison);
+    causes.extend(transfers.iter().filter(|it| !facts.created.contains(&it.from)).map(describe_transfer));
     found.extend(short_list(causes).map(|text| RiskFinding::new(Risk::RemovedRestriction, text, remedy)));
     found
 }
