@@ -124,6 +124,7 @@ mod tests {
             endpoint: Default::default(),
             registry_auth: Some(RegistryAuth("own".into())),
             one_off: None,
+            node_networks: Vec::new(),
             registry_logins: vec![
                 login("a.test", None, "all"),
                 login("a.test", Some("*"), "all"),
