@@ -9,4 +9,5 @@ mod contexts;
 mod project;
 mod secrets;
 mod service;
+mod swarm_import;
 mod traefik;

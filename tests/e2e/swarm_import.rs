@@ -2,6 +2,7 @@
 
 mod coexistence;
 mod conversion;
+pub mod current_docker;
 mod guide;
 mod overlap;
 mod state;

@@ -28,10 +28,20 @@ impl Swarm {
 
     /// Starts a swarm. The daemons of Drover start after it, and are in no cluster.
     pub fn start_without_cluster(test: &str, managers: u8, workers: u8) -> Self {
+        Self::start_with(test, managers, workers, |swarm, host| swarm.start_dockerd(host, ""))
+    }
+
+    /// Like [`Self::start_without_cluster`], with a function that starts dockerd on a host.
+    pub fn start_with(
+        test: &str,
+        managers: u8,
+        workers: u8,
+        start_dockerd: impl Fn(&Self, &str) + Sync,
+    ) -> Self {
         let swarm = Self { lab: Lab::start_with(test, managers, workers, &["--no-init"]) };
         let (lab, hosts) = (&swarm.lab, swarm.lab.hosts());
         lab.run_lab("kill", &[&["--daemon"], &hosts[..]].concat()).success();
-        swarm.on_all_hosts(|host| swarm.start_dockerd(host, ""));
+        swarm.on_all_hosts(|host| start_dockerd(&swarm, host));
         let first = lab.address("m1");
         swarm.docker("m1", &format!("swarm init --advertise-addr {first}")).success();
         for host in lab.hosts_except(&["m1"]) {

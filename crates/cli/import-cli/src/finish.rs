@@ -15,6 +15,12 @@ use crate::transfer::observation::ServiceState;
 use crate::transfer::report;
 use crate::{plan, record};
 
+const HANDOVER: [&str; 3] = [
+    "Until Drover serves Docker's socket, `docker build` stores images in dockerd, where deployments do not find them.",
+    "Finally, hand over the socket on each host. This stops the standalone containers of Docker:",
+    "  systemctl disable --now docker.socket docker.service && systemctl restart drover",
+];
+
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let source = Source::open(&arguments).await?;
     let plan = plan::load(context, &source.read().await?, Options::default()).await?;
@@ -38,6 +44,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
         "Run `docker swarm leave` on each worker, then `docker swarm leave --force` on each manager.",
     );
     report(context, "After that, no group can be reverted.");
+    HANDOVER.iter().for_each(|line| report(context, line));
     Ok(())
 }
 

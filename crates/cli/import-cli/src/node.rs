@@ -2,11 +2,9 @@
 
 use anyhow::{Result, bail};
 use client::{Context, EngineClient, Error, ResponseStream, Route, percent_encode};
+use engine_json::Progress;
 use engine_json::import::{DONE, Dockerd};
 use format::escape;
-use serde_json::Value;
-
-use crate::source::text;
 
 pub async fn dockerd(engine: &EngineClient, node: &str, with_volumes: bool) -> Result<Dockerd, Error> {
     engine.get(Route::new(format!("/drover/nodes/{node}/dockerd")).with_flag("volumes", with_volumes)).await
@@ -30,8 +28,8 @@ pub async fn follow(context: &mut Context, route: Route) -> Result<()> {
 /// Prints the progress of an operation until it has ended.
 pub async fn print_progress(context: &mut Context, mut messages: ResponseStream) -> Result<()> {
     let mut last_status = String::new();
-    while let Some(message) = messages.next_json::<Value>().await? {
-        match (text(&message["error"]), text(&message["status"])) {
+    while let Some(message) = messages.next_json::<Progress>().await? {
+        match (message.error.as_str(), message.status.as_str()) {
             ("", DONE) => return Ok(()),
             ("", status) if status == last_status => {}
             ("", status) => {

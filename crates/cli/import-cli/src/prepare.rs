@@ -3,9 +3,10 @@
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::{Context, Error, Route};
+use engine_json::Progress;
 use format::escape;
 use swarm_import::swarm_state::State;
-use swarm_import::{Action, Group, Kind, Level, Object, Options, Plan};
+use swarm_import::{Action, Group, Kind, Level, Object, Options, Plan, Risk, Service};
 
 use crate::source::{Source, SourceArguments};
 use crate::{node, plan, validation};
@@ -23,7 +24,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let groups: Vec<&Group> = plan.groups.iter().filter(|group| !group.is_switched()).collect();
     let refusals = plan.objects.iter().flat_map(Object::findings).filter(|it| it.level == Level::Refused);
     refusals.for_each(|refusal| context.console.write_error_line(&format!("warning: skipped {refusal}")));
-    apply(context, &plan, &Vec::from_iter(0..plan.objects.len()), &groups).await?;
+    apply(context, &plan, &Vec::from_iter(0..plan.objects.len()), &groups, &[Risk::MissingImage]).await?;
     for group in groups {
         let status = match (&group.refusals()[..], &group.risks()[..]) {
             ([], []) => "ready",
@@ -41,6 +42,7 @@ pub(crate) async fn run_for_group(
     state: &State,
     options: Options,
     name: &str,
+    accepted: &[Risk],
 ) -> Result<()> {
     let mut plan = load_and_update_nodes(context, state, options).await?;
     let missing = || format!("the swarm has no stack or service {name}");
@@ -54,7 +56,7 @@ pub(crate) async fn run_for_group(
     {
         context.console.write_error_line(&format!("warning: {finding}"));
     }
-    apply(context, &plan, &group.objects, &[group]).await
+    apply(context, &plan, &group.objects, &[group], accepted).await
 }
 
 pub(crate) fn check_not_refused(group: &Group) -> Result<()> {
@@ -78,7 +80,13 @@ async fn load_and_update_nodes(context: &mut Context, state: &State, options: Op
 }
 
 /// Imports the objects with these indexes, and what nodes need for the groups. It continues after errors.
-async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[&Group]) -> Result<()> {
+async fn apply(
+    context: &mut Context,
+    plan: &Plan,
+    objects: &[usize],
+    groups: &[&Group],
+    accepted: &[Risk],
+) -> Result<()> {
     let mut failures = Vec::new();
     for object in plan.objects.iter().filter(|object| object.releases_subnet()) {
         failures.extend(remove_object(context, object).await.err());
@@ -96,9 +104,14 @@ async fn apply(context: &mut Context, plan: &Plan, objects: &[usize], groups: &[
     for (image, nodes) in images(groups) {
         let name = image.split_once('@').map_or(image, |(name, _)| name);
         context.console.write_error_line(&escape::line(&format!("Preparing image {name}")));
-        let is_pinned =
-            groups.iter().flat_map(|group| &group.services).any(|it| it.is_pinned && it.image == image);
-        match import_image(context, plan, image, &nodes).await {
+        let users: Vec<&Service> =
+            groups.iter().flat_map(|group| &group.services).filter(|it| it.image == image).collect();
+        let is_pinned = users.iter().any(|it| it.is_pinned);
+        let source = match import_image(context, plan, image, &nodes, &users).await {
+            Ok(None) => pull_image(context, plan, image, &users, accepted).await,
+            result => result,
+        };
+        match source {
             Ok(Some(source)) if is_pinned => {
                 failures.extend(distribute_image(context, plan, image, source).await.err())
             }
@@ -162,35 +175,74 @@ async fn import_image<'a>(
     plan: &'a Plan,
     image: &str,
     preferred: &[String],
+    users: &[&Service],
 ) -> Result<Option<&'a str>> {
     let mut source = None;
     for is_preferred in [true, false] {
         for node in plan.nodes.iter().filter(|node| preferred.contains(&node.swarm_id) == is_preferred) {
             let is_needed = node.dockerd.is_some() && (is_preferred || source.is_none());
             let Some(id) = node.id.as_ref().filter(|_| is_needed) else { continue };
-            match node::follow(context, image_route(id, image)).await {
+            let credentials = users.iter().find_map(|it| it.registry_auth.as_deref());
+            match node::follow(context, with_credentials(image_route(id, image), credentials)).await {
                 Ok(()) => source = Some(id.as_str()),
                 Err(error) if error.downcast_ref().is_some_and(Error::is_not_found) => {}
                 Err(error) => bail!("import image {image} on {}: {error:#}", node.hostname),
             }
         }
     }
-    if source.is_none() {
-        let warning =
-            format!("warning: no dockerd has the image {}, so its tasks will pull it", escape::line(image));
-        context.console.write_error_line(&warning);
-    }
     Ok(source)
+}
+
+/// Pulls an image that no dockerd has, if a switch would stop tasks that run it. Returns the id of the node.
+async fn pull_image<'a>(
+    context: &mut Context,
+    plan: &'a Plan,
+    image: &str,
+    users: &[&Service],
+    accepted: &[Risk],
+) -> Result<Option<&'a str>> {
+    let mut failure = None;
+    for service in users.iter().filter(|it| it.running > 0) {
+        let reachable = plan.nodes.iter().filter(|node| node.dockerd.is_some());
+        let host = reachable.max_by_key(|node| service.image_nodes.contains(&node.swarm_id));
+        let Some(id) = host.and_then(|node| node.id.as_deref()) else { continue };
+        let route = image_route(id, image).with_flag("pull", true);
+        match node::follow(context, with_credentials(route, service.registry_auth.as_deref())).await {
+            Ok(()) => return Ok(Some(id)),
+            Err(error) => failure = Some(error),
+        }
+    }
+    let consequence = failure.as_ref().map_or_else(
+        || "so its tasks will pull it".to_owned(),
+        |error| format!("and it cannot be pulled: {error:#}"),
+    );
+    let problem = format!("no dockerd has the image {image}, {consequence}");
+    if failure.is_some() && !accepted.contains(&Risk::MissingImage) {
+        bail!(
+            "{}\nNeither cluster could start its tasks again: pull or load the image, or switch with {}",
+            escape::line(&problem),
+            Risk::flag(&[Risk::MissingImage])
+        );
+    }
+    crate::transfer::warn(context, &problem);
+    Ok(None)
+}
+
+fn with_credentials(route: Route, credentials: Option<&str>) -> Route {
+    match credentials {
+        Some(header) => route.with_registry_auth(header.to_owned()),
+        None => route,
+    }
 }
 
 /// Gives all nodes a pinned image that one has imported. dockerd has no manifest, by which they could find it later.
 async fn distribute_image(context: &mut Context, plan: &Plan, image: &str, source: &str) -> Result<()> {
     // A repeated import only responds with the id.
     let mut response = context.engine.post_lines(image_route(source, image)).await?;
-    let imported = response.next_json::<serde_json::Value>().await?.unwrap_or_default();
+    let imported = response.next_json::<Progress>().await?.unwrap_or_default();
     for node in plan.nodes.iter().filter(|node| node.dockerd.is_some()) {
         let Some(id) = &node.id else { continue };
-        let route = image_route(id, image).with("id", imported["id"].as_str().unwrap_or_default());
+        let route = image_route(id, image).with("id", imported.id.as_str());
         if let Err(error) = node::follow(context, route).await {
             let warning = format!("warning: tasks on {} will pull {image}: {error:#}", node.hostname);
             context.console.write_error_line(&escape::line(&warning));

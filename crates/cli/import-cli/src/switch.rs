@@ -91,7 +91,14 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
                 .filter(|stored| group.services.iter().any(|own| own.swarm_id == stored.id));
             let specs = Some(members.map(|service| service.json["Spec"].clone()).collect::<Vec<_>>());
             if prepared != specs {
-                prepare::run_for_group(context, &state, options, &arguments.transfer.group).await?;
+                prepare::run_for_group(
+                    context,
+                    &state,
+                    options,
+                    &arguments.transfer.group,
+                    &arguments.accept_risk,
+                )
+                .await?;
                 prepared = specs;
                 return Ok(ControlFlow::Continue(()));
             }

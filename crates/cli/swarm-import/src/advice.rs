@@ -28,6 +28,11 @@ const REPLACEMENTS: [(&str, &str); 2] = [
     ),
 ];
 
+/// Returns the last part of the name of an image.
+pub(crate) fn program(image: &str) -> Option<&str> {
+    image.rsplit('/').next().and_then(|name| name.split([':', '@']).next())
+}
+
 pub(crate) fn is_cronjob(spec: &Value) -> bool {
     spec["Labels"]["swarm.cronjob.schedule"].is_string()
 }
@@ -37,7 +42,7 @@ pub(crate) fn check(source: &Value, tasks: &[&Value], cluster: &Cluster, service
     let is_true =
         |value: &Value| value.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true);
     let is_enabled = |setting: &label::Label| is_true(&at(&cluster.settings, "/Spec/Labels")[setting.name]);
-    let program = image.rsplit('/').next().and_then(|name| name.split([':', '@']).next());
+    let program = program(image);
     if let Some((_, hint)) = REPLACEMENTS.iter().find(|(name, _)| program == Some(name)) {
         findings.add(Level::Hint, hint);
     }

@@ -3,6 +3,8 @@
 //! Without a registry, Swarm uses the tag of each node. Drover resolves a tag among all nodes, and its deployments pin
 //! it. The import therefore pins the image that Swarm uses, or reports why tasks may get another one.
 
+use std::collections::BTreeSet;
+
 use crate::json::text;
 use crate::service::{RunningContainer, push_new};
 use crate::{Cluster, Level, Plan, Risk, Service};
@@ -23,7 +25,12 @@ pub(crate) fn convert(
     }
     let tag = image_reference::familiar(&service.image);
     let ids = find_in_swarm(plan, containers, &tag, service);
-    let copy_of = |id: &str| cluster.dockerds.values().find_map(|dockerd| dockerd.copied_images.get(id));
+    let copy_of = |id: &str| {
+        let mut copies = cluster.dockerds.values().flat_map(|dockerd| &dockerd.copied_images);
+        let exact = cluster.dockerds.values().find_map(|dockerd| dockerd.copied_images.get(id));
+        let wanted = content(plan, id);
+        exact.or_else(|| copies.find(|(other, _)| content(plan, other) == wanted).map(|(_, copy)| copy))
+    };
     if let [id] = ids[..]
         && can_pin(plan, cluster, &tag, service)
     {
@@ -68,14 +75,15 @@ fn find_in_swarm<'a>(
     service: &mut Service,
 ) -> Vec<&'a str> {
     let (mut ids, mut uses, mut architectures) = (Vec::new(), Vec::new(), Vec::new());
+    let mut contents = BTreeSet::new();
     for node in &plan.nodes {
         let Some(dockerd) = &node.dockerd else { continue };
         let tasks = containers.iter().filter(|(host, _)| host.swarm_id == node.swarm_id);
         let tagged = dockerd.tags.get(tag).map(|id| (id, "is tagged"));
         for (id, verb) in tasks.map(|(_, task)| (&task.image_id, "runs")).chain(tagged) {
             // A multi-platform image has an id for each architecture.
-            if !id.is_empty() && !ids.contains(&(id, &node.architecture)) {
-                ids.push((id, &node.architecture));
+            if !id.is_empty() && contents.insert((content(plan, id), &node.architecture)) {
+                ids.push(id.as_str());
                 push_new(&mut architectures, &node.architecture);
                 uses.push(format!("{} {verb} on {}", short_id(id), node.hostname));
             }
@@ -88,7 +96,13 @@ fn find_in_swarm<'a>(
         );
         service.findings.add(Level::Risk(Risk::AmbiguousImage), &message);
     }
-    ids.into_iter().map(|(id, _)| id.as_str()).collect()
+    ids
+}
+
+/// Returns what identifies the content of an image. In containerd's image store, each build has another id.
+fn content<'a>(plan: &'a Plan, id: &'a str) -> &'a str {
+    let mut dockerds = plan.nodes.iter().flat_map(|node| &node.dockerd);
+    dockerds.find_map(|dockerd| dockerd.image_contents.get(id)).map_or(id, String::as_str)
 }
 
 fn short_id(id: &str) -> &str {

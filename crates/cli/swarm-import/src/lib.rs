@@ -10,6 +10,7 @@
 mod advice;
 mod dry_run;
 mod finding;
+mod firewall;
 mod group;
 mod image;
 mod json;
@@ -26,6 +27,7 @@ mod settings;
 mod slot;
 pub mod swarm_state;
 mod template;
+mod time_zone;
 mod volume;
 
 use std::collections::BTreeMap;

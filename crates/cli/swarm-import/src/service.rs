@@ -1,6 +1,6 @@
 //! Conversion of services.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::swarm_state::State;
@@ -13,7 +13,8 @@ use crate::json::{
 };
 use crate::volume::{self, Inventory, Storage};
 use crate::{
-    Cluster, Level, Node, Options, Plan, advice, image, network, progress, risk, secret, slot, template,
+    Cluster, Level, Node, Options, Plan, advice, firewall, image, network, progress, risk, secret, slot,
+    template, time_zone,
 };
 
 pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
@@ -46,7 +47,7 @@ pub struct Service {
     /// Whether a switch has stopped it in Swarm.
     pub(crate) is_stopped: bool,
     /// The number of its running tasks in Swarm.
-    pub(crate) running: usize,
+    pub running: usize,
     /// The nodes on which its tasks have to stop.
     pub(crate) nodes: Vec<String>,
     /// The indexes in [`Plan::objects`] of what it refers to.
@@ -100,6 +101,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options
         other_users: volume::selection::other_users(cluster),
         network_names: state.networks.iter().map(|network| (network.id.as_str(), network.name())).collect(),
         ingress: plan.objects.iter().position(|object| object.body["Ingress"] == true),
+        time_zones: time_zone::of_schedulers(state, cluster),
         inventory: Inventory::new(cluster, plan),
     };
     order.into_values().map(|index| converter.convert(&state.services[index])).collect()
@@ -122,6 +124,8 @@ struct Converter<'a> {
     network_names: BTreeMap<&'a str, &'a str>,
     /// The index of the ingress network in the plan.
     ingress: Option<usize>,
+    /// The time zones of the instances of swarm-cronjob.
+    time_zones: BTreeSet<String>,
     inventory: Inventory<'a>,
 }
 
@@ -155,6 +159,8 @@ impl Converter<'_> {
         self.convert_constraints(&mut service);
         keep_assigned_ports(&source.json, &mut service);
         replace_docker_socket(&mut service);
+        time_zone::keep(&self.time_zones, &mut service);
+        firewall::check(self.plan, &mut service);
         let spec = validate(&mut service);
         if service.is_skipped {
             report_skipped(&source.json, tasks, &mut service);

@@ -9,6 +9,7 @@ mod copies;
 mod identity;
 mod nodes;
 mod risks;
+mod surroundings;
 
 #[derive(Default)]
 struct Sides {

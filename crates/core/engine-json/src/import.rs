@@ -36,6 +36,12 @@ pub struct Dockerd {
     /// The ids of Drover's copies of these images, by those digests. With containerd's image store, the ids differ.
     #[serde(default)]
     pub copied_images: BTreeMap<String, String>,
+    /// A digest of the configuration and the layers, by image id; for the images of tasks and their repeated builds.
+    #[serde(default)]
+    pub image_contents: BTreeMap<String, String>,
+    /// The rules that an administrator has added to the chain `DOCKER-USER`.
+    #[serde(default)]
+    pub firewall_rules: Vec<String>,
     /// The ids of Drover's images on this node, by tag.
     #[serde(default)]
     pub drover_tags: BTreeMap<String, String>,

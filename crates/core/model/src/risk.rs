@@ -49,9 +49,11 @@ risks! {
     ChangedSpec = "changed-spec",
     /// Import: a replica has run on several copies of a volume.
     AmbiguousVolume = "ambiguous-volume",
+    /// Import: the rules of the chain `DOCKER-USER` no longer restrict a published port.
+    FirewallRules = "firewall-rules",
     /// Revert of an import: Swarm would use other data than Drover.
     ChangedStorage = "changed-storage",
-    /// No node or registry has the image of a rollback. Revert of an import: a node of Swarm lacks the image.
+    /// No node or registry has the image of a rollback or switch. Revert of an import: a node of Swarm lacks the image.
     MissingImage = "missing-image",
     /// Two tasks write to one volume at the same time.
     TwoWriters = "two-writers",

@@ -22,6 +22,8 @@ paths:
       parameters:
         - {name: name, in: query, required: true, schema: {type: string}, description: The image of a service.}
         - {name: id, in: query, schema: {type: string}, description: The image to read from other nodes if dockerd lacks the name.}
+        - {name: pull, in: query, schema: {type: boolean}, description: Pull the image from its registry instead.}
+        - {name: X-Registry-Auth, in: header, schema: {type: string}, description: The credentials for a pull.}
       responses:
         '200':
           description: Progress records, one per line. The last one has an `error`, or the status `Done`.
@@ -79,6 +81,11 @@ components:
           description: The ids of images, by tag. They are listed together with the volumes.
           additionalProperties: {type: string}
         Digests: {type: array, items: {type: string}, description: The ids and manifest digests of these images.}
+        FirewallRules: {type: array, items: {type: string}, description: The rules that were added to the chain DOCKER-USER.}
+        ImageContents:
+          type: object
+          description: A digest of the configuration and the layers, by image id; for the images of tasks and their repeated builds.
+          additionalProperties: {type: string}
         CopiedImages:
           type: object
           description: The ids of Drover's copies of these images, by those digests.

@@ -3,7 +3,7 @@
 //! They use HTTP/1.0, so that a body is simply the rest of the connection. JSON and image archives reveal a truncation
 //! themselves. Paths have no API version, since there is none that all releases of Docker accept.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -12,9 +12,12 @@ use std::time::Duration;
 use docker_host::DockerHost;
 use engine_json::Labels;
 use engine_json::import::Container;
-use serde_json::{Value, json};
+use image::Digest;
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use crate::Error;
+use crate::response::{ContainerSummary, Failure, ImageContent, ImageSummary, System};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// dockerd writes a whole image to its disk before it responds.
@@ -33,7 +36,7 @@ impl Dockerd {
     }
 
     pub fn node_id(&self) -> Result<String, Error> {
-        Ok(text(&self.get("/info")?["Swarm"]["NodeID"]).to_owned())
+        Ok(self.get::<System>("/info")?.unwrap_or_default().swarm.node_id)
     }
 
     /// Returns the containers that have not exited.
@@ -46,35 +49,49 @@ impl Dockerd {
     }
 
     fn containers_in(&self, is_selected: fn(&str) -> bool) -> Result<Vec<Container>, Error> {
-        let all = self.get("/containers/json?all=1")?;
-        let describe = |container: &Value| Container {
-            name: text(&container["Names"][0]).trim_start_matches('/').to_owned(),
-            service_id: text(&container["Labels"]["com.docker.swarm.service.id"]).to_owned(),
-            image_id: text(&container["ImageID"]).to_owned(),
-            started: container["State"] != "created",
-            volumes: items(&container["Mounts"])
-                .filter_map(|mount| Some(mount["Name"].as_str()?.to_owned()))
-                .collect(),
+        let all: Vec<ContainerSummary> = self.get("/containers/json?all=1")?.unwrap_or_default();
+        let describe = |mut container: ContainerSummary| Container {
+            name: container.names.first().map_or("", |name| name.trim_start_matches('/')).to_owned(),
+            service_id: container.labels.remove("com.docker.swarm.service.id").unwrap_or_default(),
+            image_id: container.image_id,
+            started: container.state != "created",
+            volumes: container.mounts.into_iter().filter_map(|mount| mount.name).collect(),
         };
-        Ok(items(&all).filter(|container| is_selected(text(&container["State"]))).map(describe).collect())
+        Ok(all.into_iter().filter(|container| is_selected(&container.state)).map(describe).collect())
     }
 
-    /// Returns the ids of the images by tag, and all their ids and manifest digests.
-    pub fn images(&self) -> Result<(BTreeMap<String, String>, Vec<String>), Error> {
-        let (mut tags, mut digests) = (BTreeMap::new(), Vec::new());
-        for image in items(&self.get("/images/json")?) {
-            let id = text(&image["Id"]);
-            tags.extend(items(&image["RepoTags"]).map(|tag| (text(tag).into(), id.into())));
-            let manifests =
-                items(&image["RepoDigests"]).filter_map(|name| Some(text(name).split_once('@')?.1));
-            digests.extend(manifests.chain([id]).map(str::to_owned));
+    /// Adds the images to a description that has the containers.
+    pub fn add_images(&self, found: &mut engine_json::import::Dockerd) -> Result<(), Error> {
+        let images: Vec<ImageSummary> = self.get("/images/json")?.unwrap_or_default();
+        for image in &images {
+            found.tags.extend(image.repo_tags.iter().map(|tag| (tag.clone(), image.id.clone())));
+            let manifests = image.repo_digests.iter().filter_map(|name| Some(name.split_once('@')?.1));
+            found.digests.extend(manifests.chain([image.id.as_str()]).map(str::to_owned));
         }
-        Ok((tags, digests))
+        found.image_contents = self.image_contents(&images, &found.containers);
+        Ok(())
     }
 
-    /// Returns an object, or null if it does not exist.
-    pub fn get(&self, path: &str) -> Result<Value, Error> {
-        let read = || self.send("GET", path, "", TIMEOUT)?.map_or(Ok(Value::Null), read_json);
+    /// Identifies the images of tasks, and those with the same build time, which a build from the cache keeps.
+    fn image_contents(&self, images: &[ImageSummary], containers: &[Container]) -> BTreeMap<String, String> {
+        let tasks = containers.iter().filter(|container| !container.service_id.is_empty());
+        let mut ids: BTreeSet<&String> = tasks.map(|task| &task.image_id).collect();
+        let times: BTreeSet<i64> =
+            images.iter().filter(|image| ids.contains(&image.id)).map(|image| image.created).collect();
+        ids.extend(images.iter().filter(|image| times.contains(&image.created)).map(|image| &image.id));
+        let identify = |id: &String| {
+            // An image that cannot be inspected counts as different from all others.
+            let ImageContent { architecture, config, root_fs } =
+                self.get::<ImageContent>(&format!("/images/{id}/json")).ok()??;
+            let digest = Digest::of(format!("{architecture}{config}{root_fs}").as_bytes());
+            (!architecture.is_empty()).then(|| (id.clone(), digest.to_string()))
+        };
+        ids.into_iter().filter_map(identify).collect()
+    }
+
+    /// Returns an object, or `None` if it does not exist.
+    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Error> {
+        let read = || self.send("GET", path, "", TIMEOUT)?.map(read_json::<T>).transpose();
         read().map_err(Error::request(path))
     }
 
@@ -109,7 +126,7 @@ impl Dockerd {
         match read_status(&mut stream)? {
             Some(200..300) => Ok(Some(stream)),
             Some(404) => Ok(None),
-            _ => Err(io::Error::other(text(&read_json(stream)?["message"]))),
+            _ => Err(io::Error::other(read_json::<Failure>(stream)?.message)),
         }
     }
 }
@@ -130,22 +147,6 @@ fn read_status(stream: &mut UnixStream) -> io::Result<Option<u16>> {
     Ok(response.code)
 }
 
-fn read_json(stream: UnixStream) -> io::Result<Value> {
-    Ok(io::read_to_string(stream)?.parse()?)
-}
-
-pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().map_or(&[][..], Vec::as_slice).iter()
-}
-
-pub(crate) fn text_map(value: &Value) -> Labels {
-    let mut map = Labels::new();
-    map.extend(
-        value.as_object().into_iter().flatten().map(|(key, value)| (key.clone(), text(value).to_owned())),
-    );
-    map
+fn read_json<T: DeserializeOwned>(stream: UnixStream) -> io::Result<T> {
+    engine_json::decode(io::read_to_string(stream)?.as_bytes()).map_err(io::Error::other)
 }

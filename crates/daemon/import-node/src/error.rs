@@ -18,6 +18,10 @@ pub enum Error {
     Blocked { name: String, reason: String },
     #[error("volume {name} is in use by these containers of {daemon}: {containers}; remove them first")]
     InUse { name: String, daemon: &'static str, containers: String },
+    #[error(
+        "dockerd cannot export the image ({defect}): run `drover pull` for it on this node, or build it again"
+    )]
+    UnusableArchive { defect: String, source: Box<Error> },
     #[error("{action} {}", .path.display())]
     File { action: &'static str, path: PathBuf, source: io::Error },
     #[error(transparent)]

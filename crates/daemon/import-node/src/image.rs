@@ -2,15 +2,15 @@
 
 use std::pin::Pin;
 
-use engine_json::Time;
-use image::{Digest, Image, ImageStore, Platform, ProgressReporter, Reference};
-use serde_json::Value;
+use engine_json::{RegistryAuth, Time};
+use image::{Auth, Digest, Image, ImageStore, Platform, ProgressReporter, Reference};
 use tokio::runtime::Handle;
 use tokio_util::io::InspectReader;
 
 use crate::Error;
-use crate::dockerd::{Dockerd, items, text};
+use crate::dockerd::Dockerd;
 use crate::progress::Reporter;
+use crate::response::DockerImage;
 
 /// Adds Drover's tags, and its copies of dockerd's images, to a description that has the digests of these.
 pub(crate) fn add_drover_images(images: &ImageStore, found: &mut engine_json::import::Dockerd) {
@@ -31,6 +31,7 @@ pub(crate) fn import(
     images: &ImageStore,
     name: &Reference,
     id: Option<Digest>,
+    credentials: &[RegistryAuth],
     reporter: Reporter,
 ) -> Result<Digest, Error> {
     let lookup = name.digest().map_or_else(|| name.familiar(), |digest| name.by_digest(digest).familiar());
@@ -39,9 +40,15 @@ pub(crate) fn import(
     let present = present.filter(|present| name.digest().is_some() || id.is_none_or(|id| id == *present));
     match Dockerd::find() {
         Ok(dockerd) => {
-            let original = dockerd.get(&format!("/images/{lookup}/json"))?;
-            if !original.is_null() {
-                return block_on(Box::pin(copy(images, name, &dockerd, &original, reporter)));
+            let mut original = dockerd.get::<DockerImage>(&format!("/images/{lookup}/json"))?;
+            // In containerd's image store, an image whose tag has moved has no name, and the digest as its id.
+            if original.is_none()
+                && let Some(digest) = name.digest()
+            {
+                original = dockerd.get(&format!("/images/{digest}/json"))?;
+            }
+            if let Some(original) = original {
+                return block_on(Box::pin(copy(images, name, &dockerd, &original, credentials, reporter)));
             }
         }
         Err(error) if present.or(id).is_none() => return Err(error),
@@ -58,37 +65,78 @@ async fn copy(
     images: &ImageStore,
     name: &Reference,
     dockerd: &Dockerd,
-    original: &Value,
+    original: &DockerImage,
+    credentials: &[RegistryAuth],
     mut reporter: Reporter,
 ) -> Result<Digest, Error> {
-    let references = |field: &str| -> Vec<Reference> {
-        items(&original[field]).filter_map(|name| text(name).parse().ok()).collect()
-    };
+    let references =
+        |names: &[String]| -> Vec<Reference> { names.iter().filter_map(|name| name.parse().ok()).collect() };
     // With containerd's image store, dockerd's id is the digest of a manifest, and differs from ours.
-    let mut identifiers = [&original["Id"]].into_iter().chain(items(&original["RepoDigests"]));
-    let id = match identifiers.find_map(|identifier| images.find(text(identifier))) {
+    let mut identifiers = [&original.id].into_iter().chain(&original.repo_digests);
+    let id = match identifiers.find_map(|identifier| images.find(identifier)) {
         Some(image) => image.id,
         None => {
-            let archive = dockerd.save_image(text(&original["Id"]))?;
+            let archive = dockerd.save_image(&original.id)?;
             let archive = InspectReader::new(archive, move |bytes: &[u8]| reporter.add_bytes(bytes.len()));
-            images.load(archive, &ProgressReporter::none()).await?.first().ok_or_else(|| not_found(name))?.id
+            let loaded = images.load(archive, &ProgressReporter::none()).await;
+            match (loaded, original.id.parse::<Digest>()) {
+                // containerd's image store omits a layer that it has received in another compression.
+                (Err(image::Error::Archive(defect)), Ok(manifest)) => {
+                    let pulled = fetch_from_registry(images, &name.by_digest(manifest), credentials).await;
+                    pulled.map_err(|error| Error::UnusableArchive {
+                        defect: defect.to_string(),
+                        source: Box::new(error),
+                    })?
+                }
+                (loaded, _) => loaded?.first().ok_or_else(|| not_found(name))?.id,
+            }
         }
     };
-    let mut digests = references("RepoDigests");
+    let mut digests = references(&original.repo_digests);
     digests.push(name.clone());
-    let manifest = text(&original["Id"]).parse::<Digest>().ok().filter(|digest| *digest != id);
+    let manifest = original.id.parse::<Digest>().ok().filter(|digest| *digest != id);
     digests.extend(manifest.map(|digest| name.by_digest(digest)));
     images.record_digests(id, digests).await?;
     let is_requested = |tag: &Reference| tag.is_same_repository(name) && tag.tag() == name.tag();
     // A repeated import must not undo a later build or pull.
-    let is_outdated =
-        |image: Image| image.id != id && !is_built_later(&image.created, text(&original["Created"]));
-    if let Some(tag) = references("RepoTags").into_iter().find(is_requested)
+    let is_outdated = |image: Image| image.id != id && !is_built_later(&image.created, &original.created);
+    if let Some(tag) = references(&original.repo_tags).into_iter().find(is_requested)
         && images.find(&tag.to_string()).is_none_or(is_outdated)
     {
         images.tag(&id.to_string(), &tag).await?;
     }
     Ok(id)
+}
+
+/// Pulls an image without changing a tag. Returns its id.
+pub(crate) fn pull(
+    images: &ImageStore,
+    name: &Reference,
+    credentials: &[RegistryAuth],
+) -> Result<Digest, Error> {
+    block_on(Box::pin(fetch_from_registry(images, name, credentials)))
+}
+
+/// Tries each of the credentials, and then none. The error is that of the first attempt.
+async fn fetch_from_registry(
+    images: &ImageStore,
+    name: &Reference,
+    credentials: &[RegistryAuth],
+) -> Result<Digest, Error> {
+    let logins = credentials.iter().filter(|auth| !auth.is_anonymous()).map(|auth| Auth {
+        username: auth.username.clone(),
+        password: auth.password.clone(),
+        identity_token: auth.identitytoken.clone(),
+        registry_token: auth.registrytoken.clone(),
+    });
+    let mut failure = None;
+    for auth in logins.map(Some).chain([None]) {
+        match images.pull_untagged(name, auth.as_ref(), None, &ProgressReporter::none()).await {
+            Ok(image) => return Ok(image.id),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    Err(failure.map_or_else(|| not_found(name), Error::Image))
 }
 
 fn is_built_later(in_drover: &str, in_docker: &str) -> bool {

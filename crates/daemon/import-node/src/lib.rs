@@ -8,9 +8,11 @@
 mod disk_usage;
 mod dockerd;
 mod error;
+mod firewall;
 mod image;
 mod location;
 mod progress;
+mod response;
 mod volume;
 mod volume_move;
 
@@ -19,22 +21,23 @@ use std::sync::{Condvar, Mutex};
 
 use ::image::{Digest, ImageStore, Reference};
 use engine::VolumeService;
-use engine_json::Progress;
+use engine_json::{Progress, RegistryAuth};
 use tokio::sync::mpsc;
 
 use dockerd::Dockerd;
 pub use error::Error;
 use progress::Reporter;
 
-/// A transfer between dockerd and Drover.
-#[derive(Debug)]
+/// A transfer between dockerd and Drover. It has no `Debug`, since it holds credentials.
 pub enum Transfer {
     /// Moves a volume from dockerd.
     ImportVolume(String),
     /// Moves a volume to dockerd.
     RevertVolume(String),
     /// Copies an image from dockerd. If dockerd lacks it, the image with `id` is read from other nodes.
-    ImportImage { name: Reference, id: Option<Digest> },
+    ImportImage { name: Reference, id: Option<Digest>, credentials: Vec<RegistryAuth> },
+    /// Pulls an image that no dockerd has.
+    PullImage { name: Reference, credentials: Vec<RegistryAuth> },
 }
 
 /// What a description of dockerd includes.
@@ -75,7 +78,8 @@ impl Importer {
                 found.drover_mounts =
                     found.volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect();
                 found.anonymous_mounts = self.anonymous_mounts();
-                (found.tags, found.digests) = dockerd.images()?;
+                found.firewall_rules = firewall::user_rules();
+                dockerd.add_images(&mut found)?;
                 image::add_drover_images(&self.images, &mut found);
                 found.exited_tasks = volume::exited_tasks(&dockerd)?;
             }
@@ -95,9 +99,12 @@ impl Importer {
             Transfer::RevertVolume(name) => {
                 self.revert_volume(&name, Reporter::new(&name, progress)).map(|()| name)
             }
-            Transfer::ImportImage { name, id } => {
+            Transfer::PullImage { name, credentials } => {
+                image::pull(&self.images, &name, &credentials).map(|id| id.to_string())
+            }
+            Transfer::ImportImage { name, id, credentials } => {
                 let reporter = Reporter::new(&name.familiar_name(), progress);
-                image::import(&self.images, &name, id, reporter).map(|id| id.to_string())
+                image::import(&self.images, &name, id, &credentials, reporter).map(|id| id.to_string())
             }
         }
     }

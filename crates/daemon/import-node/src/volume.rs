@@ -6,13 +6,13 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use engine_json::import::{Container, DiskSpace, DroverMount, Location, Volume};
-use serde_json::Value;
 use volume::{CreateOptions, DRIVER};
 
 use crate::disk_usage::DiskUsage;
-use crate::dockerd::{Dockerd, items, text, text_map};
+use crate::dockerd::Dockerd;
 use crate::location::Content;
 use crate::progress::Reporter;
+use crate::response::{DockerVolume, VolumeList};
 use crate::volume_move::{DATA, VolumeMove, content};
 use crate::{Error, Importer};
 
@@ -37,14 +37,15 @@ impl Drop for MoveGuard<'_> {
 
 impl Importer {
     pub(crate) fn list_volumes(&self, dockerd: &Dockerd) -> Result<Vec<Volume>, Error> {
-        let (originals, own) = (dockerd.get("/volumes")?, self.volumes.store().list());
+        let (originals, own) =
+            (dockerd.get::<VolumeList>("/volumes")?.unwrap_or_default(), self.volumes.store().list());
         // `docker volume prune` makes dockerd forget those that were moved.
         let imported = own.iter().filter(|volume| volume.labels.contains_key(label::IMPORT_ID.name));
         let mut volumes = BTreeMap::new();
-        volumes.extend(imported.map(|volume| (volume.name.as_str(), &Value::Null)));
-        volumes.extend(items(&originals["Volumes"]).map(|original| (text(&original["Name"]), original)));
+        volumes.extend(imported.map(|volume| (volume.name.as_str(), None)));
+        volumes.extend(originals.volumes.iter().map(|original| (original.name.as_str(), Some(original))));
         let needs_copy = !self.volumes.store().can_rename(&dockerd.data_root.join(VOLUMES));
-        let describe = |(name, original): (&str, &Value)| {
+        let describe = |(name, original): (&str, Option<&DockerVolume>)| {
             // No move begins while its directories are examined.
             let moving = self.lock_moving();
             let located = match moving.contains(name) {
@@ -59,11 +60,10 @@ impl Importer {
             Volume {
                 name: name.to_owned(),
                 location,
-                options: if original["Driver"] == DRIVER {
-                    text_map(&original["Options"])
-                } else {
-                    BTreeMap::new()
-                },
+                options: original
+                    .filter(|it| it.driver == DRIVER)
+                    .map(|it| it.options.clone())
+                    .unwrap_or_default(),
                 needs_copy: needs_copy && location != Location::External,
                 reason,
             }
@@ -105,13 +105,13 @@ impl Importer {
     pub(crate) fn import_volume(&self, name: &str, mut reporter: Reporter) -> Result<(), Error> {
         let (_guard, dockerd) = (self.begin_move(name)?, Dockerd::find()?);
         let (volume, original) =
-            (self.volume_move(&dockerd, name), dockerd.get(&format!("/volumes/{name}"))?);
-        if original.is_null() && !volume.copies()?.is_imported {
+            (self.volume_move(&dockerd, name), dockerd.get::<DockerVolume>(&format!("/volumes/{name}"))?);
+        if original.is_none() && !volume.copies()?.is_imported {
             return Err(Error::NotFound { kind: "volume", name: name.to_owned() });
         }
-        let (labels, location) = (text_map(&original["Labels"]), locate(&volume, &original)?);
+        let location = locate(&volume, original.as_ref())?;
+        let DockerVolume { labels, options, .. } = original.unwrap_or_default();
         if location == Location::External {
-            let options = text_map(&original["Options"]);
             volume.volumes.create(CreateOptions { labels, options, ..CreateOptions::named(name) })?;
             return Ok(());
         }
@@ -130,19 +130,19 @@ impl Importer {
     pub(crate) fn revert_volume(&self, name: &str, mut reporter: Reporter) -> Result<(), Error> {
         let (_guard, dockerd) = (self.begin_move(name)?, Dockerd::find()?);
         let (volume, original) =
-            (self.volume_move(&dockerd, name), dockerd.get(&format!("/volumes/{name}"))?);
+            (self.volume_move(&dockerd, name), dockerd.get::<DockerVolume>(&format!("/volumes/{name}"))?);
         let copies = volume.copies()?;
         // Whatever has prevented an import must not prevent the return to Swarm.
-        let was_never_moved = match original.is_null() || has_local_files(&volume, &original) {
+        let was_never_moved = match original.as_ref().is_none_or(|it| has_local_files(&volume, it)) {
             true => copies.docker == Content::Files && !copies.is_moving,
             false => true,
         };
-        if was_never_moved && !copies.is_imported || locate(&volume, &original)? == Location::Docker {
+        if was_never_moved && !copies.is_imported || locate(&volume, original.as_ref())? == Location::Docker {
             return Ok(());
         }
         self.wait_until_released(name, &mut reporter)?;
         check_unused(&dockerd, name)?;
-        if original.is_null() {
+        if original.is_none() {
             let mut labels = volume.drover_volume()?.map(|volume| volume.labels).unwrap_or_default();
             labels.remove(label::IMPORT_ID.name);
             dockerd.create_volume(name, &labels)?;
@@ -199,12 +199,12 @@ pub(crate) fn exited_tasks(dockerd: &Dockerd) -> Result<Vec<Container>, Error> {
     Ok(containers)
 }
 
-/// Returns the location of a volume that can be moved. `original` is dockerd's description, or null.
-fn locate(volume: &VolumeMove<'_>, original: &Value) -> Result<Location, Error> {
+/// Returns the location of a volume that can be moved. `original` is dockerd's description.
+fn locate(volume: &VolumeMove<'_>, original: Option<&DockerVolume>) -> Result<Location, Error> {
     const REMEDY: &str = "copy its files into an ordinary volume, or use a bind mount";
-    let (driver, options) = (text(&original["Driver"]), text_map(&original["Options"]));
+    let (driver, options) = original.map(|it| (it.driver.as_str(), it.options.clone())).unwrap_or_default();
     let data = volume.directory.join(DATA);
-    let reason = if original.is_null() || has_local_files(volume, original) {
+    let reason = if original.is_none_or(|it| has_local_files(volume, it)) {
         let own = volume.drover_volume()?.filter(|own| own.options.is_empty());
         let mount = volume::find_mount(&volume.directory).or_else(|| volume::find_mount(&own?.mount_point));
         match mount.or(data.is_symlink().then_some(data)) {
@@ -216,7 +216,7 @@ fn locate(volume: &VolumeMove<'_>, original: &Value) -> Result<Location, Error> 
     } else if options.is_empty() {
         format!("it is not in {}, as with userns-remap: use a bind mount", data.display())
     } else if !options.contains_key("device") {
-        format!("Drover does not support its options {}: {REMEDY}", original["Options"])
+        format!("Drover does not support its options {}: {REMEDY}", serde_json::json!(options))
     } else if volume.drover_volume()?.is_some_and(|own| own.options != options) {
         "Drover has a volume of this name with other options, and so may have newer data: copy what you need to the \
          device of Docker's volume, then run `drover volume rm`".to_owned()
@@ -227,11 +227,10 @@ fn locate(volume: &VolumeMove<'_>, original: &Value) -> Result<Location, Error> 
 }
 
 /// Returns `true` if a volume of dockerd is a plain directory in its data root.
-fn has_local_files(volume: &VolumeMove<'_>, original: &Value) -> bool {
-    let directory =
-        Path::new(text(&original["Mountpoint"])).parent().and_then(|path| path.canonicalize().ok());
-    original["Driver"] == DRIVER
-        && text_map(&original["Options"]).is_empty()
+fn has_local_files(volume: &VolumeMove<'_>, original: &DockerVolume) -> bool {
+    let directory = Path::new(&original.mountpoint).parent().and_then(|path| path.canonicalize().ok());
+    original.driver == DRIVER
+        && original.options.is_empty()
         && directory == volume.directory.canonicalize().ok()
 }
 

@@ -195,6 +195,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::HostPath
         | Risk::AmbiguousImage
         | Risk::UnfinishedUpdate
+        | Risk::FirewallRules
         | Risk::Rerun
         | Risk::ChangedPlaceholder
         | Risk::ChangedSpec

@@ -58,7 +58,7 @@ fn api_error(error: Error) -> ApiError {
         Error::NoDockerd | Error::NotFound { .. } => Status::NotFound,
         Error::NotRunning | Error::Request { .. } => Status::Unavailable,
         Error::Blocked { .. } | Error::InUse { .. } => Status::Conflict,
-        Error::File { .. } | Error::Image(_) => Status::Internal,
+        Error::File { .. } | Error::UnusableArchive { .. } | Error::Image(_) => Status::Internal,
     };
     ApiError::new(status, format::error_chain(&error))
 }

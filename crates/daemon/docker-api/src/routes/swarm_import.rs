@@ -6,6 +6,8 @@ use axum::body::Body;
 use axum::extract::{Path, Request};
 use axum::response::Response;
 use control::find;
+use engine_json::RegistryAuth;
+use http::HeaderValue;
 use http::request::Parts;
 use import_node::{InspectScope, Transfer};
 use model::Replicas;
@@ -14,9 +16,10 @@ use node_client::VolumeClient;
 use super::route_table::Routes;
 use super::volume_move::api_error;
 use crate::permission::Permission;
-use crate::request::{App, Name, Query, RouteResult};
+use crate::request::{App, Auth, Name, Query, RouteResult};
 use crate::{ApiError, Status, respond};
 
+const REGISTRY_AUTH: &str = "x-registry-auth";
 const THIS_HOST: &str = "self";
 
 /// The node and the volume in a path.
@@ -45,11 +48,32 @@ async fn inspect(app: App, Name(node): Name, query: Query, parts: Parts) -> Rout
     }
 }
 
-async fn import_image(app: App, Name(node): Name, query: Query, parts: Parts) -> RouteResult {
+async fn import_image(
+    app: App,
+    Name(node): Name,
+    query: Query,
+    Auth(own): Auth,
+    mut parts: Parts,
+) -> RouteResult {
     let (name, id) = (query.text("name"), query.text("id"));
     let name = name.parse().map_err(|_| invalid("image", name))?;
     let id = (!id.is_empty()).then(|| id.parse()).transpose().map_err(|_| invalid("image id", id))?;
-    transfer(&app, &node, &parts, Transfer::ImportImage { name, id }).await
+    // A worker does not know the logins of the cluster, so a forwarded request has one header for each.
+    if node != THIS_HOST {
+        parts.headers.remove(REGISTRY_AUTH);
+        let chosen = super::registry_login::credentials(&app, query.text("name"), &own)?;
+        for value in chosen.iter().filter_map(|auth| HeaderValue::from_str(&auth.to_header()).ok()) {
+            parts.headers.append(REGISTRY_AUTH, value);
+        }
+    }
+    let credentials = (parts.headers.get_all(REGISTRY_AUTH).iter())
+        .filter_map(|value| RegistryAuth::from_header(value.to_str().ok()?).ok())
+        .collect();
+    let operation = match query.flag("pull") {
+        true => Transfer::PullImage { name, credentials },
+        false => Transfer::ImportImage { name, id, credentials },
+    };
+    transfer(&app, &node, &parts, operation).await
 }
 
 async fn import_port(app: App, Path((node, port)): Path<(String, String)>, parts: Parts) -> RouteResult {
@@ -93,7 +117,11 @@ async fn forward(app: &App, node: &str, parts: &Parts) -> Result<Option<Response
     let node = find::node(&app.control()?.view(), node)?.clone();
     let after_node = parts.uri.path_and_query().and_then(|path| path.as_str().splitn(5, '/').nth(4));
     let path = format!("/drover/nodes/{THIS_HOST}/{}", after_node.unwrap_or_default());
-    let request = Request::builder().method(&parts.method).uri(path).body(Body::empty());
+    let mut request = Request::builder().method(&parts.method).uri(path);
+    for value in parts.headers.get_all(REGISTRY_AUTH) {
+        request = request.header(REGISTRY_AUTH, value);
+    }
+    let request = request.body(Body::empty());
     match app.nodes.send(node.id, request.map_err(|error| ApiError::internal(error.to_string()))?).await {
         Ok(response) => Ok(Some(response.map(Body::new))),
         Err(error) => Err(ApiError::new(

@@ -6,6 +6,8 @@ const CLIENTS: &str = "tests/clients::";
 const RECEIVERS: &str = "problem-monitor/receivers";
 /// The start of the names of the jobs that need the previous release.
 const PREVIOUS_RELEASE: &str = "tests/previous_release::";
+/// The start of the names of the jobs that import from dockerd 28 with the classic image store.
+const CLASSIC_STORE: &str = "tests/swarm_import::current_docker::";
 /// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
 const LONG: &[&str] = &[
     "tests/backup::thousand_services",
@@ -36,7 +38,7 @@ impl Suite {
         }
         if job.starts_with(CLIENTS) || job.starts_with(RECEIVERS) {
             self == Self::Clients
-        } else if job.starts_with(PREVIOUS_RELEASE) {
+        } else if job.starts_with(PREVIOUS_RELEASE) || job.starts_with(CLASSIC_STORE) {
             self == Self::Release
         } else if LONG.iter().any(|long| job.starts_with(long)) {
             // It needs nothing that the default suite lacks, so that its name suffices.

@@ -1,0 +1,54 @@
+//! The time zone of swarm-cronjob, which is a variable of that program and not part of its jobs.
+
+use std::collections::BTreeSet;
+
+use crate::json::{list, text};
+use crate::swarm_state::State;
+use crate::{Cluster, Level, Service, advice};
+
+const SCHEDULE: &str = "/Labels/swarm.cronjob.schedule";
+const DEFAULT_ZONE: &str = "UTC";
+
+/// Returns the time zones of the instances of swarm-cronjob in both clusters.
+pub(crate) fn of_schedulers(state: &State, cluster: &Cluster) -> BTreeSet<String> {
+    let mut zones = BTreeSet::new();
+    for service in state.services.iter().map(|service| &service.json).chain(&cluster.services) {
+        if advice::program(text(service, "/Spec/TaskTemplate/ContainerSpec/Image")) == Some("swarm-cronjob") {
+            let variables = list(service, "/Spec/TaskTemplate/ContainerSpec/Env");
+            let zone = variables.iter().rev().find_map(|variable| variable.as_str()?.strip_prefix("TZ="));
+            zones.insert(
+                zone.filter(|zone| !zone.is_empty())
+                    .unwrap_or(DEFAULT_ZONE)
+                    .trim_start_matches(':')
+                    .to_owned(),
+            );
+        }
+    }
+    zones
+}
+
+/// Adds the time zone to a schedule without one, in the notation that both Drover and swarm-cronjob read.
+pub(crate) fn keep(zones: &BTreeSet<String>, service: &mut Service) {
+    let Some(label) = service.spec.pointer_mut(SCHEDULE) else { return };
+    let schedule = label.as_str().unwrap_or_default().trim();
+    if schedule.starts_with("CRON_TZ=") || schedule.starts_with("TZ=") {
+        return;
+    }
+    match Vec::from_iter(zones.iter().map(String::as_str)).as_slice() {
+        [] | [DEFAULT_ZONE] => {}
+        [zone] => {
+            let schedule = format!("CRON_TZ={zone} {schedule}");
+            let message =
+                format!("Labels: the schedule becomes '{schedule}'; change it in compose files too");
+            service.findings.add(Level::Changed, &message);
+            *label = schedule.into();
+        }
+        several => {
+            let message = format!(
+                "swarm-cronjob runs in several time zones ({}): begin the schedule with CRON_TZ=ZONE",
+                several.join(", ")
+            );
+            service.findings.add(Level::Warning, &message);
+        }
+    }
+}
