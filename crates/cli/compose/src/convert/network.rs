@@ -129,6 +129,7 @@ fn create(name: &str, node: &Node, namespace: &Namespace<'_>) -> Result<NetworkC
     });
     Ok(NetworkCreate {
         name: name.to_owned(),
+        scope: if driver == "overlay" { "" } else { "swarm" }.to_owned(),
         driver,
         ipam,
         internal: node.read("internal", Node::boolean)?.unwrap_or(false),
