@@ -73,7 +73,7 @@ fn set_a_label_and_the_name(browser: &Browser) {
     update("Change labels", "[name=remove]", " ");
     browser.wait_for(".facts", "has no label", |text| !text.contains("ssd="));
     browser.go("");
-    update("Name the cluster", "[name=name]", "staging");
+    update("Set the cluster name", "[name=name]", "staging");
     shows(browser, ".brand", "staging");
     shows(browser, "title", "staging");
 }

@@ -25,6 +25,11 @@ pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Resu
             .await
         {
             Err(error) if error.is_not_found() => {
+                // Silences came with the selection of stacks and nodes.
+                let probe = engine.get::<serde_json::Value>(Route::new("/drover/problems/silences")).await;
+                if probe.is_err_and(|error| error.is_not_found()) {
+                    anyhow::bail!("no such service: {name}; to select a stack or node, upgrade the daemon");
+                }
                 anyhow::bail!("no such service: {name}, nor a stack or node; `drover why` lists all problems")
             }
             list => Ok(Some(list?)),

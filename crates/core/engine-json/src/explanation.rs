@@ -34,6 +34,9 @@ pub struct Explanation {
     /// The images of the spec that too few nodes hold.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_copies: Vec<MissingCopy>,
+    /// A note on the published ports whose requests are not observed.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub unobserved: String,
 }
 
 /// An image that too few nodes hold.

@@ -156,7 +156,7 @@ catalogue! {
     SILENCE = Label {
         name: "drover.silence",
         object: Object::Service,
-        value: Type::Text("at most 32 problems as `KIND` or `KIND/KEY`, between commas"),
+        value: Type::Text("at most 32 problems as `KIND` or `KIND/KEY`, optionally with `:critical`, between commas"),
         since: FormatVersion::V5,
         change: Change::Immediate,
         flag: None,

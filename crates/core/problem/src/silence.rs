@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Kind, Problem};
+use crate::{Kind, Problem, Severity};
 
 /// An open problem that does not count.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -22,12 +22,17 @@ pub struct SilenceEntry {
     #[serde(rename = "ID")]
     pub id: String,
     pub until: i64,
+    /// The highest severity that it covers.
+    pub severity: Severity,
+    /// The object of the problem in words, while that is open.
+    pub object: String,
     pub comment: String,
 }
 
 impl From<model::Silence> for SilenceEntry {
-    fn from(model::Silence { id, until, comment }: model::Silence) -> Self {
-        Self { id, until, comment }
+    fn from(model::Silence { id, until, comment, covers_critical }: model::Silence) -> Self {
+        let severity = if covers_critical { Severity::Critical } else { Severity::Warning };
+        Self { id, until, severity, object: String::new(), comment }
     }
 }
 

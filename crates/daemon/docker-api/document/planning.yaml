@@ -384,6 +384,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Finding'}
           description: The reasons for the difference.
+        Unobserved: {type: string, description: A note on published ports whose requests are not observed.}
         MissingCopies:
           type: array
           items: {$ref: '#/components/schemas/MissingCopy'}

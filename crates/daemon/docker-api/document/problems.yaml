@@ -30,6 +30,7 @@ paths:
       parameters:
         - {name: id, in: query, required: true, schema: {type: string}, description: The id of the problem.}
         - {name: for, in: query, required: true, schema: {type: string}, description: A duration from `1s` to `365d`.}
+        - {name: severity, in: query, schema: {type: string, enum: [warning, critical]}, description: The highest severity that it covers; by default the present one.}
         - {name: comment, in: query, schema: {type: string}, description: A line of up to 200 bytes for all roles.}
       responses:
         '200':
@@ -106,6 +107,8 @@ components:
       description: The decision that a problem does not count for some time.
       required: [ID, Until, Comment]
       properties:
+        Severity: {type: string, enum: [warning, critical], description: The highest severity that it covers.}
+        Object: {type: string, description: The object of the problem while that is open.}
         ID: {type: string, description: The id of the problem.}
         Until: {type: integer, description: Milliseconds since 1970-01-01 UTC.}
         Comment: {type: string}

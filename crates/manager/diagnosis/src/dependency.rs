@@ -25,9 +25,7 @@ fn problem(view: &View, service: &Service) -> Option<Detected> {
     if is_stopped(service) || service.spec.mode.is_job() {
         return None;
     }
-    let dependencies = service.spec.labels.extensions().dependencies.iter();
-    let stopped =
-        dependencies.filter_map(|it| view.service_by_name(&it.service)).find(|it| is_stopped(it))?;
+    let stopped = stopped(view, service)?;
     let name = &stopped.spec.name;
     let mut remedy = Remedy::advice(format!("scale {name} up, or remove it from the dependencies"));
     // Without an earlier number of replicas, it may never have run.
@@ -42,4 +40,12 @@ fn problem(view: &View, service: &Service) -> Option<Detected> {
         Detected::new(Kind::DependencyStopped, Severity::Warning, Object::service(service), cause, remedy)
             .delay(DELAY),
     )
+}
+
+/// Returns the first dependency that is scaled to 0.
+pub(crate) fn stopped<'a>(view: &'a View, service: &Service) -> Option<&'a Service> {
+    let dependencies = service.spec.labels.extensions().dependencies.iter();
+    let stopped: &Service =
+        dependencies.filter_map(|it| view.service_by_name(&it.service)).find(|it| is_stopped(it))?;
+    Some(stopped)
 }

@@ -105,6 +105,7 @@ impl Engine {
         }
         found.extend(network::certificate::problems(view, &found));
         found.extend(self.risks.problems(view, reports, now));
+        crate::command_gate::apply(view, &mut found);
         found
     }
 
@@ -201,7 +202,8 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     let (running, wanted) = replicas.counts();
     let (id, name) = (service.id.to_string(), service.spec.name.clone());
     let missing_copies = image::missing_copies(view, service);
-    Explanation { id, name, running, wanted, findings, missing_copies, ..Explanation::default() }
+    let unobserved = requests::unobserved(&service.spec).unwrap_or_default();
+    Explanation { id, name, unobserved, running, wanted, findings, missing_copies, ..Explanation::default() }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 
 mod capacity;
 mod cluster;
+mod command_gate;
 mod conditions;
 mod constraint;
 mod dependency;

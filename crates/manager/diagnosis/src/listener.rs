@@ -169,11 +169,15 @@ fn explain(replicas: &Replicas<'_>, task: &Observed<'_>, port: u16) -> (String, 
     }
     // Another open port may be for management or metrics, so it is never proposed as the target.
     let settings = Vec::from_iter(sources(&replicas.service.spec, port).map(|(_, setting)| setting));
+    let change = port_change(replicas, port, &open).unwrap_or_default();
     let text = match is_proven(replicas, port) {
         true => format!(
             "keep the port, which other tasks have opened; `drover service logs {}` shows how far the start is",
             replicas.name()
         ),
+        false if !change.is_empty() => {
+            format!("{change}: correct {}, or make it listen there", settings.join(" and "))
+        }
         false => format!(
             "a program that starts slowly needs a health check (--health-cmd); otherwise make it listen on port \
              {port}, or correct {}",
@@ -182,6 +186,16 @@ fn explain(replicas: &Replicas<'_>, task: &Observed<'_>, port: u16) -> (String, 
     };
     let ports = if open.is_empty() { "no TCP port".to_owned() } else { open.to_string() };
     (format!("they listen on {ports}"), Remedy::advice(text))
+}
+
+/// Names the revision that has replaced an open port with this one as the target.
+fn port_change(replicas: &Replicas<'_>, port: u16, open: &PortSet) -> Option<String> {
+    let mut revisions = replicas.view.revisions_of_service(replicas.service.id);
+    let before = revisions.rfind(|it| !target_ports(&it.spec).contains(&port))?;
+    let current = target_ports(&replicas.service.spec);
+    let old =
+        target_ports(&before.spec).into_iter().find(|it| contains(open, *it) && !current.contains(it))?;
+    Some(format!("revision {} has changed the port from {old} to {port}", before.id.number + 1))
 }
 
 /// Returns `true` if a present or earlier task has opened a port.

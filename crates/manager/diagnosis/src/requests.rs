@@ -1,7 +1,7 @@
 //! Requests that fail, from the reports of proxies and the verdicts of updates, and load beyond an autoscaler's maximum.
 
 mod failures;
-mod origin;
+pub(crate) mod origin;
 #[cfg(test)]
 mod tests;
 
@@ -13,8 +13,9 @@ use problem::node_report::Reports;
 use problem::{Detected, Kind, Problem, Remedy, Severity};
 use store::View;
 
+use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
-use crate::{Input, listener};
+use crate::{Input, listener, rollback};
 use failures::Failures;
 
 /// The time in which the leader reads the log. Nodes have already waited.
@@ -45,21 +46,22 @@ pub fn tasks_with_failing_requests(view: &View, reports: &Reports) -> BTreeMap<T
 /// Returns the problem that the verdict of an update shows, which may rest on probes alone.
 pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
     let service = replicas.service;
-    let verdict = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing)?;
+    let verdict = service
+        .request_check
+        .of_version(service.spec_version)
+        .filter(|it| it.is_failing && !is_stopped(service))?;
+    let verdict = origin::regression(replicas).unwrap_or(verdict);
     let (revision, counts) = (verdict.revision, verdict.new.compared_with(verdict.old));
     let (severity, cause, remedy) = match verdict.state == VerdictState::Worse {
         true => (
             Severity::Critical,
             format!("revision {revision} answers worse: {counts}"),
-            origin::rollback(replicas, verdict),
+            rollback::remedy(replicas, "deploy a fix"),
         ),
         false => (
             Severity::Warning,
             format!("requests fail after the update to revision {revision}: {counts}"),
-            Remedy::advice(format!(
-                "unless its log names a service that has failed, deploy a fix, or return with `drover service rollback {}`",
-                replicas.name()
-            )),
+            rollback::remedy(replicas, "unless its log names a service that has failed, deploy a fix"),
         ),
     };
     Some(replicas.problem(Kind::RequestsFailing, severity, cause, remedy))
@@ -94,6 +96,21 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
     }
 }
 
+/// Returns the note on published TCP ports whose requests no proxy reads.
+pub(crate) fn unobserved(spec: &model::ServiceSpec) -> Option<String> {
+    let is_plain =
+        |target| spec.labels.extensions().port(target).forwarding_mode == model::ForwardingMode::Bytes;
+    let ports = spec.endpoint.ingress_ports().filter(|it| it.protocol == model::Protocol::Tcp);
+    let targets: std::collections::BTreeSet<u16> =
+        ports.map(|it| it.target).filter(|it| is_plain(*it)).collect();
+    let first = targets.first()?;
+    let all = problem::name_some(targets.iter().map(ToString::to_string));
+    Some(format!(
+        "Requests through the published TCP port with the target {all} are not observed. If they are HTTP, set \
+         the label drover.port.{first}.app_protocol=http."
+    ))
+}
+
 fn concerns(problem: &Problem, service: &str) -> bool {
     problem.objects().any(|object| object.id == service)
 }
@@ -111,17 +128,19 @@ fn reported(failures: &Failures<'_>, traffic: &Traffic) -> Detected {
     let since = revision.map(|it| format!(" since {}", origin::name(replicas, it))).unwrap_or_default();
     let remedy =
         match origin::regression(replicas).filter(|_| revision.is_some() && !failures.are_rejections()) {
-            Some(verdict) => origin::rollback(replicas, verdict),
+            Some(_) => rollback::remedy(replicas, "deploy a fix"),
             None => Remedy::advice(failures.advice()),
         };
     let cause = format!("requests fail{since}: {}", failures.cause());
     let log = failures.example().and_then(|task| traffic.logs.get(&task.id));
+    let mut lines = Vec::from_iter(log.into_iter().flatten());
+    lines.dedup();
     replicas
         .problem(Kind::RequestsFailing, failures.severity(), cause, remedy)
         .since(failures.since())
         .evidence(failures.evidence())
         .evidence(traffic.saturated.get(&replicas.service.id))
-        .output(log.into_iter().flatten())
+        .output(lines)
         .reported_by(failures.reports.keys().copied())
         .delay(LOG_DELAY)
 }

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use model::{
     Release, ReleaseKind, RevisionAction, RevisionState, STACK_LABEL, Service, ServiceSpec, Timestamp,
+    VerdictState,
 };
 use problem::{Detected, Kind, Object, Problem, Remedy, Severity, milliseconds};
 use store::View;
 
 use crate::replicas::{Replicas, has_writable_mount};
+use crate::requests::origin::{has_baseline_answered, regression};
 
 const REPORT_PERIOD_MILLISECONDS: i64 = 24 * 3600 * 1000;
 /// The time in which the rollback of a stack follows that of its service.
@@ -43,6 +45,7 @@ fn of_service(view: &View, service: &Service) -> Option<Detected> {
     if let Some(RevisionState::Failed(failure)) = revisions.next().map(|it| &it.state) {
         cause = format!("{cause}: {}", failure.message);
     }
+    cause.extend(exit_status(view, service));
     Some(
         detected(Object::service(service), cause, &format!("service history {}", service.spec.name))
             .since(rollback.at),
@@ -61,10 +64,11 @@ fn of_stack(view: &View, release: &Release) -> Option<Detected> {
     }) {
         return None;
     }
-    let cause = format!(
+    let mut cause = format!(
         "revision {} of stack {stack} was rolled back automatically: {}: {}",
         release.number?, failure.service, failure.reason
     );
+    cause.extend(exit_status(view, service).filter(|_| service.spec.name == failure.service));
     Some(detected(Object::service(service), cause, &format!("stack history {stack}")).since(at))
 }
 
@@ -75,8 +79,64 @@ fn detected(object: Object, cause: String, history: &str) -> Detected {
     Detected::new(Kind::RolledBack, Severity::Warning, object, cause, Remedy::advice(text))
 }
 
+/// Returns the exit status of a task of the update that was rolled back, as the end of a cause.
+fn exit_status(view: &View, service: &Service) -> Option<String> {
+    let start = view.revisions_of_service(service.id).nth_back(1)?.at;
+    let failed = view.tasks_of_service(service.id).filter(|it| {
+        it.has_failed() && it.spec_version != service.spec_version && it.meta.created_at >= start
+    });
+    let status = failed.max_by_key(|it| it.meta.created_at)?.status.container?.exit_code;
+    (status > 0).then(|| format!("; the program exited with {}", crate::exit_status::describe(status.into())))
+}
+
+/// Returns the last spec that is known to have worked, with its revision unless the cluster stores none.
+fn target<'a>(replicas: &Replicas<'a>) -> Option<(&'a ServiceSpec, Option<u32>)> {
+    let (view, service, origin) = (replicas.view, replicas.service, regression(replicas));
+    let Some(latest) = service.revisions.requested() else {
+        let (spec, version) = service.previous_spec()?;
+        return origin.is_none_or(|it| it.baseline == version).then_some((spec, None));
+    };
+    let verdicts = &service.request_check.verdicts;
+    let has_failed = |number: u32| {
+        verdicts.iter().any(|it| it.revision == number && (it.is_failing || it.state == VerdictState::Worse))
+    };
+    let failed = Vec::from_iter(
+        view.revisions_of_service(service.id).filter(|it| it.id.number == latest || has_failed(it.id.number)),
+    );
+    let revision = view.revisions_of_service(service.id).rfind(|it| {
+        it.id.number < origin.map_or(latest, |verdict| verdict.revision)
+            && it.state == RevisionState::Succeeded
+            && failed.iter().all(|other| other.spec.task != it.spec.task)
+    })?;
+    Some((&revision.spec, Some(revision.id.number)))
+}
+
+/// Returns advice, followed by the rollback to the [`target`]. That is a command only if it has no risk.
+pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
+    let (service, name) = (replicas.service, replicas.name());
+    let origin = regression(replicas);
+    let verdict = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing);
+    let has_failed_before = origin.is_none() && verdict.is_some_and(|it| it.old.errors > 0);
+    let Some((spec, number)) = target(replicas).filter(|_| !has_failed_before) else {
+        return Remedy::advice(format!(
+            "{advice}; `drover service history {name}` lists the revisions for a rollback"
+        ));
+    };
+    let to = number.map(|number| format!(" --to {number}")).unwrap_or_default();
+    let is_unproven =
+        origin.or(verdict).is_some_and(|it| it.state != VerdictState::Worse || !has_baseline_answered(it));
+    match risk(replicas, spec).or(is_unproven.then_some("the previous version may fail too")) {
+        Some(risk) => {
+            Remedy::new(format!("{advice}; `drover service rollback {name}{to}` undoes the update"), risk)
+        }
+        None => Remedy::advice(format!("{advice}; a rollback undoes the update")).command(
+            ["drover", "service", "rollback", "--detach", name].into_iter().chain(to.split_whitespace()),
+        ),
+    }
+}
+
 /// Returns what a rollback to this spec may do to the data of a service, or to its restrictions.
-pub(crate) fn risk(replicas: &Replicas<'_>, previous: &ServiceSpec) -> Option<&'static str> {
+fn risk(replicas: &Replicas<'_>, previous: &ServiceSpec) -> Option<&'static str> {
     if may_have_changed_data(replicas) {
         return Some("the previous version runs on the data that the new one has written");
     }

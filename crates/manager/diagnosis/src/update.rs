@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use engine_json::Finding;
 use model::{
-    BlockReason, Blocker, RevisionId, RevisionOutcome, RevisionState, Service, ServiceId, Task, Timestamp,
-    UpdateState,
+    BlockReason, Blocker, RevisionOutcome, RevisionState, Service, ServiceId, Task, Timestamp, UpdateState,
 };
 use orchestrator::{AwaitedImage, Copies};
 use problem::node_report::Reports;
@@ -103,7 +102,7 @@ fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
             "{advice}; `drover service update {0}` continues, and `drover service rollback {0}` cancels the update",
             replicas.name()
         )),
-        true => rollback(replicas, &advice),
+        true => crate::rollback::remedy(replicas, &advice),
         false => Remedy::advice(format!(
             "{advice}; `drover service update {0}` continues, and `drover service history {0}` lists earlier versions",
             replicas.name()
@@ -122,24 +121,6 @@ fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
         Some(failure) => failure.add_evidence(problem, reports),
         None => problem,
     })
-}
-
-/// Returns the remedy for a paused update. It has a command only if a rollback has no risk.
-fn rollback(replicas: &Replicas<'_>, advice: &str) -> Remedy {
-    let (service, name) = (replicas.service, replicas.name());
-    let previous = service
-        .revisions
-        .previous
-        .and_then(|number| replicas.view.revision(RevisionId { service: service.id, number }));
-    let is_unproven = previous.is_some_and(|it| it.state != RevisionState::Succeeded);
-    let risk = service.previous_spec().and_then(|(spec, _)| crate::rollback::risk(replicas, spec));
-    match risk.or(is_unproven.then_some("the previous version may fail too")) {
-        Some(risk) => {
-            Remedy::new(format!("{advice}; `drover service rollback {name}` undoes the update"), risk)
-        }
-        None => Remedy::advice(format!("{advice}; a rollback undoes the update"))
-            .command(["drover", "service", "rollback", "--detach", name]),
-    }
 }
 
 /// Returns `true` if a node holds each image of the service.

@@ -281,3 +281,35 @@ fn settings_and_age_of_the_cluster_decide_its_problems() {
     assert_eq!(is_advice(Kind::NoBackup), [None, Some(true), Some(true), Some(true)]);
     assert_eq!(find(&view, Kind::NodeDown).unwrap().remedy.command.unwrap(), "drover swarm unlock");
 }
+
+#[test]
+fn rollback_returns_to_the_last_revision_that_has_answered() {
+    for (replicas, expected) in [(1, Some("drover service rollback --detach web --to 1")), (0, None)] {
+        let mut view = parse(&format!("node a | web v3 x{replicas}"));
+        let mut web = service(&view, "web");
+        for number in 1..=3 {
+            web.spec.task.force_update += 1;
+            put(&mut view, revision(&web, number, RevisionAction::Update));
+        }
+        for (revision, state, errors) in [(2, VerdictState::Worse, 0), (3, VerdictState::Passed, 30)] {
+            let (version, baseline) = (SpecVersion(revision), SpecVersion(revision - 1));
+            let old = RequestCounts { requests: 30, errors };
+            web.request_check.record(Verdict {
+                revision,
+                version,
+                baseline,
+                state,
+                old,
+                is_failing: true,
+                ..Verdict::default()
+            });
+        }
+        web.revisions.active = Some(3);
+        put(&mut view, web);
+
+        assert_eq!(
+            find(&view, Kind::RequestsFailing).map(|it| it.remedy.command.unwrap()).as_deref(),
+            expected
+        );
+    }
+}

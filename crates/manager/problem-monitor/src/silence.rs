@@ -1,6 +1,6 @@
 //! Decides which problems are silenced. Pure.
 
-use problem::{Object, ObjectKind, Problem, SilencedProblem};
+use problem::{Object, ObjectKind, Problem, Severity, SilencedProblem};
 use store::View;
 
 /// Separates the problems that count from the silenced ones.
@@ -9,6 +9,7 @@ pub(crate) fn split(view: &View, open: Vec<Problem>, now: i64) -> (Vec<Problem>,
     let (mut counted, mut silenced) = (Vec::new(), Vec::new());
     for problem in open {
         let silence = silences.into_iter().flatten().find(|it| it.id == problem.id && now < it.until);
+        let silence = silence.filter(|it| it.covers_critical || problem.severity == Severity::Warning);
         if problem.can_be_silenced() && (silence.is_some() || is_labeled(view, &problem)) {
             let comment = silence.map(|it| it.comment.clone()).unwrap_or_default();
             silenced.push(SilencedProblem { problem, until: silence.map(|it| it.until), comment });
@@ -34,6 +35,10 @@ fn is_labeled(view: &View, problem: &Problem) -> bool {
 }
 
 fn names(pattern: &str, problem: &Problem) -> bool {
+    let (pattern, covers_critical) = model::Silence::split_severity(pattern);
+    if problem.severity == Severity::Critical && !covers_critical {
+        return false;
+    }
     match pattern.split_once('/') {
         Some((kind, key)) => problem.id == format!("{kind}/{}/{key}", problem.object.id),
         None => problem.kind == pattern,
@@ -42,10 +47,33 @@ fn names(pattern: &str, problem: &Problem) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use problem::{Detected, Kind, Remedy, Severity};
+    use problem::{Detected, Kind, Remedy};
     use testkit::notation;
 
     use super::*;
+
+    #[test]
+    fn critical_problem_needs_a_silence_that_says_so() {
+        for (timed, labeled, expected) in [("", "", 0), (":critical", "", 1), ("", ":critical", 1)] {
+            let mut draft = store::Draft::new(notation::parse(""));
+            let mut cluster = model::Cluster::clone(draft.view().cluster().unwrap());
+            let mut web = notation::service("web x1");
+            let found = Detected::new(
+                Kind::CrashLoop,
+                Severity::Critical,
+                Object::service(&web),
+                "",
+                Remedy::default(),
+            );
+            let entry = format!("1970-01-01T00:00:01Z{timed} {}", found.problem.id);
+            cluster.spec.labels.insert(label::SILENCES.name.into(), entry);
+            web.spec.labels.insert(label::SILENCE.name.into(), format!("crash-loop{labeled}"));
+            draft.put(cluster);
+            draft.put(web);
+
+            assert_eq!(split(draft.view(), vec![found.problem], 0).1.len(), expected);
+        }
+    }
 
     #[test]
     fn silence_covers_only_what_it_names_until_it_expires() {

@@ -16,6 +16,10 @@ use crate::{PoolMember, ResponseClass, Service, Upstream, lock};
 pub(crate) struct Outcomes {
     has_arrivals: AtomicBool,
     has_ignored: AtomicBool,
+    has_served: AtomicBool,
+    has_abandoned: AtomicBool,
+    client_errors: AtomicU64,
+    without_replica: AtomicU64,
     long_requests: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
     repeated: RepeatedErrors,
@@ -44,6 +48,12 @@ impl PoolMember {
         match class {
             ResponseClass::Success => {
                 repeated.record_success(source);
+                let Outcomes { has_served, client_errors, .. } = &self.service.outcomes;
+                if status >= 400 {
+                    client_errors.fetch_add(1, Relaxed);
+                } else if !has_served.load(Relaxed) {
+                    has_served.store(true, Relaxed);
+                }
                 if failures.load(Relaxed) != 0 {
                     failures.store(0, Relaxed);
                 }
@@ -63,7 +73,15 @@ impl PoolMember {
 impl Upstream {
     /// Records a request that the proxy answers itself. It has no fault if the replicas are not the cause.
     pub fn record_local_reply(&self, fault: Option<RequestFault>) {
+        if !self.has_backends() {
+            self.pool().service.outcomes.without_replica.fetch_add(1, Relaxed);
+        }
         self.pool().service.outcomes.record_error(fault.filter(|_| self.has_backends()));
+    }
+
+    /// Records that a client has left before its response.
+    pub fn record_abandoned_request(&self) {
+        self.pool().service.outcomes.has_abandoned.store(true, Relaxed);
     }
 
     /// Records the end of a successful request that has taken long.
@@ -75,11 +93,25 @@ impl Upstream {
 impl Service {
     /// Returns the outcomes since the last call, if there are any.
     pub(crate) fn take_outcomes(&self) -> Option<RequestOutcomes> {
-        let Outcomes { has_arrivals, has_ignored, long_requests, faults, repeated } = &self.outcomes;
+        let Outcomes {
+            has_arrivals,
+            has_ignored,
+            has_served,
+            has_abandoned,
+            client_errors,
+            without_replica,
+            long_requests,
+            faults,
+            repeated,
+        } = &self.outcomes;
         repeated.end_reading();
         let mut taken = RequestOutcomes {
             has_arrivals: has_arrivals.swap(false, Relaxed),
             has_ignored: has_ignored.swap(false, Relaxed),
+            has_served: has_served.swap(false, Relaxed),
+            has_abandoned: has_abandoned.swap(false, Relaxed),
+            client_errors: client_errors.swap(0, Relaxed),
+            without_replica: without_replica.swap(0, Relaxed),
             successes: self.responses.take_successes(),
             long_requests: long_requests.swap(0, Relaxed),
             faults: std::mem::take(&mut *lock(faults)).into_iter().collect(),

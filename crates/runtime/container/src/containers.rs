@@ -333,7 +333,7 @@ impl Containers {
     async fn recover_container(&self, launch: LaunchConfig) -> io::Result<()> {
         let (paths, cgroup) = (&launch.paths, &launch.cgroup);
         let (phase, connection) = match find_shim(paths).await {
-            ShimSearch::Connected(connection, reply) => (phase_from_reply(reply, cgroup), Some(connection)),
+            ShimSearch::Connected(connection, reply) => (phase_from_reply(*reply, cgroup), Some(connection)),
             ShimSearch::Absent(_kept) => match paths.progress()? {
                 Progress::Created => (Phase::Created, None),
                 Progress::Started => (Phase::Exited(determine_exit_async(paths, cgroup).await), None),
@@ -374,7 +374,7 @@ impl Containers {
         let spec = Spec { id: id.to_owned(), ..Spec::default() };
         match find_shim(&paths).await {
             ShimSearch::Connected(connection, reply) => {
-                let phase = phase_from_reply(reply, &cgroup);
+                let phase = phase_from_reply(*reply, &cgroup);
                 let entry = ContainerEntry::new(spec, paths, cgroup, phase);
                 entry.monitor_shim(connection);
                 entry

@@ -67,7 +67,7 @@ fn is_untouched(paths: &ContainerPaths) -> io::Result<bool> {
 /// The result of [`find_shim`].
 pub(crate) enum ShimSearch {
     /// A connection to the running shim, and its reply to `Hello`.
-    Connected(ShimConnection, Message),
+    Connected(ShimConnection, Box<Message>),
     /// No shim responds. The open file, if any, prevents one from starting.
     Absent(Option<File>),
 }
@@ -77,7 +77,7 @@ pub(crate) async fn find_shim(paths: &ContainerPaths) -> ShimSearch {
     let deadline = Instant::now() + RESPONSE_TIMEOUT;
     loop {
         if let Ok((connection, message)) = ShimConnection::reconnect(paths).await {
-            return ShimSearch::Connected(connection, message);
+            return ShimSearch::Connected(connection, Box::new(message));
         }
         match try_lock_shim(paths) {
             Ok(ShimLock::Acquired(lock_file)) => return ShimSearch::Absent(lock_file),

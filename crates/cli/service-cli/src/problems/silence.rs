@@ -13,7 +13,13 @@ use super::fetch;
 use super::text::end_time;
 
 const PATH: &str = "/drover/problems/silences";
-const COLUMNS: &[(&str, &str)] = &[("ID", "ID"), ("Until", "UNTIL"), ("Comment", "COMMENT")];
+const COLUMNS: &[(&str, &str)] = &[
+    ("ID", "ID"),
+    ("Object", "OBJECT"),
+    ("Severity", "SEVERITY"),
+    ("Until", "UNTIL"),
+    ("Comment", "COMMENT"),
+];
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// They cover the longest pause between two checks of the leader.
 const POLLS_MAX: usize = 40;
@@ -35,6 +41,7 @@ pub(super) struct SilenceArguments {
 pub(super) async fn run(
     context: &mut Context,
     arguments: SilenceArguments,
+    severity: Option<&str>,
     template: Option<&str>,
 ) -> Result<()> {
     let silences = match context.engine.get::<Vec<SilenceEntry>>(Route::new(PATH)).await {
@@ -44,7 +51,12 @@ pub(super) async fn run(
     let words: Vec<&str> = arguments.words.iter().map(String::as_str).collect();
     let output = match (words.as_slice(), &arguments.duration) {
         (["ls" | "list"], None) => {
-            let row = |it: &SilenceEntry| json!({ "ID": it.id, "Until": end_time(it.until), "Comment": it.comment });
+            let row = |it: &SilenceEntry| {
+                json!({
+                    "ID": it.id, "Object": it.object, "Severity": it.severity,
+                    "Until": end_time(it.until), "Comment": it.comment,
+                })
+            };
             Listing { columns: COLUMNS, extra: &[], rows: silences.iter().map(row).collect() }
                 .render(template)?
         }
@@ -56,9 +68,12 @@ pub(super) async fn run(
         ([id], Some(duration)) => {
             let comment = arguments.comment.as_deref().unwrap_or_default();
             let route = Route::new(PATH).with("id", id).with("for", duration).with("comment", comment);
+            let route = route.with("severity", severity.unwrap_or_default());
             let entry: SilenceEntry = serde_json::from_slice(&context.engine.post_empty(route).await?)?;
-            wait_until_listed(&context.engine, id, Some(entry.until)).await;
-            format!("{} is silenced until {}.\n", escape::line(id), end_time(entry.until))
+            wait_until_listed(&context.engine, &entry.id, Some(entry.until)).await;
+            let limit =
+                if entry.severity == problem::Severity::Warning { ", unless it is critical" } else { "" };
+            format!("{} is silenced until {}{limit}.\n", escape::line(id), end_time(entry.until))
         }
         _ => bail!("use `drover why silence` with `ID --for DURATION`, `ls` or `rm ID`"),
     };

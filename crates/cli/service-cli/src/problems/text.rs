@@ -64,8 +64,10 @@ pub fn render_silenced(silenced: &[SilencedProblem]) -> String {
         lines.extend([
             String::new(),
             format!("silenced  {}: {}", problem.object, problem.cause),
+            format!("  Severity: {}", problem.severity.as_str()),
             format!("  Until:    {end}"),
         ]);
+        lines.extend(problem.evidence.first().map(|fact| format!("  Evidence: {fact}")));
         lines.extend((!comment.is_empty()).then(|| format!("  Comment:  {comment}")));
         lines.push(format!("  ID:       {}", problem.id));
     }

@@ -29,8 +29,8 @@ pub struct Arguments {
     service: Option<String>,
     #[command(flatten)]
     silence: silence::SilenceArguments,
-    /// Show and count only the problems of at least this severity
-    #[arg(long, value_name = "SEVERITY", value_parser = ["warning", "critical"], conflicts_with = "words")]
+    /// Show and count only the problems of at least this severity; for a silence, the highest one that it covers
+    #[arg(long, value_name = "SEVERITY", value_parser = ["warning", "critical"])]
     severity: Option<String>,
     /// Format each problem with a Go template or `table TEMPLATE`, or the whole list as `json`
     #[arg(long, value_name = "TEMPLATE")]
@@ -44,7 +44,13 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
             arguments.service.as_deref() == Some("silence"),
             "`drover why` takes one name, or `silence` and its arguments"
         );
-        return silence::run(context, arguments.silence, arguments.format.as_deref()).await;
+        return silence::run(
+            context,
+            arguments.silence,
+            arguments.severity.as_deref(),
+            arguments.format.as_deref(),
+        )
+        .await;
     }
     let lowest = if arguments.severity.as_deref() == Some("critical") {
         Severity::Critical

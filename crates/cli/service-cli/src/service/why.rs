@@ -71,6 +71,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
         autoscaling,
         schedule_status,
         missing_copies: _,
+        unobserved,
     } = explanation;
     let mut page = match schedule_status.as_ref().map(|status| super::schedule::next_run(status, now)) {
         Some(next) if *wanted == 0 => format!("{name}: idle; next run: {next}\n"),
@@ -87,6 +88,9 @@ fn page(explanation: &Explanation, now: Time) -> String {
     for finding in findings {
         page.push('\n');
         page.push_str(&paragraph(finding, now));
+    }
+    if !unobserved.is_empty() {
+        page.push_str(&format!("\n{}\n", format::escape::line(unobserved)));
     }
     page
 }

@@ -80,6 +80,10 @@ impl ImageResolver {
             self.risks.unbuilt.insert(spec.name.clone());
         }
         let kept = current.and_then(|current| kept_image(current, image_of(spec)));
+        // An exported file names the pinned image, which is no change of the image.
+        let unchanged = current.filter(|it| image_of(it) == image_of(spec) && image_of(spec).contains('@'));
+        let name = unchanged.and_then(|it| it.labels.get(IMAGE_LABEL)).cloned();
+        spec.labels.extend(name.map(|name| (IMAGE_LABEL.to_owned(), name)));
         let has_same_label =
             current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
         let pinned = match kept {

@@ -17,12 +17,16 @@ pub enum RequestFault {
     TimedOut,
     QueueFull,
     QueueTimeout,
+    /// A new version answers only with 4xx.
+    ClientError,
+    /// The service has no replica.
+    NoReplica,
 }
 
 impl RequestFault {
     /// Returns `true` if a replica has reacted to the request.
     pub fn is_answer(self) -> bool {
-        !matches!(self, Self::TimedOut | Self::QueueFull | Self::QueueTimeout)
+        !matches!(self, Self::TimedOut | Self::QueueFull | Self::QueueTimeout | Self::NoReplica)
     }
 }
 
@@ -34,6 +38,14 @@ pub struct RequestOutcomes {
     pub has_arrivals: bool,
     /// Set if a request has ended in a way that says nothing about the replicas.
     pub has_ignored: bool,
+    /// Set if a response had a status below 400.
+    pub has_served: bool,
+    /// Set if a client has left before its response.
+    pub has_abandoned: bool,
+    /// The successes with a status from 400 on.
+    pub client_errors: u64,
+    /// The requests that were refused while the service had no replica.
+    pub without_replica: u64,
     pub successes: u64,
     /// The successful requests that have ended after a long time, as with long polling.
     pub long_requests: u64,

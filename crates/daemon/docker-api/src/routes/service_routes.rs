@@ -31,8 +31,7 @@ async fn list(app: App) -> RouteResult {
     let statuses = control::route_statuses(&view, control.proposer().now());
     let list = app.backend.problems().list();
     let mut causes_by_service: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for problem in
-        list.problems.iter().filter(|problem| problem.blocks_requests() || problem.is(Kind::RequestsFailing))
+    for problem in list.all().filter(|problem| problem.blocks_requests() || problem.is(Kind::RequestsFailing))
     {
         for service in problem.objects().filter(|object| object.kind == ObjectKind::Service) {
             causes_by_service.entry(&service.id).or_default().push(problem.cause.clone());

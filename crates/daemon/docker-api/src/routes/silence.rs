@@ -2,7 +2,7 @@
 
 use control::{Control, ErrorKind, Rotation};
 use model::{Cluster, ServiceSpec, Silence};
-use problem::{Kind, Problem, SilenceEntry, milliseconds};
+use problem::{Kind, Problem, Severity, SilenceEntry, milliseconds};
 
 use super::cluster_settings::{ATTEMPTS_MAX, read};
 use super::route_table::Routes;
@@ -23,7 +23,7 @@ pub(super) fn routes() -> Routes {
 /// Returns a warning for each kind in the label of a service that silences nothing.
 pub(super) fn label_warnings(spec: &ServiceSpec) -> Vec<String> {
     let warning = |pattern: &String| {
-        let kind = pattern.split('/').next()?;
+        let kind = Silence::split_severity(pattern).0.split('/').next()?;
         let problem = Problem { kind: kind.to_owned(), ..Problem::default() };
         let reason = match Kind::parse(kind) {
             None => "is no kind of problem: `drover why --format '{{.Kind}}'` shows those of the open ones",
@@ -38,7 +38,12 @@ pub(super) fn label_warnings(spec: &ServiceSpec) -> Vec<String> {
 async fn list(app: App) -> RouteResult {
     let control = app.control()?;
     let silences = unexpired(&control, &read(&control).await?);
-    Ok(respond::ok(&silences.into_iter().map(SilenceEntry::from).collect::<Vec<_>>()))
+    let list = app.backend.problems().list();
+    let entry = |silence: Silence| {
+        let object = list.all().find(|it| it.id == silence.id).map(|it| it.object.to_string());
+        SilenceEntry { object: object.unwrap_or_default(), ..SilenceEntry::from(silence) }
+    };
+    Ok(respond::ok(&silences.into_iter().map(entry).collect::<Vec<_>>()))
 }
 
 async fn create(app: App, query: Query) -> RouteResult {
@@ -48,30 +53,45 @@ async fn create(app: App, query: Query) -> RouteResult {
         ApiError::bad_request("invalid duration of a silence: use 1s to 365d, such as 2h or 7d")
     })?;
     let list = app.backend.problems().list();
-    let can_be_silenced =
-        list.all().find(|it| it.id == id).map(Problem::can_be_silenced).ok_or_else(|| {
-            ApiError::not_found(format!("no such problem: {id}; `drover why` shows the ids of the open ones"))
-        })?;
-    if !can_be_silenced {
+    let problem = find(&list, id).ok_or_else(|| {
+        ApiError::not_found(format!("no such problem: {id}; `drover why` shows the ids of the open ones"))
+    })?;
+    let id = problem.id.as_str();
+    let covers_critical = match query.text("severity") {
+        "" => problem.severity == Severity::Critical,
+        "warning" => false,
+        "critical" => true,
+        _ => return Err(ApiError::bad_request("invalid severity of a silence: use warning or critical")),
+    };
+    if !problem.can_be_silenced() {
         return Err(ApiError::bad_request(format!(
             "{id} cannot be silenced: follow its remedy in `drover why`"
         )));
     }
     let until = milliseconds(control.proposer().now()) + duration;
-    let silence = Silence { id: id.to_owned(), until, comment: query.text("comment").to_owned() };
+    let silence =
+        Silence { id: id.to_owned(), until, covers_critical, comment: query.text("comment").to_owned() };
     replace(&control, id, Some(&silence)).await?;
     let details = Details(format!("ID={id:?}, For={}s, Comment={:?}", duration / 1000, silence.comment));
-    let mut response = respond::ok(&SilenceEntry::from(silence));
+    let mut response =
+        respond::ok(&SilenceEntry { object: problem.object.to_string(), ..SilenceEntry::from(silence) });
     response.extensions_mut().insert(details);
     Ok(response)
 }
 
 async fn remove(app: App, query: Query) -> RouteResult {
-    let id = query.text("id");
+    let list = app.backend.problems().list();
+    let id = find(&list, query.text("id")).map_or(query.text("id"), |it| it.id.as_str());
     replace(&app.control()?, id, None).await?;
     let mut response = respond::empty();
     response.extensions_mut().insert(Details(format!("ID={id:?}")));
     Ok(response)
+}
+
+/// Finds an open problem by its id, in which an unambiguous name may stand for the id of the object.
+fn find<'a>(list: &'a problem::ProblemList, id: &str) -> Option<&'a Problem> {
+    let mut named = list.all().filter(|it| it.id.replacen(&it.object.id, &it.object.name, 1) == id);
+    list.all().find(|it| it.id == id).or(named.next().filter(|_| named.next().is_none()))
 }
 
 fn unexpired(control: &Control, cluster: &Cluster) -> Vec<Silence> {

@@ -68,6 +68,7 @@ function head(app, service) {
       actions: serviceActions(app, service),
     }),
     problemsOf(app, "service", service.ID),
+    unobservedNote(app, service.ID),
     rollout(app, service),
     element("div", { class: "notices", key: "waiting" }, waitReasons(app, service)),
   ];
@@ -136,4 +137,13 @@ function openCharts(app, service) {
     return [charts.render(readTimeline(app, service).entries)];
   };
   return { render, close: charts.close };
+}
+
+/**
+ * @param {import("../core/app.js").App} app
+ * @param {string} id
+ */
+function unobservedNote(app, id) {
+  const note = app.resource(`/drover/services/${id}/why`).value?.Unobserved;
+  return note ? element("p", { class: "muted", key: "unobserved" }, note) : null;
 }

@@ -10,6 +10,7 @@ use problem::{Severity, name_some};
 use store::View;
 
 use super::reached_maximum;
+use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 
 const FAULTS_MAX: usize = 5;
@@ -47,7 +48,11 @@ impl<'a> Failures<'a> {
     /// Returns `None` if the versions that have failed run no more, or if there are only a few streaks.
     fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
         let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
-        reports.retain(|_, it| replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions));
+        reports.retain(|_, it| {
+            let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == RequestFault::NoReplica);
+            let is_current = replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions);
+            if is_stopped(replicas.service) { lacks_replicas } else { is_current && !lacks_replicas }
+        });
         if !are_streaks_an_outage(&reports) {
             reports.retain(|_, it| !is_streak(it));
         }
@@ -75,12 +80,17 @@ impl<'a> Failures<'a> {
     }
 
     pub fn severity(&self) -> Severity {
-        if self.is_outage() { Severity::Critical } else { Severity::Warning }
+        let may_be_intended =
+            matches!(self.main_fault(), Some(RequestFault::ClientError | RequestFault::NoReplica));
+        if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
 
     /// Returns `true` if most are responses of the application.
     pub fn are_responses(&self) -> bool {
-        matches!(self.main_fault(), Some(RequestFault::Status(_) | RequestFault::Grpc))
+        matches!(
+            self.main_fault(),
+            Some(RequestFault::Status(_) | RequestFault::Grpc | RequestFault::ClientError)
+        )
     }
 
     /// Returns `true` if most have found all replicas busy.
@@ -104,7 +114,11 @@ impl<'a> Failures<'a> {
         let all = self.reports.values().map(|it| it.successes).fold(errors, u64::saturating_add);
         let mut facts =
             Vec::from_iter((errors > 0).then(|| format!("{errors} of the last {all} requests failed")));
-        let faults = self.faults.iter().take(FAULTS_MAX);
+        let faults = self
+            .faults
+            .iter()
+            .take(FAULTS_MAX)
+            .filter(|_| self.faults.len() > 1 || self.main_fault().is_none());
         facts.extend(faults.map(|(fault, count)| format!("{count}: {}", describe(*fault))));
         if self.is_unanswered() {
             facts.push("requests keep arriving, and no replica has begun a response".to_owned());
@@ -126,6 +140,12 @@ impl<'a> Failures<'a> {
             }
             Some(RequestFault::NotHttp | RequestFault::Refused) => {
                 "check that the program serves HTTP without TLS on the target port"
+            }
+            Some(RequestFault::NoReplica) => {
+                return "scale it up; if it is stopped on purpose, silence this problem".to_owned();
+            }
+            Some(RequestFault::ClientError) => {
+                "check what the update has changed about its paths, files and credentials"
             }
             Some(RequestFault::Closed) => {
                 "check whether its workers crash or reach --limit-pids, and that the target port serves HTTP without TLS"
@@ -176,6 +196,8 @@ fn are_streaks_an_outage(reports: &BTreeMap<NodeId, &FailingRequests>) -> bool {
 fn describe(fault: RequestFault) -> String {
     let text = match fault {
         RequestFault::Status(status) => return format!("the application answers with status {status}"),
+        RequestFault::ClientError => "the application answers only with 4xx, unlike its previous version",
+        RequestFault::NoReplica => "it is scaled to 0 (503)",
         RequestFault::Grpc => "the application answers with a gRPC error",
         RequestFault::NotHttp => "the response is not valid HTTP (502)",
         RequestFault::Closed => "replicas close or reset the connection without a response (502)",

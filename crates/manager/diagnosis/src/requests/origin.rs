@@ -1,9 +1,8 @@
-//! The revision with which requests began to fail, and whether a rollback is safe.
+//! The revision with which requests began to fail.
 
 use std::time::Duration;
 
 use model::{RevisionId, Verdict, VerdictState};
-use problem::Remedy;
 
 use super::failures::Failures;
 use crate::replicas::Replicas;
@@ -11,12 +10,17 @@ use crate::replicas::Replicas;
 /// The time after a revision or its update in which a first failure is attributed to it.
 const ATTRIBUTION_TIME: Duration = Duration::from_secs(60);
 
-/// Returns the number of the revision, if the failures began with the one in effect.
+/// Returns the number of the revision with which the failures began.
 pub(super) fn revision(failures: &Failures<'_>) -> Option<u32> {
     let Replicas { view, service, .. } = failures.replicas;
-    let verdict = service.request_check.of_version(service.spec_version);
-    if let Some(verdict) = verdict.filter(|it| it.is_failing && it.state == VerdictState::Worse) {
-        return Some(verdict.revision);
+    if crate::network::route::is_stopped(service) {
+        return None;
+    }
+    let current = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing);
+    if let Some((current, first)) = current.zip(regression(&failures.replicas))
+        && (first.state == VerdictState::Worse || first.version != current.version)
+    {
+        return Some(first.revision);
     }
     let number = service.revisions.active?;
     let start = view.revision(RevisionId { service: service.id, number })?.at;
@@ -28,41 +32,26 @@ pub(super) fn revision(failures: &Failures<'_>) -> Option<u32> {
 
 pub(super) fn name(replicas: &Replicas<'_>, number: u32) -> String {
     let revision = replicas.view.revision(RevisionId { service: replicas.service.id, number });
-    match revision.map_or(0, |it| it.stack_number) {
+    match revision.map(|it| it.stack_number).filter(|it| *it != number).unwrap_or(0) {
         0 => format!("revision {number}"),
         of_stack => format!("revision {number} (revision {of_stack} of its stack)"),
     }
 }
 
-/// Returns the verdict of the version in effect, if it shows that the one before has answered.
-pub(super) fn regression<'a>(replicas: &Replicas<'a>) -> Option<&'a Verdict> {
-    let service = replicas.service;
-    let verdict = service.request_check.of_version(service.spec_version);
-    verdict.filter(|it| it.state == VerdictState::Worse || (it.is_failing && has_baseline_answered(it)))
+/// Returns the verdict of the update that has brought the errors, also if later updates have kept them.
+pub(crate) fn regression<'a>(replicas: &Replicas<'a>) -> Option<&'a Verdict> {
+    let check = &replicas.service.request_check;
+    let current = check
+        .of_version(replicas.service.spec_version)
+        .filter(|it| it.is_failing || it.state == VerdictState::Worse)?;
+    let earlier = std::iter::successors(Some(current), |it| {
+        check.of_version(it.baseline).filter(|_| it.old.errors > 0)
+    });
+    let first = earlier.take(check.verdicts.len()).find(|it| has_baseline_answered(it));
+    let first = first.filter(|it| it.version == current.version || it.state != VerdictState::Passed);
+    first.or(Some(current).filter(|it| it.state == VerdictState::Worse))
 }
 
-/// Returns the remedy for a version that has brought errors. It has a command only if a rollback has no risk.
-pub(super) fn rollback(replicas: &Replicas<'_>, verdict: &Verdict) -> Remedy {
-    let name = replicas.name();
-    // After a further change, a plain rollback would keep the failing version.
-    let Some((previous, _)) =
-        replicas.service.previous_spec().filter(|(_, version)| *version == verdict.baseline)
-    else {
-        return Remedy::advice(format!(
-            "deploy a fix; `drover service history {name}` lists the revisions for `drover service rollback --to`"
-        ));
-    };
-    let risk = if let Some(risk) = crate::rollback::risk(replicas, previous) {
-        risk
-    } else if verdict.state != VerdictState::Worse || !has_baseline_answered(verdict) {
-        "the previous version may fail too"
-    } else {
-        return Remedy::advice("roll back to the previous version, which has answered")
-            .command(["drover", "service", "rollback", "--detach", name]);
-    };
-    Remedy::new(format!("deploy a fix, or return with `drover service rollback {name}`"), risk)
-}
-
-fn has_baseline_answered(verdict: &Verdict) -> bool {
+pub(crate) fn has_baseline_answered(verdict: &Verdict) -> bool {
     verdict.old.errors.saturating_mul(20) < verdict.old.requests
 }

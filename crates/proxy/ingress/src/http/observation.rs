@@ -71,6 +71,8 @@ impl<P: Deref<Target = Port>> Drop for Observation<P> {
         self.port.http_metrics().record(self.status, duration);
         if duration >= LONG_REQUEST && self.status < CLIENT_CLOSED_REQUEST {
             self.port.upstream.record_long_request();
+        } else if self.status == CLIENT_CLOSED_REQUEST {
+            self.port.upstream.record_abandoned_request();
         }
         if let Some(Trace { tracer, span, task }) = self.trace.take().map(|trace| *trace) {
             let snapshot = self.port.snapshot();

@@ -1,5 +1,6 @@
 //! The section of the node's report about services whose requests fail.
 
+mod refusals;
 mod streak;
 #[cfg(test)]
 mod tests;

@@ -175,3 +175,55 @@ fn ordinary_traffic_on_ten_nodes_has_too_few_streaks_for_the_leader() {
 
     assert!(streaks.iter().all(|count| *count < 3));
 }
+
+fn answers(version: u32, served: u64, client_errors: u64) -> Option<RequestOutcomes> {
+    let all = successes(served + client_errors);
+    Some(RequestOutcomes { has_served: served > 0, client_errors, versions: [version].into(), ..all })
+}
+
+#[test]
+fn only_4xx_is_a_failure_of_a_new_version_whose_predecessor_has_served() {
+    for (served, version, expected) in [(9, 2, Some(18)), (9, 1, None), (1, 2, None)] {
+        let mut watch = Watch::default();
+        assert_eq!(change(&mut watch, |_| answers(1, served, 2)), None);
+
+        assert_eq!(change(&mut watch, |_| answers(version, 0, 2)), expected);
+    }
+}
+
+#[test]
+fn scanner_after_the_update_of_a_quiet_site_is_no_failure() {
+    for seed in 0..300_u64 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let reading = |index: usize| {
+            let served = u64::from(random.random::<f64>() < [0.002, 0.02, 0.2][seed as usize % 3]);
+            let scans = if (900..1050).contains(&index) { 20 } else { 0 };
+            answers(1 + u32::from(index >= 900), served, scans).filter(|it| it.successes > 0)
+        };
+
+        assert_eq!(change(&mut Watch::default(), reading), None, "seed {seed}");
+    }
+}
+
+#[test]
+fn requests_without_a_replica_fail_if_they_are_sustained() {
+    let refused = RequestOutcomes { without_replica: 2, has_ignored: true, ..RequestOutcomes::default() };
+    for (period, expected) in [(1, Some(16)), (100, None)] {
+        let reading = |index: usize| index.is_multiple_of(period).then(|| refused.clone());
+
+        assert_eq!(change(&mut Watch::default(), reading), expected);
+    }
+}
+
+#[test]
+fn first_requests_of_a_version_are_no_outage_while_their_clients_wait() {
+    for has_abandoned in [false, true] {
+        let mut watch = Watch::default();
+        let reading = |_: usize| answers(1, 0, 0).map(|it| RequestOutcomes { has_abandoned, ..it });
+
+        change(&mut watch, reading).unwrap();
+        assert_eq!(watch.failing().unwrap().is_outage, has_abandoned);
+        assert_eq!(change(&mut watch, reading), None);
+        assert!(watch.failing().unwrap().is_outage);
+    }
+}

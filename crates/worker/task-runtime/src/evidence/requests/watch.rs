@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
 
 use super::INTERVAL;
+use super::refusals::Refusals;
 use super::streak::Streak;
 
 /// The successes that outweigh an error, so that the score rises above about 5 % of errors. It is also the most that one
@@ -45,6 +46,11 @@ pub(super) struct Watch {
     long_requests: u64,
     episode: Option<Episode>,
     streak: Option<Streak>,
+    refusals: Refusals,
+    /// The versions at the last request that has succeeded, timed out or lost its client.
+    tried_versions: BTreeSet<u32>,
+    /// The time since which the replicas have been of versions whose clients all still wait.
+    untried_since: Option<u64>,
 }
 
 /// The time from a first sign of failure to the recovery.
@@ -84,6 +90,14 @@ impl Watch {
     fn add(&mut self, outcomes: RequestOutcomes, now: i64) {
         let time = self.time;
         self.used_at = time;
+        self.refusals.add(&outcomes, time, now);
+        let has_timeout = outcomes.faults.iter().any(|(fault, _)| !fault.is_answer());
+        if outcomes.successes > 0 || outcomes.has_abandoned || has_timeout {
+            self.tried_versions.clone_from(&outcomes.versions);
+        }
+        let is_untried = !outcomes.versions.is_subset(&self.tried_versions);
+        self.untried_since = is_untried.then_some(self.untried_since.unwrap_or(time));
+        let may_be_polling = self.may_be_polling();
         let long_share = self.update_long_share(&outcomes);
         self.streak = Streak::after(self.streak.take(), &outcomes, time, now);
         let episode = self.episode.get_or_insert_with(|| {
@@ -92,15 +106,28 @@ impl Watch {
             Episode { report, last_sign_at: time, ..Episode::default() }
         });
         episode.add(outcomes, time, long_share);
+        if may_be_polling && episode.report.is_unanswered {
+            episode.report.is_outage = false;
+        }
+    }
+
+    fn may_be_polling(&self) -> bool {
+        self.untried_since.is_some_and(|since| self.time - since < EXPIRY)
     }
 
     pub fn failing(&self) -> Option<&FailingRequests> {
-        self.episode.as_ref().filter(|episode| episode.is_failing).map(|episode| &episode.report)
+        let errors =
+            self.episode.as_ref().filter(|episode| episode.is_failing).map(|episode| &episode.report);
+        self.refusals.without_replica(self.time).or(errors).or(self.refusals.client_errors(self.time))
     }
 
     /// Returns the failures that count only together with those of other nodes.
     pub fn streak(&self) -> Option<&FailingRequests> {
-        self.streak.as_ref().filter(|_| self.failing().is_none())?.report(self.time, self.long_share())
+        self.streak
+            .as_ref()
+            .filter(|_| self.failing().is_none())?
+            .report(self.time, self.long_share())
+            .filter(|it| !(it.faults.is_empty() && self.may_be_polling()))
     }
 
     pub fn is_unused(&self) -> bool {

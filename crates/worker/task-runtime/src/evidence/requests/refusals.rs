@@ -1,0 +1,99 @@
+//! Refused requests that are no errors of replicas: those without a replica, and 4xx of a new version; pure.
+//!
+//! Scanners get only 4xx too. So these count only once they have lasted many times as long as any recent pause of the
+//! served requests. Times are numbers of readings.
+
+use std::collections::VecDeque;
+
+use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
+
+use super::watch::{EXPIRY, readings};
+
+const READINGS_MIN: u64 = 8;
+/// The numbers of readings with served requests that are needed, and that are kept.
+const HISTORY_MIN: usize = 5;
+const HISTORY_MAX: usize = 16;
+const PAUSE_FACTOR: u64 = 8;
+/// Requests without a replica are not sustained after a longer pause.
+const PAUSE_MAX: u64 = readings(70);
+
+#[derive(Default)]
+pub(super) struct Refusals {
+    /// The time and the oldest version of the last reading.
+    last: (u64, Option<u32>),
+    served_at: u64,
+    served_version: Option<u32>,
+    /// The pauses before the latest readings with served requests, and whether these were the majority.
+    history: VecDeque<(u64, bool)>,
+    /// The longest time without any request since then.
+    pause: u64,
+    client_errors: Option<Series>,
+    without_replica: Option<Series>,
+}
+
+#[derive(Default)]
+struct Series {
+    report: FailingRequests,
+    first: u64,
+    last: u64,
+    readings: u64,
+    requests: u64,
+}
+
+impl Series {
+    fn new(outcomes: &RequestOutcomes, time: u64, now: i64) -> Self {
+        let first_versions = outcomes.versions.clone();
+        let report =
+            FailingRequests { since: now, first_versions, is_outage: true, ..FailingRequests::default() };
+        Self { report, first: time, ..Self::default() }
+    }
+
+    fn add(&mut self, fault: RequestFault, count: u64, time: u64) {
+        self.last = time;
+        self.readings += 1;
+        self.requests += count;
+        self.report.faults = vec![(fault, self.requests)];
+    }
+}
+
+impl Refusals {
+    pub fn add(&mut self, outcomes: &RequestOutcomes, time: u64, now: i64) {
+        let version = outcomes.versions.first().copied();
+        let (last_time, last_version) = std::mem::replace(&mut self.last, (time, version));
+        self.pause = self.pause.max(time - last_time);
+        self.without_replica.take_if(|it| version.is_some() || time - it.last > PAUSE_MAX);
+        if outcomes.without_replica > 0 {
+            let series = self.without_replica.get_or_insert_with(|| Series::new(outcomes, time, now));
+            series.add(RequestFault::NoReplica, outcomes.without_replica, time);
+        }
+        if outcomes.has_served {
+            self.history.push_front((time - self.served_at, 2 * outcomes.client_errors < outcomes.successes));
+            self.history.truncate(HISTORY_MAX);
+            // The version may have changed between the response and the reading.
+            self.served_version = last_version.filter(|_| time - last_time == 1).or(version);
+            (self.served_at, self.pause, self.client_errors) = (time, 0, None);
+        } else if self.served_version.is_none_or(|it| outcomes.versions.contains(&it)) {
+            self.client_errors = None;
+        } else if outcomes.client_errors > 0 {
+            let series = self.client_errors.get_or_insert_with(|| Series::new(outcomes, time, now));
+            series.add(RequestFault::ClientError, outcomes.client_errors, time);
+            series.report.last_versions.clone_from(&outcomes.versions);
+        }
+    }
+
+    pub fn without_replica(&self, time: u64) -> Option<&FailingRequests> {
+        let series = self.without_replica.as_ref()?;
+        (series.readings >= READINGS_MIN && time - series.last <= PAUSE_MAX).then_some(&series.report)
+    }
+
+    pub fn client_errors(&self, time: u64) -> Option<&FailingRequests> {
+        let series = self.client_errors.as_ref()?;
+        let served = self.history.iter().filter(|it| it.1).count();
+        let pause = self.history.iter().map(|it| it.0).fold(self.pause, u64::max);
+        let had_served = served >= HISTORY_MIN && 2 * served > self.history.len();
+        let has_lasted =
+            series.readings >= READINGS_MIN && series.last - series.first >= PAUSE_FACTOR * pause;
+        (had_served && has_lasted && pause <= EXPIRY && time - series.last <= EXPIRY)
+            .then_some(&series.report)
+    }
+}
