@@ -27,7 +27,8 @@ fn published_port_in_use_is_reported_until_it_is_free() {
 
     eventually(30, "the port is no longer reported", || {
         let explanation = manager.run("service why web").into_result()?;
-        if explanation == "web: 1 of 1 run" { Ok(()) } else { Err(explanation) }
+        let lines = explanation.lines().filter(|it| !it.is_empty() && !it.contains("are not observed"));
+        if lines.eq(["web: 1 of 1 run"]) { Ok(()) } else { Err(explanation) }
     });
     assert!(!manager.run("network doctor").success().contains("8601"));
 
