@@ -67,6 +67,7 @@ paths:
     get:
       operationId: inspectContainer
       summary: Describe a container
+      description: For the id of a task, a manager adds the fields of that task.
       parameters:
         - {$ref: '#/components/parameters/size'}
       responses:

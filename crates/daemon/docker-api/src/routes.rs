@@ -53,6 +53,7 @@ mod secret;
 mod service;
 mod service_image;
 mod service_logs;
+mod service_overrides;
 mod service_routes;
 mod service_runs;
 mod silence;

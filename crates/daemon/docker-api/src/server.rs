@@ -4,7 +4,9 @@ mod authorize;
 mod cross_origin;
 mod disconnect;
 mod event_format;
+mod long_query;
 mod revocation;
+mod task_inspect;
 mod websocket_stream;
 
 use std::net::SocketAddr;
@@ -159,6 +161,9 @@ impl Api {
     ) -> Result<Response, ApiError> {
         cross_origin::check(&request, self.transport)?;
         if !websocket_stream::is_requested(&request) {
+            if let Some(task) = self.inspected_task(&request) {
+                return Box::pin(self.inspect_task(task, request, route, client)).await;
+            }
             return self.handle_with_access(request, route, client).await;
         }
         let (websocket, request) = websocket_stream::split(request).await?;
@@ -279,12 +284,13 @@ async fn serve_connection(accepted: Accepted, api: Arc<Api>) {
 
 async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: Arc<Api>) {
     let client = Arc::new(client);
+    let (stream, boundary) = long_query::QueryFilter::new(stream);
     let upgrade_task = UpgradeTask::default();
     let handler_upgrade_task = upgrade_task.clone();
     let (stack_deploy, backend) = (StackDeploy::default(), api.backend.clone());
     let handler_stack_deploy = stack_deploy.clone();
     let service = hyper::service::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
-        let (api, client) = (api.clone(), client.clone());
+        let (api, client, boundary) = (api.clone(), client.clone(), boundary.clone());
         request.extensions_mut().insert(handler_upgrade_task.clone());
         request.extensions_mut().insert(client.clone());
         request.extensions_mut().insert(handler_stack_deploy.clone());
@@ -296,6 +302,9 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
             }
             let request = Request::from_parts(parts, Body::new(body.clone()));
             let response = handle_request(request, &client, &api).await;
+            if body.is_end_stream() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                boundary.mark();
+            }
             if needs_drain(&body, &response) {
                 body.drain().await;
             }

@@ -4,6 +4,7 @@
 //! it has any, since clients print these.
 //!
 //! `engine_json::ignored_fields` finds the fields. Query parameters are ignored if the handler has not read them.
+//! dockerode sends each option both as a parameter and as a field, and one of the two is enough.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -33,6 +34,9 @@ pub struct IgnoredInput(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     unread_parameters: BTreeSet<String>,
+    read_parameters: BTreeSet<String>,
+    /// The names at the top level of the body that are also unread parameters.
+    repeated_names: BTreeSet<String>,
     fields: Vec<IgnoredField>,
     label_warnings: Vec<String>,
     warnings_field: Option<WarningsField>,
@@ -41,7 +45,9 @@ struct State {
 impl IgnoredInput {
     /// Records that a query parameter is used.
     pub fn mark_read(&self, parameter: &str) {
-        self.lock().unread_parameters.remove(parameter);
+        let mut state = self.lock();
+        let read = state.unread_parameters.take(parameter);
+        state.read_parameters.extend(read);
     }
 
     /// Records the ignored fields of a body, which was decoded from `sent`. Fails for fields that are refused.
@@ -51,7 +57,7 @@ impl IgnoredInput {
         sent: &[u8],
         version: ApiVersion,
     ) -> Result<(), ApiError> {
-        let sent = serde_json::from_slice(sent).unwrap_or_default();
+        let sent: Value = serde_json::from_slice(sent).unwrap_or_default();
         let fields = engine_json::ignored_fields::find(body, &sent, version);
         if let Some(IgnoredField { path, reason, .. }) =
             fields.iter().find(|it| it.handling == Handling::Refuse)
@@ -59,6 +65,12 @@ impl IgnoredInput {
             return Err(ApiError::new(Status::NotImplemented, format!("{path} is not supported: {reason}")));
         }
         let mut state = self.lock();
+        state.repeated_names = state
+            .unread_parameters
+            .iter()
+            .filter(|name| sent.get(name.as_str()).is_some())
+            .cloned()
+            .collect();
         state.fields = fields;
         state.label_warnings = body.label_warnings();
         state.label_warnings.truncate(WARNINGS_MAX);
@@ -87,9 +99,16 @@ pub async fn report(mut request: Request, handle: impl AsyncFnOnce(Request) -> R
     if response.status().is_client_error() || response.status().is_server_error() {
         return response;
     }
-    let State { unread_parameters, fields, label_warnings, warnings_field } =
-        std::mem::take(&mut *input.lock());
-    for name in unread_parameters.iter().take(WARNINGS_MAX) {
+    let State {
+        unread_parameters,
+        read_parameters,
+        repeated_names,
+        mut fields,
+        label_warnings,
+        warnings_field,
+    } = std::mem::take(&mut *input.lock());
+    fields.retain(|field| !read_parameters.contains(&field.path));
+    for name in unread_parameters.difference(&repeated_names).take(WARNINGS_MAX) {
         let reason = engine_json::ignored_fields::parameter_reason(uri.path(), name);
         respond::add_warning(&mut response, &format!("the parameter {} is ignored: {reason}", shorten(name)));
     }

@@ -12,6 +12,7 @@ use super::network_lookup::{self, FoundNetwork, is_predefined};
 use super::revision::RecordingControl;
 use super::route_table::Routes;
 use super::service_image;
+use super::service_overrides::{self, Replicas};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
@@ -151,7 +152,7 @@ async fn update(
     app: App,
     RecordingControl(control): RecordingControl,
     Name(id): Name,
-    query: Query,
+    (query, headers): (Query, http::HeaderMap),
     Version(version): Version,
     (Auth(credentials), EncodedAuth(auth)): (Auth, EncodedAuth),
     Json(spec): Json<json::ServiceSpec>,
@@ -167,6 +168,7 @@ async fn update(
         rollback @ ("" | "none") => {
             let lacks_replicas = spec.mode.replicated.is_none_or(|mode| mode.replicas.is_none());
             let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
+            let sent = spec.replicas().filter(|_| !lacks_replicas);
             if lacks_replicas
                 && spec.autoscale_bounds().is_some()
                 && let Some(replicas) = service.replicas_at(based_on)
@@ -192,12 +194,14 @@ async fn update(
             warnings.extend(control::risk_warnings(&view, &spec, &facts));
             let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
             control.update_service(id, based_on, spec).await?;
-            warnings.extend(
-                control
-                    .view()
-                    .service(id)
-                    .and_then(|it| control::waiting_edit_warning(&control, service, it)),
-            );
+            if let Some(updated) = control.view().service(id) {
+                warnings.extend(control::waiting_edit_warning(&control, service, updated));
+                if !service_overrides::is_own_client(&headers) {
+                    let replicas = Replicas { read: service.replicas_at(based_on), sent };
+                    let (before, after) = (service.requested_spec(), updated.requested_spec());
+                    warnings.extend(service_overrides::warnings(before, after, replicas));
+                }
+            }
             warnings
         }
         "previous" => {
