@@ -4,6 +4,7 @@
 mod access;
 mod bake;
 mod build;
+mod collectors;
 mod compose;
 mod contexts;
 mod project;

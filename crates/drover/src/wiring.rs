@@ -201,6 +201,7 @@ async fn open_engine(
     };
     let records = engine::Config {
         root: config.data_root.join("engine"),
+        data_root: Some(config.data_root.clone()),
         anonymous_volume_age_max: config.anonymous_volume_age_max,
         defaults: config.container_defaults.clone(),
     };

@@ -96,9 +96,14 @@ test_removal_stops_everything_and_keeps_the_data() {
     expect_eq "$(docker exec echo cat /own/file)" kept
 }
 
-test_purge_removes_everything_but_the_files_of_others() {
+test_purge_keeps_only_volumes_and_the_files_of_others() {
+    docker volume create rows
+    echo kept >/var/lib/drover/volumes/rows/_data/file
+
     apt-get purge --yes drover
 
+    expect_eq "$(ls -A /var/lib/drover/) $(cat /var/lib/drover/volumes/rows/_data/file)" "volumes kept"
+    rm -rf "$(readlink -e /var/lib/drover)" /var/lib/drover
     expect_eq "$(find / -xdev -name '*drover*' -not -path '/var/log/*')" ""
     expect_failure pgrep --list-full --full drover
     expect_eq "$(cat /srv/own/file) $(ls /srv/docker)" "kept overlay2"

@@ -14,7 +14,7 @@ const DOCKER_DATA_ROOT_DEFAULT: &str = "/var/lib/docker";
 const SUBDIRECTORY: &str = "drover";
 /// The file that every data root has.
 pub const LOCK_FILE: &str = "daemon.lock";
-/// Entries that only the data root of dockerd has.
+/// Entries that identify the data root of dockerd, in a directory without the lock file.
 const DOCKER_ENTRIES: &[&str] = &["image", "overlay2", "engine-id"];
 
 /// Flags for the directories of the daemon.

@@ -11,6 +11,7 @@ pub mod diagnostic;
 mod entry;
 mod file;
 pub mod forwarder;
+mod links;
 mod recorder;
 mod splitter;
 mod writer;

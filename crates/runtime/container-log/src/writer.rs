@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::compression::{Compression, Progress};
 use crate::entry::encode;
 use crate::file::{compressed_path, rotated_path, with_ending};
-use crate::{LineSink, LogStream, diagnostic};
+use crate::{LineSink, LogStream, diagnostic, links};
 
 /// The settings of the log files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +37,8 @@ pub struct LogOptions {
 /// again, an entry on standard error reports their number.
 pub struct LogWriter {
     path: PathBuf,
+    /// A second name of the log.
+    alias: Option<PathBuf>,
     file: File,
     size_bytes: u64,
     max_size_bytes: Option<u64>,
@@ -64,6 +66,7 @@ impl LogWriter {
         let (pending, lost, is_torn) = (Vec::new(), 0, last != [b'\n']);
         let mut writer = LogWriter {
             path,
+            alias: None,
             file,
             size_bytes,
             max_size_bytes,
@@ -79,6 +82,21 @@ impl LogWriter {
         Ok(writer)
     }
 
+    /// Gives the log a second name on the same file system, if the directory of that name exists.
+    pub fn with_alias(mut self, alias: PathBuf) -> LogWriter {
+        self.alias = alias.parent().is_some_and(Path::is_dir).then_some(alias);
+        self.update_links();
+        self
+    }
+
+    fn update_links(&self) {
+        if let Some(alias) = &self.alias
+            && let Err(error) = links::reconcile(&self.path, alias)
+        {
+            diagnostic::warn(format_args!("link {}: {error}", alias.display()));
+        }
+    }
+
     /// Returns `true` if [`LogWriter::compress_block`] has work to do.
     pub fn is_compressing(&self) -> bool {
         self.compression.is_some()
@@ -90,6 +108,7 @@ impl LogWriter {
         match compression.advance() {
             Ok(Progress::Incomplete) => {}
             Ok(Progress::Complete) => {
+                self.update_links();
                 self.compression = None;
                 self.begin_compression();
             }
@@ -185,6 +204,7 @@ impl LogWriter {
             // Tried again after as many bytes, and not with each entry.
             self.size_bytes = 0;
         }
+        self.update_links();
     }
 
     fn try_rotate(&mut self) -> io::Result<()> {
@@ -193,6 +213,10 @@ impl LogWriter {
         let file = append(&next)?;
         for number in (1..self.max_files).rev() {
             move_file(&rotated_path(&self.path, number - 1), &rotated_path(&self.path, number))?;
+            if let Some(alias) = &self.alias {
+                // Collectors recognize a rotation by the rename. After a failure, the link is created again.
+                let _ = move_file(&rotated_path(alias, number - 1), &rotated_path(alias, number));
+            }
         }
         fs::rename(next, &self.path)?;
         (self.file, self.size_bytes, self.is_torn) = (file, 0, false);

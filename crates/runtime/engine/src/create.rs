@@ -172,7 +172,8 @@ impl Engine {
         {
             self.entry(name)?;
         }
-        let mounts = mounts::resolve(config, host_config, &inherited_mounts)?;
+        let mounts =
+            self.docker_directory().redirect(mounts::resolve(config, host_config, &inherited_mounts)?);
         for mount in &mounts {
             if let MountSource::Bind { path, is_created_if_missing: false, .. } = &mount.source {
                 check_bind_source(path)?;

@@ -12,6 +12,7 @@ use local_network::LocalNetworks;
 use network::Network;
 use volume::Volumes;
 
+use crate::docker_directory::DockerDirectory;
 use crate::events::Events;
 use crate::exec::ExecRegistry;
 use crate::networks::ContainerDns;
@@ -25,6 +26,8 @@ use crate::{ContainerId, Error, NetworkService, VolumeService};
 pub struct Config {
     /// The directory of container records, one file each. It must survive a restart.
     pub root: PathBuf,
+    /// The data root, which gets the files that collectors expect in that of Docker.
+    pub data_root: Option<PathBuf>,
     /// What new containers get unless they set it themselves.
     pub defaults: DaemonDefaults,
     /// The time for which an anonymous volume with data outlives the container of its task.
@@ -71,7 +74,11 @@ impl Engine {
         let (events, table) = (Events::default(), SharedTable::default());
         let inner = Inner {
             execs: ExecRegistry::default(),
-            records: RecordStore::new(config.root.clone(), table.clone()),
+            records: RecordStore::new(
+                config.root.clone(),
+                DockerDirectory::new(config.data_root.clone()),
+                table.clone(),
+            ),
             volume_service: VolumeService::new(dependencies.volumes.clone(), table.clone(), events.clone()),
             network_service: NetworkService::new(dependencies.clone(), table.clone(), events.clone()),
             config,
@@ -90,6 +97,10 @@ impl Engine {
     /// Returns the operations on networks.
     pub fn network_service(&self) -> &NetworkService {
         &self.inner.network_service
+    }
+
+    pub(crate) fn docker_directory(&self) -> &DockerDirectory {
+        &self.inner.records.docker_directory
     }
 
     pub(crate) fn records(&self) -> &RecordStore {

@@ -9,6 +9,7 @@ use std::path::Path;
 use engine_json::{PathKind, PathStatus, PathStorage};
 use image::Digest;
 
+use crate::docker_directory::bind_source;
 use crate::engine::run_blocking;
 
 /// The limits of the content that gets a digest.
@@ -25,6 +26,7 @@ fn status(path: &Path) -> PathStatus {
         Ok(metadata) if metadata.is_dir() => PathKind::Directory,
         Ok(metadata) if metadata.is_file() => PathKind::File,
         Ok(_) => PathKind::Other,
+        Err(_) if bind_source::is_served(path) => bind_source::kind(path),
         Err(ErrorKind::NotFound | ErrorKind::NotADirectory) => PathKind::Missing,
         Err(_) => PathKind::Unknown,
     };

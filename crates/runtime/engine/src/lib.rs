@@ -18,6 +18,7 @@ mod container_id;
 mod create;
 mod decompressor;
 mod devices;
+mod docker_directory;
 mod engine;
 mod error;
 mod error_detail;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crate::docker_directory::DockerDirectory;
 use crate::lifecycle::LifecycleState;
 use crate::record::{self, Record};
 use crate::table::{ContainerEntry, SharedTable};
@@ -18,19 +19,21 @@ const WRITE_RETRY_BACKOFF: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(crate) struct RecordStore {
     root: PathBuf,
+    pub docker_directory: DockerDirectory,
     table: SharedTable,
 }
 
 impl RecordStore {
-    pub(crate) fn new(root: PathBuf, table: SharedTable) -> RecordStore {
-        RecordStore { root, table }
+    pub(crate) fn new(root: PathBuf, docker_directory: DockerDirectory, table: SharedTable) -> RecordStore {
+        RecordStore { root, docker_directory, table }
     }
 
     pub(crate) fn remove(&self, id: &ContainerId) -> io::Result<()> {
         // Freeing the blocks of a file can wait for the disk. That happens at its last close, in the background.
         let file = File::open(record::path(&self.root, id));
+        let links = self.docker_directory.remove(id.as_str());
         let removed = Record::remove(&self.root, id);
-        blocking_task::spawn_blocking(move || drop(file));
+        blocking_task::spawn_blocking(move || drop((file, links)));
         removed
     }
 
@@ -44,6 +47,7 @@ impl RecordStore {
         let mut changed = record.clone();
         change(&mut changed);
         self.write(&changed)?;
+        self.docker_directory.write(&changed);
         *record = changed;
         Ok(())
     }

@@ -36,6 +36,7 @@ impl Engine {
         let (records, unreadable) =
             result.map_err(|error| Error::internal(&error).context("read the records of containers"))?;
         let engine = Engine::new(config, dependencies);
+        engine.docker_directory().reconcile(&records);
         let recorded = records.iter().chain(unreadable.iter().map(|found| &found.record));
         let known_ids: BTreeSet<ContainerId> = recorded.map(|record| record.id.clone()).collect();
         engine.recover_unrecorded(&known_ids).await;

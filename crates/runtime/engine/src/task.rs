@@ -94,7 +94,8 @@ impl Engine {
         if config.hostname.is_empty() && attached.is_some() {
             config.hostname = format::short_id(&id).to_owned();
         }
-        let resolved_mounts = self.resolve_mounted_images(mounts::resolve_for_task(&config, mounts)?)?;
+        let mounts = self.docker_directory().redirect(mounts::resolve_for_task(&config, mounts)?);
+        let resolved_mounts = self.resolve_mounted_images(mounts)?;
         self.table().reserve_name(Some(&name), &id)?;
         let record = Record {
             mounts: name_anonymous_volumes(anonymous.apply(resolved_mounts, &config.labels)),
@@ -124,6 +125,7 @@ impl Engine {
             }
             None => NetworkNamespace::Host,
         };
+        self.docker_directory().write(&entry.record());
         let created = self
             .create_task_resources(&entry, &settings, image.layers, network_namespace, files, volume_ids)
             .await;

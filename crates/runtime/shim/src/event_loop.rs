@@ -62,7 +62,8 @@ struct Shim {
 pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: UnixStream) -> io::Result<()> {
     let PreparedContainer { cgroups, pid, process, listener, monitor, ends, joinable, forwarder } = prepared;
     let writer = (!launch.spec.discard_log).then(|| LogWriter::open(launch.paths.log(), &launch.spec.log));
-    let recorder = Recorder::new(writer.transpose()?, forwarder);
+    let writer = writer.transpose()?.map(|writer| writer.with_alias(launch.paths.log_alias(&launch.spec.id)));
+    let recorder = Recorder::new(writer, forwarder);
     let input_ends = if launch.spec.stdin_once { StdinClose::AfterFirstWriter } else { StdinClose::Never };
     let mut shim = Shim {
         launch,

@@ -106,6 +106,14 @@ impl ContainerPaths {
     pub fn log(&self) -> PathBuf {
         self.dir.join("json.log")
     }
+    /// The name that Docker gives [`ContainerPaths::log`], in the directory that the engine creates for collectors.
+    pub(crate) fn log_alias(&self, id: &str) -> PathBuf {
+        self.dir
+            .parent()
+            .unwrap_or(&self.dir)
+            .with_file_name("docker")
+            .join(format!("containers/{id}/{id}-json.log"))
+    }
     /// The standard error of the shim, such as panic messages.
     pub fn shim_stderr(&self) -> PathBuf {
         self.dir.join("shim.err")

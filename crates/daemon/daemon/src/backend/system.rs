@@ -167,7 +167,8 @@ fn address_pools(settings: &network::Settings) -> Vec<json::AddressPool> {
 
 /// Returns Docker's version with Drover's as build metadata, which comparisons of versions ignore.
 fn server_version() -> String {
-    format!("{DOCKER_VERSION}+drover.{VERSION}")
+    // cAdvisor refuses a text with a second `N.N.N`.
+    format!("{DOCKER_VERSION}+drover.{}", VERSION.replace('.', "-"))
 }
 
 /// Returns the modification time of this program, which packages preserve. A time in the binary would make builds

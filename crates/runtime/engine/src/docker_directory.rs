@@ -1,0 +1,130 @@
+//! The files that collectors expect in `/var/lib/docker`, in the subdirectory `docker` of the data root.
+//!
+//! It is apart from the directories of the containers, where a pattern such as `*/*.log` would match both names of a
+//! log, and which hold environment variables and writable layers. Shims link the logs into it. All of it is derived, so
+//! that a failure to write it stops no container.
+
+pub(crate) mod bind_source;
+
+use std::collections::BTreeSet;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use container_config::mounts::Mount;
+use file_system::atomic::{self, SyncMode};
+
+use crate::record::Record;
+
+const DIRECTORY: &str = "docker";
+/// The writable layer that cAdvisor is given for all containers. It adds the size of `containers/ID`, with the real one.
+const EMPTY_LAYER: &str = "empty";
+
+/// The writer of the directory. Without a data root, it does nothing.
+#[derive(Clone)]
+pub(crate) struct DockerDirectory {
+    data_root: Option<PathBuf>,
+}
+
+impl DockerDirectory {
+    pub(crate) fn new(data_root: Option<PathBuf>) -> Self {
+        Self { data_root }
+    }
+
+    /// Creates the directory, with exactly these containers.
+    pub(crate) fn reconcile(&self, records: &[Record]) {
+        let (Some(data_root), Some(containers)) = (&self.data_root, self.containers()) else { return };
+        if let Err(error) = create_layout(data_root) {
+            tracing::warn!(%error, "cannot create the directories for collectors");
+        }
+        let ids: BTreeSet<&str> = records.iter().map(|record| record.id.as_str()).collect();
+        for entry in fs::read_dir(containers).into_iter().flatten().flatten() {
+            if !entry.file_name().to_str().is_some_and(|id| ids.contains(id)) {
+                delete(&entry.path());
+            }
+        }
+        records.iter().for_each(|record| self.write(record));
+    }
+
+    /// Adds or updates a container. Its log appears if its shim starts afterwards.
+    pub(crate) fn write(&self, record: &Record) {
+        if let Some(containers) = self.containers()
+            && let Err(error) = write_container(&containers.join(record.id.as_str()), record)
+        {
+            tracing::warn!(container = record.id.as_str(), %error, "cannot write the files for collectors");
+        }
+    }
+
+    /// Removes a container, and returns its open files. Closing them frees their blocks, which can wait for the disk.
+    pub(crate) fn remove(&self, id: &str) -> Vec<File> {
+        let Some(dir) = self.containers().map(|containers| containers.join(id)) else { return Vec::new() };
+        let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
+        let files = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
+        let paths = files.map(|entry| entry.path()).chain([dir.clone()]);
+        let open = paths.filter_map(|path| File::open(path).ok()).collect();
+        delete(&dir);
+        open
+    }
+
+    /// Replaces the sources of bind mounts in `/var/lib/docker`, unless a dockerd uses that directory.
+    pub(crate) fn redirect(&self, mounts: Vec<Mount>) -> Vec<Mount> {
+        match &self.data_root {
+            Some(data_root) if mounts.iter().filter_map(bind_source::of).any(bind_source::is_served) => {
+                bind_source::redirect(&mounts, data_root, &|path| path.exists())
+            }
+            Some(_) | None => mounts,
+        }
+    }
+
+    fn containers(&self) -> Option<PathBuf> {
+        Some(self.data_root.as_ref()?.join(DIRECTORY).join("containers"))
+    }
+}
+
+fn create_layout(data_root: &Path) -> io::Result<()> {
+    create_dir(&data_root.join(DIRECTORY).join("containers"))?;
+    create_dir(&data_root.join(DIRECTORY).join("volumes"))?;
+    // cAdvisor reads these below `DockerRootDir`, and ignores a container without `mounts/ID/mount-id`.
+    create_dir(&data_root.join("overlay2").join(EMPTY_LAYER).join("diff"))?;
+    let layers = data_root.join("image/overlay2/layerdb");
+    create_dir(&layers)?;
+    match symlink(format!("../../../{DIRECTORY}/containers"), layers.join("mounts")) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        result => result,
+    }
+}
+
+fn write_container(dir: &Path, record: &Record) -> io::Result<()> {
+    let (id, config) = (record.id.as_str(), &record.config);
+    let description = serde_json::json!({
+        "ID": id,
+        "Name": format!("/{}", record.name),
+        "Created": record.created,
+        "Image": record.image_id,
+        "LogPath": format!("{}/containers/{id}/{id}-json.log", bind_source::DOCKER_ROOT),
+        "Config": {"Hostname": config.hostname, "Image": record.image, "Labels": config.labels},
+    })
+    .to_string();
+    create_dir(dir)?;
+    for (name, text) in [("config.v2.json", description.as_str()), ("mount-id", EMPTY_LAYER)] {
+        let path = dir.join(name);
+        if !fs::read_to_string(&path).is_ok_and(|present| present == text) {
+            atomic::replace(&path, text.as_bytes(), 0o600, SyncMode::None).map_err(|error| error.source)?;
+        }
+    }
+    Ok(())
+}
+
+fn create_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+fn delete(dir: &Path) {
+    // Collectors may store their positions in files beside the directories.
+    if dir.is_dir()
+        && let Err(error) = fs::remove_dir_all(dir)
+    {
+        tracing::warn!(%error, "cannot delete {}", dir.display());
+    }
+}
