@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use client::{Context, Route};
 use engine_json::import::{Dockerd, Location};
 use serde_json::Value;
+use swarm_import::task::{Task, TaskState};
 use swarm_import::{Options, Plan, is_job};
 
 pub use crate::source::SourceArguments as Arguments;
@@ -84,7 +85,7 @@ async fn unswitched_services(context: &mut Context, in_swarm: &Value, plan: &Pla
 async fn failing_services(context: &mut Context, in_swarm: &Value) -> Result<Vec<String>> {
     let before = observe_drover(context).await?;
     // A task in a crash loop runs for a part of the time.
-    if before.values().flat_map(|state| &state.tasks).any(|task| task["Status"]["State"] == "failed") {
+    if before.values().flat_map(|state| &state.tasks).any(|task| task.status.state == TaskState::Failed) {
         report(context, "Checking that the tasks keep running");
         tokio::time::sleep(MONITOR_PERIOD).await;
     }
@@ -106,9 +107,9 @@ async fn failing_services(context: &mut Context, in_swarm: &Value) -> Result<Vec
 
 /// Returns the services of Drover with their tasks, by name.
 async fn observe_drover(context: &Context) -> Result<BTreeMap<String, ServiceState>> {
-    let mut tasks: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-    for task in context.engine.get::<Vec<Value>>(Route::new("/tasks")).await? {
-        tasks.entry(text(&task["ServiceID"]).into()).or_default().push(task);
+    let mut tasks: BTreeMap<String, Vec<Task>> = BTreeMap::new();
+    for task in context.engine.get::<Vec<Task>>(Route::new("/tasks")).await? {
+        tasks.entry(task.service_id.clone()).or_default().push(task);
     }
     let mut states = BTreeMap::new();
     for service in context.engine.get::<Vec<Value>>(Route::new("/services")).await? {
@@ -158,6 +159,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::decode;
 
     #[test]
     fn service_that_ran_in_swarm_has_to_keep_running() {
@@ -174,10 +176,10 @@ mod tests {
         ] {
             let mode = replicas.map_or(json!({"Global": {}}), |it| json!({"Replicated": {"Replicas": it}}));
             let spec = json!({"Mode": mode, "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}});
-            let task = |(id, state)| json!({"ID": id, "NodeID": "a", "Status": {"State": state}});
+            let task = |(id, state): (usize, &str)| json!({"ID": id.to_string(), "NodeID": "a", "Status": {"State": state}});
             let [old, new] = [before, after].map(|states| ServiceState {
                 service: json!({"Spec": spec}),
-                tasks: states.split(' ').enumerate().map(task).collect(),
+                tasks: states.split(' ').enumerate().map(task).map(decode).collect(),
             });
 
             assert_eq!(task_problem(&old, &new, in_swarm).is_none(), passes, "{before}, {after}");

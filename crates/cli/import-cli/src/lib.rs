@@ -9,6 +9,7 @@ mod node;
 mod plan;
 mod prepare;
 mod record;
+mod response;
 mod revert;
 mod source;
 mod switch;

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail};
 use client::{EngineClient, Route};
 use serde_json::json;
 
-use crate::source::{get, text};
+use crate::response::{System, Versioned, fetch};
 
 pub const CONFIG_NAME: &str = "drover-import-lock";
 const FILE: &str = "/run/drover-import.lock";
@@ -31,25 +31,24 @@ impl Lock {
             }
             result => result.with_context(|| format!("lock {FILE}"))?,
         }
-        let host = get(docker, Route::new("/info")).await?;
-        let node = &host["Swarm"]["NodeID"];
+        let host: System = fetch(docker, Route::new("/info")).await?;
+        let node = &host.swarm.node_id;
         // Swarm refuses a config without data.
-        let spec =
-            json!({"Name": CONFIG_NAME, "Data": "Cg==", "Labels": {"node": node, "host": host["Name"]}});
+        let spec = json!({"Name": CONFIG_NAME, "Data": "Cg==", "Labels": {"node": node, "host": host.name}});
         let created = docker.post_raw(Route::new("/configs/create"), &spec).await;
-        let config = match get(docker, Route::new(format!("/configs/{CONFIG_NAME}"))).await {
+        let config = match fetch::<Versioned>(docker, Route::new(format!("/configs/{CONFIG_NAME}"))).await {
             Ok(config) => config,
             Err(error) => return Err(created.map_or_else(Into::into, |_| error).context("lock the swarm")),
         };
-        let holder = &config["Spec"]["Labels"];
-        if holder["node"] != *node {
+        let holder = &config.spec.labels;
+        if holder.get("node") != Some(node) {
             bail!(
                 "a switch or revert is running on {}, or was interrupted: continue there. \
                  If you are sure that it has ended, run `docker config rm {CONFIG_NAME}`",
-                text(&holder["host"])
+                holder.get("host").map_or("", String::as_str)
             );
         }
-        Ok(Self { _file: file, config_id: text(&config["ID"]).to_owned() })
+        Ok(Self { _file: file, config_id: config.id })
     }
 
     pub async fn release(self, docker: &EngineClient) {

@@ -12,6 +12,7 @@ use swarm_import::Options;
 
 use crate::lock::Lock;
 use crate::plan;
+use crate::response::{ClusterNode, VolumeCopies, fetch};
 use crate::source::{Source, get, items};
 use crate::transfer::step::Goal;
 use crate::transfer::{Transfer, TransferArguments, warn};
@@ -42,16 +43,16 @@ async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -
     let transfer = Transfer::new(source.require_docker()?, &plan, Goal::Revert, &arguments.transfer)?;
     let services = transfer.observe(&context.engine).await?;
     let volumes = transfer.movable_volumes(context, &services).await?;
-    let swarm_nodes = get(source.require_docker()?, Route::new("/nodes")).await?;
-    let drover_nodes = get(&context.engine, Route::new("/nodes")).await?;
+    let swarm_nodes: Vec<ClusterNode> = fetch(source.require_docker()?, Route::new("/nodes")).await?;
+    let drover_nodes: Vec<ClusterNode> = fetch(&context.engine, Route::new("/nodes")).await?;
     let drover_services = get(&context.engine, Route::new("/services")).await?;
-    let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
+    let copies: VolumeCopies = fetch(&context.engine, Route::new("/drover/volumes")).await?;
     let clusters = Clusters {
         nodes: &plan.nodes,
-        swarm_nodes: items(&swarm_nodes),
-        drover_nodes: items(&drover_nodes),
+        swarm_nodes: &swarm_nodes,
+        drover_nodes: &drover_nodes,
         drover_services: items(&drover_services),
-        copies: items(&copies["Volumes"]),
+        copies: &copies.volumes,
     };
     let mut findings = check::run(clusters, transfer.group, &services)?;
     for (risk, problem) in findings.risks {

@@ -12,6 +12,7 @@ use docker_host::DockerHost;
 use serde_json::Value;
 use swarm_import::swarm_state::{Object, State};
 
+use crate::response::{Versioned, fetch};
 use crate::{lock, record};
 
 /// Without a quorum, dockerd fails requests only after 20 s.
@@ -110,18 +111,19 @@ async fn differing_kind(docker: &EngineClient, state: &State) -> Result<Option<&
         ("configs", &state.configs),
         ("nodes", &state.nodes),
     ] {
-        if !has_same_versions(stored, &get(docker, Route::new(format!("/{kind}"))).await?) {
+        if !has_same_versions(stored, &fetch::<Vec<Versioned>>(docker, Route::new(format!("/{kind}"))).await?)
+        {
             return Ok(Some(kind));
         }
     }
     Ok(None)
 }
 
-fn has_same_versions(stored: &[Object], listed: &Value) -> bool {
-    let listed: BTreeMap<&str, &Value> =
-        items(listed).iter().map(|object| (text(&object["ID"]), &object["Version"]["Index"])).collect();
+fn has_same_versions(stored: &[Object], listed: &[Versioned]) -> bool {
+    let listed: BTreeMap<&str, u64> =
+        listed.iter().map(|object| (object.id.as_str(), object.version.index)).collect();
     listed.len() == stored.len()
-        && stored.iter().all(|object| listed.get(&*object.id).is_some_and(|index| **index == object.version))
+        && stored.iter().all(|object| listed.get(&*object.id).is_some_and(|index| *index == object.version))
 }
 
 /// Returns a response as it is, so that a spec that is sent back keeps the fields that Drover does not know.

@@ -8,6 +8,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::{Context, Route};
 use engine_json::{DryRunRequest, RiskAssessment};
+use swarm_import::task::TaskState;
 use swarm_import::{Finding, Group, Options, Plan, Risk};
 
 use crate::lock::Lock;
@@ -161,7 +162,7 @@ fn check_risks(group: &Group, accepted: &[Risk]) -> Result<()> {
 fn check_no_running_job(service: &Observation<'_>) -> Result<()> {
     let (name, status) = (&service.planned.name, service.status());
     // During the restart delay, even a rejected task is still to be replaced.
-    let is_retried = service.swarm.tasks.iter().any(|task| task["DesiredState"] == "ready");
+    let is_retried = service.swarm.tasks.iter().any(|task| task.desired_state == TaskState::Ready);
     if status.swarm == InSwarm::Job && (status.is_active_in_swarm || is_retried) {
         bail!("job {name} has not ended in Swarm: wait for it, or remove it");
     }

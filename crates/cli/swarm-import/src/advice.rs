@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::json::{at, entries, list, number, text};
 use crate::service::{has_ended, is_job};
+use crate::task::{Task, TaskState};
 use crate::{Cluster, Level, Risk, Service};
 
 const RESTART_CONDITION: &str = "/TaskTemplate/RestartPolicy/Condition";
@@ -37,7 +38,7 @@ pub(crate) fn is_cronjob(spec: &Value) -> bool {
     spec["Labels"]["swarm.cronjob.schedule"].is_string()
 }
 
-pub(crate) fn check(source: &Value, tasks: &[&Value], cluster: &Cluster, service: &mut Service) {
+pub(crate) fn check(source: &Value, tasks: &[&Task], cluster: &Cluster, service: &mut Service) {
     let Service { spec, findings, image, .. } = service;
     let is_true =
         |value: &Value| value.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true);
@@ -102,16 +103,17 @@ fn replicas(spec: &Value) -> Option<u64> {
 }
 
 /// Returns `true` if the restart policy has left a task that has exited without a replacement.
-fn has_exited_replica(spec: &Value, tasks: &[&Value]) -> bool {
+fn has_exited_replica(spec: &Value, tasks: &[&Task]) -> bool {
     let may_give_up = matches!(text(spec, RESTART_CONDITION), "none" | "on-failure")
         || number(spec, "/TaskTemplate/RestartPolicy/MaxAttempts") > 0;
-    let key = if at(spec, "/Mode/Global").is_object() { "NodeID" } else { "Slot" };
-    let tasks = || tasks.iter().filter(|task| task["DesiredState"] != "remove");
-    let active: BTreeSet<String> =
-        tasks().filter(|task| !has_ended(task)).map(|task| task[key].to_string()).collect();
-    let mut exited = tasks().filter(|task| matches!(text(task, "/Status/State"), "complete" | "failed"));
+    let is_global = at(spec, "/Mode/Global").is_object();
+    let key = |task: &Task| if is_global { task.node().to_owned() } else { task.slot.to_string() };
+    let tasks = || tasks.iter().filter(|task| task.desired_state != TaskState::Remove);
+    let active: BTreeSet<String> = tasks().filter(|task| !has_ended(task)).copied().map(key).collect();
+    let mut exited =
+        tasks().filter(|task| matches!(task.status.state, TaskState::Complete | TaskState::Failed));
     // Slots that were scaled down may keep their history.
     may_give_up
         && replicas(spec).is_none_or(|count| count > active.len() as u64)
-        && exited.any(|task| !active.contains(&task[key].to_string()))
+        && exited.any(|task| !active.contains(&key(task)))
 }

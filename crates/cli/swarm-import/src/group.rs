@@ -7,7 +7,9 @@ use engine_json::import::Location;
 
 use crate::json::{list, text};
 use crate::service::{has_ended, push_new};
+use crate::task::Task;
 use crate::{Finding, Kind, Level, Plan, Risk, Service, Volume, volume};
+use serde::Deserialize;
 
 /// Services that are switched together, since the overlays of two clusters cannot be joined.
 #[derive(Clone, Default)]
@@ -161,7 +163,7 @@ fn derive_fields(group: &mut Group, plan: &Plan) {
 fn report_attachments(state: &State, plan: &Plan, groups: &mut [Group]) {
     for task in state.tasks.iter().map(|task| &task.json) {
         let container = text(task, "/Spec/NetworkAttachmentSpec/ContainerID");
-        if container.is_empty() || has_ended(task) {
+        if container.is_empty() || Task::deserialize(task).is_ok_and(|task| has_ended(&task)) {
             continue;
         }
         let object =

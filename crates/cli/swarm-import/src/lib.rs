@@ -26,6 +26,7 @@ mod service;
 mod settings;
 mod slot;
 pub mod swarm_state;
+pub mod task;
 mod template;
 mod time_zone;
 mod volume;

@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 
 use crate::json::{import_state, number, remove};
 use crate::service::{is_desired_running_or_ready, is_job};
+use crate::task::Task;
 use crate::{Level, Risk, Service};
 
 /// Compares a service of Swarm with the one that was imported from it, if any.
-pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Value], service: &mut Service) {
+pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], service: &mut Service) {
     // A switch does not change jobs in Swarm.
     if is_job(&source["Spec"]) {
         return;

@@ -5,12 +5,14 @@ use std::path::Path;
 
 use crate::swarm_state::State;
 use engine_json::ServiceSpec;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::finding::Findings;
 use crate::json::{
     CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, import_state, list, list_mut, number, remove, text,
 };
+use crate::task::{Task, TaskState};
 use crate::volume::{self, Inventory, Storage};
 use crate::{
     Cluster, Level, Node, Options, Plan, advice, firewall, image, network, progress, risk, secret, slot,
@@ -131,7 +133,11 @@ struct Converter<'a> {
 
 impl Converter<'_> {
     fn convert(&self, source: &crate::swarm_state::Object) -> Service {
-        let tasks = self.tasks.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
+        let mut findings = Findings::with_unknown_fields("service", source);
+        let stored = self.tasks.get(source.id.as_str()).into_iter().flatten();
+        let decoded: Vec<Task> =
+            stored.filter_map(|task| findings.ok_or_refuse(Task::deserialize(*task))).collect();
+        let tasks: &[&Task] = &Vec::from_iter(&decoded);
         let containers = self.containers.get(source.id.as_str()).map_or(&[][..], Vec::as_slice);
         let mut service = Service {
             swarm_id: source.id.clone(),
@@ -140,7 +146,7 @@ impl Converter<'_> {
             registry_auth: source.registry_auth.clone(),
             image: text(&source.json, "/Spec/TaskTemplate/ContainerSpec/Image").into(),
             is_skipped: !self.options.completed_jobs && is_ended_job(&source.json, tasks),
-            findings: Findings::with_unknown_fields("service", source),
+            findings,
             ..Service::default()
         };
         remove(&mut service.spec["Labels"], label::IMPORT_STATE.name);
@@ -246,9 +252,9 @@ impl Converter<'_> {
         }
     }
 
-    fn find_nodes(&self, tasks: &[&Value], service: &mut Service) {
+    fn find_nodes(&self, tasks: &[&Task], service: &mut Service) {
         for task in tasks {
-            let Some(node) = self.plan.node(text(task, "/NodeID")) else { continue };
+            let Some(node) = self.plan.node(task.node()) else { continue };
             service.running += usize::from(is_running(task));
             if has_started(task) {
                 push_new(&mut service.image_nodes, &node.swarm_id);
@@ -262,7 +268,7 @@ impl Converter<'_> {
 }
 
 /// Replaces the findings of a job that is not created.
-fn report_skipped(source: &Value, tasks: &[&Value], service: &mut Service) {
+fn report_skipped(source: &Value, tasks: &[&Task], service: &mut Service) {
     service.findings.list.clear();
     let (level, outcome) = match tasks {
         [] => (Level::Ignored, "has no tasks"),
@@ -281,26 +287,36 @@ pub(crate) fn push_new(list: &mut Vec<String>, item: &str) {
 }
 
 /// Returns `true` if a task runs, and is not being stopped.
-pub fn is_running(task: &Value) -> bool {
-    text(task, "/Status/State") == "running" && task["DesiredState"] == "running"
+pub fn is_running(task: &Task) -> bool {
+    task.status.state == TaskState::Running && task.desired_state == TaskState::Running
 }
 
-pub(crate) fn is_desired_running_or_ready(task: &Value) -> bool {
-    matches!(text(task, "/DesiredState"), "running" | "ready")
+pub(crate) fn is_desired_running_or_ready(task: &Task) -> bool {
+    matches!(task.desired_state, TaskState::Running | TaskState::Ready)
 }
 
-pub(crate) fn has_started(task: &Value) -> bool {
+pub(crate) fn has_started(task: &Task) -> bool {
     matches!(
-        text(task, "/Status/State"),
-        "starting" | "running" | "complete" | "shutdown" | "failed" | "orphaned"
-    ) && !text(task, "/Status/ContainerStatus/ContainerID").is_empty()
+        task.status.state,
+        TaskState::Starting
+            | TaskState::Running
+            | TaskState::Complete
+            | TaskState::Shutdown
+            | TaskState::Failed
+            | TaskState::Orphaned
+    ) && task.status.container_status.as_ref().is_some_and(|status| !status.container_id.is_empty())
 }
 
 /// Returns `true` if a task is in a terminal state.
-pub fn has_ended(task: &Value) -> bool {
+pub fn has_ended(task: &Task) -> bool {
     matches!(
-        text(task, "/Status/State"),
-        "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned"
+        task.status.state,
+        TaskState::Complete
+            | TaskState::Shutdown
+            | TaskState::Failed
+            | TaskState::Rejected
+            | TaskState::Remove
+            | TaskState::Orphaned
     )
 }
 
@@ -309,28 +325,31 @@ pub fn is_job(spec: &Value) -> bool {
     at(spec, "/Mode/ReplicatedJob").is_object() || at(spec, "/Mode/GlobalJob").is_object()
 }
 
-fn is_ended_job(service: &Value, tasks: &[&Value]) -> bool {
+fn is_ended_job(service: &Value, tasks: &[&Task]) -> bool {
     is_job(&service["Spec"])
         && !advice::is_cronjob(&service["Spec"])
-        && tasks.iter().all(|task| has_ended(task) && task["DesiredState"] != "ready")
+        && tasks.iter().all(|task| has_ended(task) && task.desired_state != TaskState::Ready)
 }
 
 /// Returns `true` if the last task that has ended in some slot has failed. Earlier runs of a job do not count.
-fn has_failed(service: &Value, tasks: &[&Value]) -> bool {
+fn has_failed(service: &Value, tasks: &[&Task]) -> bool {
     let iteration = number(service, "/JobStatus/JobIteration/Index");
     let is_global =
         ["/Spec/Mode/Global", "/Spec/Mode/GlobalJob"].iter().any(|mode| at(service, mode).is_object());
-    let mut last: BTreeMap<(u64, &str), &Value> = BTreeMap::new();
-    for &task in
-        tasks.iter().filter(|task| has_ended(task) && number(task, "/JobIteration/Index") == iteration)
+    let mut last: BTreeMap<(u64, &str), &Task> = BTreeMap::new();
+    for &task in tasks
+        .iter()
+        .filter(|task| has_ended(task) && task.job_iteration.as_ref().map_or(0, |it| it.index) == iteration)
     {
-        let node = if is_global { text(task, "/NodeID") } else { "" };
-        let newest = last.entry((number(task, "/Slot"), node)).or_insert(task);
-        if text(task, "/CreatedAt") > text(newest, "/CreatedAt") {
+        let node = if is_global { task.node() } else { "" };
+        let newest = last.entry((task.slot, node)).or_insert(task);
+        if task.created_at > newest.created_at {
             *newest = task;
         }
     }
-    last.values().any(|task| matches!(text(task, "/Status/State"), "failed" | "rejected" | "orphaned"))
+    last.values().any(|task| {
+        matches!(task.status.state, TaskState::Failed | TaskState::Rejected | TaskState::Orphaned)
+    })
 }
 
 /// Writes the ports that Swarm has chosen into the spec, since clients know them.

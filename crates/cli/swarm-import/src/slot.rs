@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Mode, ServiceSpec};
-use serde_json::Value;
 
-use crate::json::{number, text};
 use crate::service::{has_ended, has_started, is_desired_running_or_ready, is_running};
+use crate::task::{Task, TaskState};
 use crate::{Node, Plan};
 
 #[derive(Default)]
@@ -25,18 +24,17 @@ pub(crate) struct Slots<'a> {
 
 pub(crate) fn find<'a>(
     spec: &ServiceSpec,
-    tasks: &[&'a Value],
+    tasks: &[&'a Task],
     is_stopped: bool,
     plan: &'a Plan,
 ) -> Slots<'a> {
-    let rank = |task: &'a Value| (is_running(task), has_started(task), text(task, "/CreatedAt"));
-    let mut last: BTreeMap<(u64, &str), (&Value, bool)> = BTreeMap::new();
-    for &task in tasks.iter().filter(|task| task["DesiredState"] != "remove") {
-        let key =
-            if spec.mode.has_slots() { (number(task, "/Slot"), "") } else { (0, text(task, "/NodeID")) };
+    let rank = |task: &'a Task| (is_running(task), has_started(task), task.created_at.as_str());
+    let mut last: BTreeMap<(u64, &str), (&Task, bool)> = BTreeMap::new();
+    for &task in tasks.iter().filter(|task| task.desired_state != TaskState::Remove) {
+        let key = if spec.mode.has_slots() { (task.slot, "") } else { (0, task.node()) };
         let (best, is_live) = last.entry(key).or_insert((task, false));
         *is_live |=
-            is_desired_running_or_ready(task) && (!has_ended(task) || task["DesiredState"] == "ready");
+            is_desired_running_or_ready(task) && (!has_ended(task) || task.desired_state == TaskState::Ready);
         if rank(task) > rank(best) {
             *best = task;
         }
@@ -49,14 +47,14 @@ pub(crate) fn find<'a>(
             last.retain(|_, (_, is_live)| *is_live);
         }
         slots.is_ambiguous = last.len() > replicas;
-        let has_run = |task: &Value| is_running(task) || task["Status"]["State"] == "complete";
+        let has_run = |task: &Task| is_running(task) || task.status.state == TaskState::Complete;
         slots.failing.extend(last.iter().filter(|(_, (task, _))| !has_run(task)).map(|((slot, _), _)| *slot));
     }
-    let node = |task: &Value| plan.node(text(task, "/NodeID")).filter(|_| has_started(task));
+    let node = |task: &Task| plan.node(task.node()).filter(|_| has_started(task));
     slots.last_nodes.extend(last.into_iter().map(|((slot, _), (task, _))| (slot, node(task))));
     let running = tasks.iter().copied().filter(|task| is_running(task));
-    slots.running_nodes.extend(running.map(|task| text(task, "/NodeID")));
+    slots.running_nodes.extend(running.map(|task| task.node()));
     let started = tasks.iter().copied().filter(|task| has_started(task));
-    slots.history.extend(started.map(|task| (number(task, "/Slot"), text(task, "/NodeID"))));
+    slots.history.extend(started.map(|task| (task.slot, task.node())));
     slots
 }

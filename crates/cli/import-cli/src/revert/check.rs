@@ -9,17 +9,18 @@ use super::placement::{obstacle, unconstrained_volume};
 use super::risk::{self, Risk};
 use super::storage;
 use crate::record::{self, Record};
+use crate::response::{ClusterNode, VolumeCopy};
 use crate::source::{items, text};
 use crate::transfer::observation::Observation;
 
 /// The objects of both clusters, as their APIs return them.
 pub struct Clusters<'a> {
     pub nodes: &'a [Node],
-    pub swarm_nodes: &'a [Value],
-    pub drover_nodes: &'a [Value],
+    pub swarm_nodes: &'a [ClusterNode],
+    pub drover_nodes: &'a [ClusterNode],
     pub drover_services: &'a [Value],
     /// The volumes of all nodes of Drover.
-    pub copies: &'a [Value],
+    pub copies: &'a [VolumeCopy],
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -80,11 +81,11 @@ impl Check<'_> {
 
     fn down_nodes(&mut self) {
         let used: Vec<String> = self.services.iter().flat_map(|service| service.drover.nodes()).collect();
-        for node in self.clusters.drover_nodes.iter().filter(|node| node["Status"]["State"] == "down") {
-            if self.group.has_storage && used.iter().any(|id| node["ID"] == *id) {
+        for node in self.clusters.drover_nodes.iter().filter(|node| node.status.state == "down") {
+            if self.group.has_storage && used.contains(&node.id) {
                 self.findings.refusals.push(format!(
                     "node {} is down, and may still run tasks of the group: start its daemon",
-                    text(&node["Description"]["Hostname"])
+                    node.description.hostname
                 ));
             }
         }
@@ -119,18 +120,15 @@ impl Check<'_> {
 
     /// Finds the copies that the group has got since the switch.
     fn remaining_copies(&mut self) {
-        for copy in
-            self.clusters.copies.iter().filter(|it| matches!(text(&it["Status"]), "bound" | "unbound"))
+        for copy in self.clusters.copies.iter().filter(|it| matches!(it.status.as_str(), "bound" | "unbound"))
         {
-            let name = text(&copy["Name"]);
+            let name = copy.name.as_str();
             let namesakes = || self.group.volumes.iter().filter(|volume| volume.name == name);
-            let is_moved = namesakes()
-                .filter_map(|volume| self.node(&volume.node))
-                .any(|node| node.id.as_deref() == copy["NodeID"].as_str());
-            let mut users =
-                items(&copy["Replicas"]).iter().filter_map(|replica| text(replica).split('.').next());
+            let is_moved =
+                namesakes().filter_map(|volume| self.node(&volume.node)).any(|node| node.id == copy.node_id);
+            let mut users = copy.replicas.iter().filter_map(|replica| replica.split('.').next());
             if !is_moved && (namesakes().next().is_some() || users.any(|service| self.is_member(service))) {
-                let host = text(&copy["Node"]);
+                let host = copy.node.as_str();
                 let problem = format!("volume {name} on {host} stays in Drover, with its data");
                 // If the plan has not found the original, it may be this copy.
                 let object = format!("volume {name}");
@@ -200,7 +198,7 @@ impl Check<'_> {
         let refusals = &mut self.findings.refusals;
         for volume in &record.volumes {
             let is_needed = volume.replicas.iter().any(|replica| Some(replica.slot) <= record.replicas);
-            let node = nodes.iter().find(|node| is_needed && node["ID"] == volume.node);
+            let node = nodes.iter().find(|node| is_needed && node.id == volume.node);
             if let Some(obstacle) = node.and_then(|node| obstacle(spec, node)) {
                 return refusals
                     .push(format!("Swarm cannot start {name} with volume {}: {obstacle}", volume.name));
@@ -215,8 +213,8 @@ impl Check<'_> {
     }
 
     fn paused_nodes(&mut self, stopped: &Value, record: &Record) -> Result<()> {
-        let active = self.clusters.swarm_nodes.iter().filter(|node| node["Spec"]["Availability"] == "active");
-        let active: Vec<&str> = active.map(|node| text(&node["ID"])).collect();
+        let active = self.clusters.swarm_nodes.iter().filter(|node| node.spec.availability == "active");
+        let active: Vec<&str> = active.map(|node| node.id.as_str()).collect();
         if record::needs_paused_nodes(stopped, record, &active)? {
             let name = text(&stopped["Name"]);
             self.findings

@@ -7,6 +7,7 @@ pub use swarm_import::Risk;
 
 use super::placement::obstacle;
 use crate::record::Record;
+use crate::response::ClusterNode;
 use crate::source::text;
 use crate::transfer::observation::Observation;
 
@@ -46,11 +47,11 @@ pub fn missing_image(
     spec: &Value,
     record: &Record,
     nodes: &[Node],
-    swarm_nodes: &[Value],
+    swarm_nodes: &[ClusterNode],
 ) -> Option<(Risk, String)> {
     let image = image(spec);
     let is_eligible =
-        |node: &&Node| swarm_nodes.iter().any(|it| it["ID"] == node.swarm_id && obstacle(spec, it).is_none());
+        |node: &&Node| swarm_nodes.iter().any(|it| it.id == node.swarm_id && obstacle(spec, it).is_none());
     let lacks_image = |node: &&Node| node.dockerd.as_ref().is_some_and(|dockerd| !has_image(dockerd, image));
     let (former, others): (Vec<&Node>, Vec<&Node>) =
         nodes.iter().filter(is_eligible).partition(|node| record.nodes.contains(&node.swarm_id));

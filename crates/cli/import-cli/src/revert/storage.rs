@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use swarm_import::task::{Task, TaskState};
 use swarm_import::{Backing, Daemon, Group, MountedStorage, Mounts, Node, is_job, is_running};
 
 use super::check::{Clusters, Findings, mounts};
 use super::placement::obstacle;
 use super::risk::Risk;
 use crate::record;
-use crate::source::text;
 use crate::transfer::observation::{Observation, ServiceState, is_desired};
 
 struct MountCheck<'a> {
@@ -39,7 +39,7 @@ pub fn check(
         return findings.risks.push((Risk::ChangedStorage, problem));
     };
     let is_eligible = |node: &&Node| {
-        clusters.swarm_nodes.iter().any(|it| it["ID"] == node.swarm_id && obstacle(spec, it).is_none())
+        clusters.swarm_nodes.iter().any(|it| it.id == node.swarm_id && obstacle(spec, it).is_none())
     };
     let eligible: Vec<&Node> = clusters.nodes.iter().filter(is_eligible).collect();
     let mut check = MountCheck { nodes: clusters.nodes, group, service, original, findings };
@@ -84,8 +84,9 @@ impl<'a> MountCheck<'a> {
     /// Swarm starts the slots from 1, whose data is outdated if Drover has scaled them down and kept higher ones.
     fn check_slots(&mut self, replicas: u64) {
         let Observation { planned, drover, .. } = self.service;
-        let live =
-            || drover.tasks.iter().filter(|task| is_desired(task)).filter_map(|task| task["Slot"].as_u64());
+        let live = || {
+            drover.tasks.iter().filter(|task| is_desired(task)).map(|task| task.slot).filter(|slot| *slot > 0)
+        };
         if let Some(higher) = live().find(|slot| *slot > replicas && !drover.service.is_null())
             && let Some(vacant) = (1..=replicas).find(|slot| live().all(|it| it != *slot))
             && !self.original.resolve(Daemon::Drover, vacant, None).is_empty()
@@ -104,7 +105,7 @@ impl<'a> MountCheck<'a> {
         let bound = volumes.rfind(|volume| volume.replicas.iter().any(|replica| replica.slot == slot));
         let bound = bound.and_then(|volume| self.swarm_node(&volume.node));
         let running = last_task(swarm, slot).filter(|task| is_running(task));
-        let fixed = running.and_then(|task| self.swarm_node(text(&task["NodeID"]))).or(bound);
+        let fixed = running.and_then(|task| self.swarm_node(task.node())).or(bound);
         let destinations = if fixed.is_some() { fixed.as_slice() } else { eligible };
         let task = last_task(drover, slot);
         let mut origins = match task {
@@ -168,8 +169,8 @@ impl<'a> MountCheck<'a> {
         nodes
     }
 
-    fn drover_node(&self, task: &Value) -> Option<&'a Node> {
-        self.nodes.iter().find(|node| node.id.as_deref() == Some(text(&task["NodeID"])))
+    fn drover_node(&self, task: &Task) -> Option<&'a Node> {
+        self.nodes.iter().find(|node| node.id.as_deref() == Some(task.node()))
     }
 
     fn swarm_node(&self, id: &str) -> Option<&'a Node> {
@@ -188,16 +189,25 @@ fn at<'a>(mounts: &'a [(PathBuf, MountedStorage)], target: &Path) -> Option<&'a 
 }
 
 /// Returns the tasks that may have written data. The state of a removed service has those of other services.
-fn started_tasks(state: &ServiceState) -> impl Iterator<Item = &Value> {
+fn started_tasks(state: &ServiceState) -> impl Iterator<Item = &Task> {
     state.tasks.iter().filter(|task| {
-        let task_state = text(&task["Status"]["State"]);
+        let task_state = task.status.state;
         !state.service.is_null()
-            && task["NodeID"].is_string()
-            && matches!(task_state, "starting" | "running" | "complete" | "shutdown" | "failed" | "orphaned")
+            && task.node_id.is_some()
+            && matches!(
+                task_state,
+                TaskState::Starting
+                    | TaskState::Running
+                    | TaskState::Complete
+                    | TaskState::Shutdown
+                    | TaskState::Failed
+                    | TaskState::Orphaned
+            )
     })
 }
 
-fn last_task(state: &ServiceState, slot: u64) -> Option<&Value> {
-    let tasks = started_tasks(state).filter(|task| task["Slot"] == slot && task["DesiredState"] != "remove");
-    tasks.max_by_key(|task| (is_running(task), text(&task["CreatedAt"])))
+fn last_task(state: &ServiceState, slot: u64) -> Option<&Task> {
+    let tasks =
+        started_tasks(state).filter(|task| task.slot == slot && task.desired_state != TaskState::Remove);
+    tasks.max_by_key(|task| (is_running(task), task.created_at.clone()))
 }

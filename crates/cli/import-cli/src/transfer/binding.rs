@@ -1,26 +1,27 @@
 //! Whether the copy of a volume that Swarm has used is still the current one in Drover; pure.
 
 use anyhow::{Context as _, Result, bail, ensure};
-use serde_json::Value;
 use swarm_import::{Node, Replica, Volume};
 
-use crate::source::{items, text};
+use crate::response::VolumeCopy;
 
 /// Fails if a replica has gone on to another copy. `node` and `host` are the id and the name in Drover of the node of
 /// the volume; `copies` are those of all nodes.
-pub fn check(volume: &Volume, node: &str, host: &str, copies: &[Value]) -> Result<()> {
+pub fn check(volume: &Volume, node: &str, host: &str, copies: &[VolumeCopy]) -> Result<()> {
     let name = &volume.name;
-    let (own, others): (Vec<&Value>, Vec<&Value>) =
-        copies.iter().filter(|copy| copy["Name"] == *name).partition(|copy| copy["NodeID"] == node);
+    let (own, others): (Vec<&VolumeCopy>, Vec<&VolumeCopy>) = copies
+        .iter()
+        .filter(|copy| copy.name == *name)
+        .partition(|copy| copy.node_id.as_deref() == Some(node));
     ensure!(
-        own.iter().all(|copy| copy["Status"] != "unfinished move"),
+        own.iter().all(|copy| copy.status != "unfinished move"),
         "a move of volume {name} from or to {host} has not ended: repeat `drover volume move`"
     );
     for replica in &volume.replicas {
         let replica = replica_name(replica);
-        let is_used = |copy: &&Value| items(&copy["Replicas"]).iter().any(|user| *user == replica);
+        let is_used = |copy: &&VolumeCopy| copy.replicas.contains(&replica);
         let Some(current) = others.iter().copied().find(is_used) else { continue };
-        let current = text(&current["Node"]);
+        let current = current.node.as_str();
         let problem = format!("{replica} has volume {name} on {current} in Drover, but on {host} in Swarm");
         let remedy = format!("`drover volume move --from {current} {name} {host}`");
         if own.is_empty() {
@@ -44,19 +45,22 @@ fn replica_name(replica: &Replica) -> String {
 }
 
 /// Gives the replicas of some services the copies to which Drover has bound them.
-pub fn apply(volumes: &[Volume], services: &[&str], nodes: &[Node], copies: &[Value]) -> Result<Vec<Volume>> {
+pub fn apply(
+    volumes: &[Volume],
+    services: &[&str],
+    nodes: &[Node],
+    copies: &[VolumeCopy],
+) -> Result<Vec<Volume>> {
     let mut applied: Vec<Volume> =
         volumes.iter().filter(|volume| volume.replicas.is_empty()).cloned().collect();
     for Volume { name, node, replicas } in volumes {
         for replica in replicas {
             let (user, mut node) = (replica_name(replica), node);
-            let is_bound = |copy: &&Value| {
-                copy["Name"] == *name && items(&copy["Replicas"]).iter().any(|it| *it == user)
-            };
+            let is_bound = |copy: &&VolumeCopy| copy.name == *name && copy.replicas.contains(&user);
             if services.contains(&replica.service.as_str())
                 && let Some(copy) = copies.iter().find(is_bound)
             {
-                let bound = nodes.iter().find(|node| node.id.as_deref() == copy["NodeID"].as_str());
+                let bound = nodes.iter().find(|node| node.id == copy.node_id);
                 let problem = || {
                     format!("{user} has volume {name} outside of the swarm: remove its service from Swarm")
                 };
@@ -82,6 +86,7 @@ mod tests {
     use swarm_import::find_stray_copy;
 
     use super::*;
+    use crate::response::decode;
 
     /// Returns the refusal for `db.1` on node `a`, given the node, status and replica of each copy.
     fn refusal(copies: &[(&str, &str, &str)]) -> String {
@@ -90,7 +95,10 @@ mod tests {
         let copies = copies.iter().map(|(node, status, replica)| {
             json!({"Name": "data", "NodeID": node, "Node": node, "Status": status, "Replicas": [replica]})
         });
-        check(&volume, "a", "a", &Vec::from_iter(copies)).err().map(|it| it.to_string()).unwrap_or_default()
+        check(&volume, "a", "a", &Vec::from_iter(copies.map(decode::<VolumeCopy>)))
+            .err()
+            .map(|it| it.to_string())
+            .unwrap_or_default()
     }
 
     #[test]
@@ -108,7 +116,8 @@ mod tests {
             let replicas = vec![Replica { service: service.into(), slot: 1 }];
             Volume { name: "data".into(), node: node.into(), replicas }
         };
-        let copies = [json!({"Name": "data", "NodeID": "new-a", "Replicas": ["db.1"]})];
+        let copies =
+            [json!({"Name": "data", "NodeID": "new-a", "Replicas": ["db.1"]})].map(decode::<VolumeCopy>);
         let (stray, both) = ([on("b", "db")], [on("a", "backup"), on("b", "db")]);
 
         assert_eq!(apply(&stray, &["db"], &nodes, &copies).unwrap(), [on("a", "db")]);

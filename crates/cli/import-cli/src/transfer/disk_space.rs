@@ -77,7 +77,7 @@ fn has_moved(before: &ServiceState, after: &ServiceState) -> bool {
         !before
             .tasks
             .iter()
-            .any(|old| is_unfinished(old) && old["Slot"] == new["Slot"] && old["NodeID"] == new["NodeID"])
+            .any(|old| is_unfinished(old) && old.slot == new.slot && old.node_id == new.node_id)
     })
 }
 
@@ -86,6 +86,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::decode;
 
     #[test]
     fn copy_needs_an_inode_for_each_file() {
@@ -101,7 +102,7 @@ mod tests {
             let tasks = tasks
                 .iter()
                 .map(|(node, state)| json!({"Slot": 1, "NodeID": node, "Status": {"State": state}}));
-            ServiceState { tasks: tasks.collect(), ..ServiceState::default() }
+            ServiceState { tasks: tasks.map(decode).collect(), ..ServiceState::default() }
         };
         let before = state(&[("a", "failed"), ("b", "running")]);
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use client::Context;
-use serde_json::Value;
 use swarm_import::is_running;
+use swarm_import::task::{Task, TaskState};
 
 use super::observation::ServiceState;
 use super::{Transfer, Wait, report};
@@ -43,16 +43,15 @@ impl Transfer<'_> {
 
 /// Returns `true` if a task has failed between two observations, or an earlier one was not yet replaced at the first.
 pub fn is_failing(before: &ServiceState, after: &ServiceState, expected: u64) -> bool {
-    let has_failed = |task: &&Value| task["Status"]["State"] == "failed";
-    let is_new = |task: &Value| before.tasks.iter().filter(has_failed).all(|old| old["ID"] != task["ID"]);
+    let has_failed = |task: &&Task| task.status.state == TaskState::Failed;
+    let is_new = |task: &Task| before.tasks.iter().filter(has_failed).all(|old| old.id != task.id);
     let was_incomplete = before.counts().ready < expected;
     expected > 0 && after.tasks.iter().filter(has_failed).any(|task| was_incomplete || is_new(task))
 }
 
 /// Counts the tasks that run at both observations, or have completed for good.
 pub fn count_stable(before: &ServiceState, after: &ServiceState) -> u64 {
-    let was_running =
-        |task: &Value| before.tasks.iter().any(|old| old["ID"] == task["ID"] && is_running(old));
+    let was_running = |task: &Task| before.tasks.iter().any(|old| old.id == task.id && is_running(old));
     after.tasks.iter().filter(|task| is_running(task) && was_running(task)).count() as u64 + after.completed()
 }
 
@@ -61,13 +60,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::decode;
 
     fn state(states: &str) -> ServiceState {
         let tasks = states
             .split(' ')
-            .zip(0..)
-            .map(|(state, id)| json!({"ID": id, "DesiredState": "running", "Status": {"State": state}}));
-        ServiceState { tasks: tasks.collect(), ..ServiceState::default() }
+            .zip(0_u32..)
+            .map(|(state, id)| json!({"ID": id.to_string(), "DesiredState": "running", "Status": {"State": state}}));
+        ServiceState { tasks: tasks.map(decode).collect(), ..ServiceState::default() }
     }
 
     #[test]

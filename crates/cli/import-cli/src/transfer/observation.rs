@@ -7,12 +7,14 @@ use client::{EngineClient, Route};
 use engine_json::Filters;
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
+use swarm_import::task::{Task, TaskState};
 use swarm_import::{Service, has_ended, is_job};
 
 use super::step::{Goal, InDrover, InSwarm, Status, Step};
 use super::{CONCURRENT_REQUESTS, Transfer};
 use crate::node;
 use crate::record::{self, Record, TaskCounts};
+use crate::response::fetch;
 use crate::source::{get, items, text};
 
 /// Keeps the URL of a list request short.
@@ -23,7 +25,7 @@ const FILTERS_MAX: usize = 100;
 pub struct ServiceState {
     /// `null` if it does not exist.
     pub service: Value,
-    pub tasks: Vec<Value>,
+    pub tasks: Vec<Task>,
 }
 
 /// A service in both clusters.
@@ -36,13 +38,13 @@ pub struct Observation<'a> {
 }
 
 /// Returns `true` if a task has a container that has not exited, or may yet get one.
-pub fn is_unfinished(task: &Value) -> bool {
-    !has_ended(task) && (is_desired(task) || task["NodeID"].is_string())
+pub fn is_unfinished(task: &Task) -> bool {
+    !has_ended(task) && (is_desired(task) || task.node_id.is_some())
 }
 
 /// Returns `true` unless a task is to be shut down or removed.
-pub fn is_desired(task: &Value) -> bool {
-    !matches!(text(&task["DesiredState"]), "shutdown" | "remove")
+pub fn is_desired(task: &Task) -> bool {
+    !matches!(task.desired_state, TaskState::Shutdown | TaskState::Remove)
 }
 
 impl ServiceState {
@@ -54,11 +56,12 @@ impl ServiceState {
     pub fn counts(&self) -> TaskCounts {
         let completed = self.completed();
         let mut counts = TaskCounts { assigned: completed, ready: completed };
-        for task in self.tasks.iter().filter(|task| is_desired(task) && task["Status"]["State"] != "complete")
+        for task in
+            self.tasks.iter().filter(|task| is_desired(task) && task.status.state != TaskState::Complete)
         {
-            let status = &task["Status"];
-            counts.assigned += u64::from(task["NodeID"].is_string());
-            counts.ready += u64::from(status["State"] == "running" && status["AwaitedPorts"].is_null());
+            let status = &task.status;
+            counts.assigned += u64::from(task.node_id.is_some());
+            counts.ready += u64::from(status.state == TaskState::Running && status.awaited_ports.is_none());
         }
         counts
     }
@@ -69,16 +72,15 @@ impl ServiceState {
         {
             return 0;
         }
-        let mut last: BTreeMap<String, &Value> = BTreeMap::new();
-        for task in self.tasks.iter().filter(|task| task["DesiredState"] != "remove") {
-            let key = if task["Slot"].as_u64() > Some(0) { "Slot" } else { "NodeID" };
-            let newest = last.entry(task[key].to_string()).or_insert(task);
-            if text(&task["CreatedAt"]) > text(&newest["CreatedAt"]) {
+        let mut last: BTreeMap<(u64, &str), &Task> = BTreeMap::new();
+        for task in self.tasks.iter().filter(|task| task.desired_state != TaskState::Remove) {
+            let newest = last.entry(task.replica()).or_insert(task);
+            if task.created_at > newest.created_at {
                 *newest = task;
             }
         }
         let live = last.values().filter(|task| is_desired(task) && is_unfinished(task)).count() as u64;
-        let completed = last.values().filter(|task| task["Status"]["State"] == "complete").count() as u64;
+        let completed = last.values().filter(|task| task.status.state == TaskState::Complete).count() as u64;
         completed.min(record::replicas(self.spec()).unwrap_or(u64::MAX).saturating_sub(live))
     }
 
@@ -90,8 +92,8 @@ impl ServiceState {
 
     /// Returns the number of tasks that nodes are starting or running.
     pub fn running(&self) -> u64 {
-        let tasks = self.tasks.iter().filter(|task| task["DesiredState"] == "running");
-        tasks.filter(|task| task["NodeID"].is_string() && is_unfinished(task)).count() as u64
+        let tasks = self.tasks.iter().filter(|task| task.desired_state == TaskState::Running);
+        tasks.filter(|task| task.node_id.is_some() && is_unfinished(task)).count() as u64
     }
 
     /// Returns the replicas, or the number of nodes of a global service, which may differ between the clusters.
@@ -101,24 +103,25 @@ impl ServiceState {
         }
         // A node counts even if its task has ended without a replacement.
         let tasks = self.tasks.iter().filter(|task| {
-            is_desired(task) || matches!(text(&task["Status"]["State"]), "complete" | "failed" | "rejected")
+            is_desired(task)
+                || matches!(task.status.state, TaskState::Complete | TaskState::Failed | TaskState::Rejected)
         });
-        let nodes = distinct(tasks.map(|task| text(&task["NodeID"]).to_owned()).collect());
+        let nodes = distinct(tasks.map(|task| task.node().to_owned()).collect());
         Some(nodes.len().max(1) as u64)
     }
 
     /// Returns the nodes with unfinished tasks.
     pub fn nodes(&self) -> Vec<String> {
         let tasks = self.tasks.iter().filter(|task| is_unfinished(task));
-        distinct(tasks.filter_map(|task| task["NodeID"].as_str().map(str::to_owned)).collect())
+        distinct(tasks.filter_map(|task| task.node_id.clone()).collect())
     }
 
     /// Returns the latest error of a task, except of those that were given up before the last update.
     pub fn error(&self) -> Option<&str> {
         let is_current =
-            |task: &&Value| is_desired(task) || text(&task["CreatedAt"]) >= text(&self.service["UpdatedAt"]);
-        let failed = self.tasks.iter().filter(is_current).filter(|task| task["Status"]["Err"].is_string());
-        failed.max_by_key(|task| task["Version"]["Index"].as_u64()).map(|task| text(&task["Status"]["Err"]))
+            |task: &&Task| is_desired(task) || task.created_at.as_str() >= text(&self.service["UpdatedAt"]);
+        let failed = self.tasks.iter().filter(is_current).filter(|task| task.status.error.is_some());
+        failed.max_by_key(|task| task.version.index)?.status.error.as_deref()
     }
 }
 
@@ -176,10 +179,7 @@ impl<'a> Transfer<'a> {
             if self.group.has_storage {
                 nodes.extend(service.swarm.nodes());
             }
-            service
-                .swarm
-                .tasks
-                .retain(|task| self.plan.node(text(&task["NodeID"])).is_none_or(|node| node.is_ready));
+            service.swarm.tasks.retain(|task| self.plan.node(task.node()).is_none_or(|node| node.is_ready));
         }
         let mut requests = Vec::new();
         for id in distinct(nodes) {
@@ -216,22 +216,20 @@ impl<'a> Transfer<'a> {
         let swarm_services =
             get(self.docker, list("/services", "id", |service| service.swarm_id.clone())).await?;
         let swarm_tasks =
-            get(self.docker, list("/tasks", "service", |service| service.swarm_id.clone())).await?;
+            fetch::<Vec<Task>>(self.docker, list("/tasks", "service", |service| service.swarm_id.clone()))
+                .await?;
         // By name, to find conflicts, and since tasks outlive their service.
         let services = get(drover, list("/services", "name", |service| service.name.clone())).await?;
-        let tasks = get(drover, list("/tasks", "name", |service| format!("{}.", service.name))).await?;
+        let tasks =
+            drover.get::<Vec<Task>>(list("/tasks", "name", |service| format!("{}.", service.name))).await?;
         let has_service =
-            |task: &Value| items(&services).iter().any(|service| service["ID"] == task["ServiceID"]);
+            |task: &Task| items(&services).iter().any(|service| service["ID"] == task.service_id);
         // Without storage, a task on a failed node must not keep the group from starting.
-        let is_awaited = |task: &Value| {
+        let is_awaited = |task: &Task| {
             self.group.has_storage
-                || self
-                    .plan
-                    .nodes
-                    .iter()
-                    .any(|node| node.dockerd.is_some() && node.id.as_deref() == task["NodeID"].as_str())
+                || self.plan.nodes.iter().any(|node| node.dockerd.is_some() && node.id == task.node_id)
         };
-        let stopping: Vec<Value> = items(&tasks)
+        let stopping: Vec<Task> = tasks
             .iter()
             .filter(|task| is_unfinished(task) && !has_service(task) && is_awaited(task))
             .take(1)
@@ -266,11 +264,11 @@ fn imported(planned: &Service, found: ServiceState, goal: Goal) -> Result<Servic
     Ok(ServiceState::default())
 }
 
-fn find_service(name: &str, services: &Value, tasks: &Value) -> ServiceState {
+fn find_service(name: &str, services: &Value, tasks: &[Task]) -> ServiceState {
     let Some(service) = items(services).iter().find(|service| service["Spec"]["Name"] == name) else {
         return ServiceState::default();
     };
-    let tasks = items(tasks).iter().filter(|task| task["ServiceID"] == service["ID"]);
+    let tasks = tasks.iter().filter(|task| task.service_id == service["ID"]);
     ServiceState { service: service.clone(), tasks: tasks.cloned().collect() }
 }
 
@@ -285,6 +283,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::decode;
 
     fn with_spec(spec: Value) -> ServiceState {
         ServiceState { service: json!({"Spec": spec}), tasks: Vec::new() }
@@ -331,8 +330,8 @@ mod tests {
             let mut service = with_spec(json!({"Mode": {"Replicated": {"Replicas": 1}},
                 "TaskTemplate": {"RestartPolicy": {"Condition": "on-failure"}}}));
             service.tasks = vec![
-                json!({"Slot": 1, "CreatedAt": "1", "Status": {"State": "complete"}}),
-                json!({"Slot": slot, "CreatedAt": "2", "Status": {"State": state}}),
+                decode(json!({"Slot": 1, "CreatedAt": "1", "Status": {"State": "complete"}})),
+                decode(json!({"Slot": slot, "CreatedAt": "2", "Status": {"State": state}})),
             ];
 
             assert_eq!(service.counts().ready, ready, "{slot} {state}");
@@ -350,9 +349,9 @@ mod tests {
             let mut drover = with_spec(json!({"Mode": {"Global": {}}}));
             for (state, node) in states.split_whitespace().zip(["a", "b"]) {
                 let desired = if state == "failed" { "shutdown" } else { "running" };
-                drover
-                    .tasks
-                    .push(json!({"NodeID": node, "DesiredState": desired, "Status": {"State": state}}));
+                drover.tasks.push(decode(
+                    json!({"NodeID": node, "DesiredState": desired, "Status": {"State": state}}),
+                ));
             }
             let service = Observation {
                 planned: &Service::default(),

@@ -11,6 +11,7 @@ use super::observation::{Observation, ServiceState};
 use super::step::{Goal, Step};
 use super::{Transfer, awaited_start, report};
 use crate::record::{self, Record, Start};
+use crate::response::{ClusterNode, fetch};
 use crate::source::{get, items, text};
 
 /// Swarm removes virtual IPs at once, also under requests that its frontends are still serving.
@@ -81,9 +82,9 @@ impl Transfer<'_> {
         context: &mut Context,
         services: &[Observation<'_>],
     ) -> Result<Option<String>> {
-        let nodes = get(self.docker, Route::new("/nodes")).await?;
-        let active = items(&nodes).iter().filter(|node| node["Spec"]["Availability"] == "active");
-        let active: Vec<&str> = active.map(|node| text(&node["ID"])).collect();
+        let nodes: Vec<ClusterNode> = fetch(self.docker, Route::new("/nodes")).await?;
+        let active = nodes.iter().filter(|node| node.spec.availability == "active");
+        let active: Vec<&str> = active.map(|node| node.id.as_str()).collect();
         let (mut awaited, mut started) = (None, Vec::new());
         for Observation { planned, swarm, record, .. } in services {
             let Some(record) = record else { continue };

@@ -10,7 +10,7 @@ use super::observation::Observation;
 use super::step::Goal;
 use super::{CONCURRENT_REQUESTS, Transfer, binding, report, warn};
 use crate::node;
-use crate::source::{get, items};
+use crate::response::{VolumeCopies, fetch};
 
 impl Transfer<'_> {
     /// Returns the volumes to move. Fails if a move would fail, so that the group keeps running.
@@ -38,12 +38,12 @@ impl Transfer<'_> {
         }
         let is_recorded = |name: &str| recorded.iter().any(|volume| volume.name == name);
         let is_in_drover = services.iter().any(|service| !service.drover.service.is_null());
-        let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
+        let copies: VolumeCopies = fetch(&context.engine, Route::new("/drover/volumes")).await?;
         for volume in &volumes {
             let id = self.drover_node(&volume.node)?;
             // Before the move, bindings may be those of an earlier switch.
             if !self.was_in_docker(volume) || is_in_drover && is_recorded(&volume.name) {
-                binding::check(volume, id, self.plan.hostname(&volume.node), items(&copies["Volumes"]))?;
+                binding::check(volume, id, self.plan.hostname(&volume.node), &copies.volumes)?;
             }
         }
         for node in &self.plan.nodes {
@@ -69,8 +69,8 @@ impl Transfer<'_> {
         if self.goal != Goal::Switch || redeployed.is_empty() {
             return Ok(self.group.volumes.clone());
         }
-        let copies = get(&context.engine, Route::new("/drover/volumes")).await?;
-        binding::apply(&self.group.volumes, &redeployed, &self.plan.nodes, items(&copies["Volumes"]))
+        let copies: VolumeCopies = fetch(&context.engine, Route::new("/drover/volumes")).await?;
+        binding::apply(&self.group.volumes, &redeployed, &self.plan.nodes, &copies.volumes)
     }
 
     /// Returns a volume as its node described it when the command began.

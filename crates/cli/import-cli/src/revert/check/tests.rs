@@ -2,6 +2,7 @@ use serde_json::json;
 use swarm_import::{Finding, Replica, Service};
 
 use super::*;
+use crate::response::decode;
 use crate::transfer::observation::ServiceState;
 
 /// Service `db` after a switch, with volume `data` on the first of the nodes `a` and `b`.
@@ -56,7 +57,7 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
         swarm: ServiceState { service: json!({"Spec": stopped}), tasks: Vec::new() },
         drover: ServiceState {
             service: state.services.first().cloned().unwrap_or_default(),
-            tasks: vec![json!({"NodeID": "a", "Slot": state.slot, "Status": {"State": "running"}})],
+            tasks: vec![decode(json!({"NodeID": "a", "Slot": state.slot, "Status": {"State": "running"}}))],
         },
         has_container: false,
     };
@@ -65,10 +66,10 @@ fn findings(change: impl FnOnce(&mut Switched)) -> Findings {
     other.dockerd.clone_from(&node.dockerd);
     let clusters = Clusters {
         nodes: &[node, other],
-        swarm_nodes: &state.swarm_nodes,
+        swarm_nodes: &state.swarm_nodes.map(decode::<ClusterNode>),
         drover_nodes: &[],
         drover_services: &state.services,
-        copies: &state.copies,
+        copies: &decode::<Vec<VolumeCopy>>(state.copies.into()),
     };
     run(clusters, &group, &[service]).unwrap()
 }
