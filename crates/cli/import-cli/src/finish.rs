@@ -9,6 +9,7 @@ use serde_json::Value;
 use swarm_import::task::{Task, TaskState};
 use swarm_import::{Options, Plan, is_job};
 
+use crate::response::{self, Versioned};
 pub use crate::source::SourceArguments as Arguments;
 use crate::source::{Source, get, items, text};
 use crate::transfer::monitor::{MONITOR_PERIOD, is_failing};
@@ -113,8 +114,9 @@ async fn observe_drover(context: &Context) -> Result<BTreeMap<String, ServiceSta
     }
     let mut states = BTreeMap::new();
     for service in context.engine.get::<Vec<Value>>(Route::new("/services")).await? {
-        let tasks = tasks.remove(text(&service["ID"])).unwrap_or_default();
-        states.insert(text(&service["Spec"]["Name"]).to_owned(), ServiceState { service, tasks });
+        let object: Versioned = response::read(&service)?;
+        let tasks = tasks.remove(&object.id).unwrap_or_default();
+        states.insert(object.spec.name, ServiceState { service, tasks });
     }
     Ok(states)
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use swarm_import::swarm_state::State;
 use swarm_import::{Cluster, Finding, Level, Options, Plan};
 
+use crate::response::{self, ClusterNode};
 use crate::source::{Source, SourceArguments};
 use crate::{node, validation};
 
@@ -63,8 +64,8 @@ pub(crate) async fn load(context: &Context, state: &State, options: Options) -> 
         *list = engine.get::<Vec<Value>>(Route::new(path).with_flag("status", path == "/services")).await?;
     }
     let mut requests = Vec::new();
-    for node in cluster.nodes.iter().filter(|node| node["Status"]["State"] == "ready") {
-        let id = node["ID"].as_str().unwrap_or_default().to_owned();
+    let nodes = cluster.nodes.iter().map(response::read).collect::<Result<Vec<ClusterNode>>>()?;
+    for ClusterNode { id, .. } in nodes.into_iter().filter(|node| node.status.state == "ready") {
         requests.push(async move { (node::dockerd(engine, &id, true).await, id) });
     }
     let mut responses = stream::iter(requests).buffer_unordered(CONCURRENT_NODES);

@@ -12,7 +12,8 @@ use swarm_import::task::TaskState;
 use swarm_import::{Finding, Group, Options, Plan, Risk};
 
 use crate::lock::Lock;
-use crate::source::{Source, items, text};
+use crate::response::{self, Connectivity};
+use crate::source::Source;
 use crate::transfer::observation::Observation;
 use crate::transfer::step::{Goal, InSwarm, Step};
 use crate::transfer::{Transfer, TransferArguments, report};
@@ -179,16 +180,16 @@ fn check_overlap(group: &Group) -> Result<()> {
     );
     for service in group.services.iter().filter(|service| !service.is_skipped) {
         let name = &service.name;
-        let networks = items(&service.spec["TaskTemplate"]["Networks"]);
+        let spec: Connectivity = response::read(&service.spec)?;
         ensure!(
-            networks.iter().all(|network| network["Target"] != "host"),
+            spec.task_template.networks.iter().all(|network| network.target != "host"),
             "{name} uses the network of the host: {REMEDY}"
         );
-        for port in items(&service.spec["EndpointSpec"]["Ports"]) {
+        for port in spec.endpoint_spec.ports {
             ensure!(
-                port["PublishMode"] != "host" && matches!(text(&port["Protocol"]), "" | "tcp"),
+                port.publish_mode != "host" && matches!(port.protocol.as_str(), "" | "tcp"),
                 "port {} of {name} is not a TCP port of the routing mesh: {REMEDY}",
-                port.get("PublishedPort").unwrap_or(&port["TargetPort"])
+                port.published_port.unwrap_or(port.target_port)
             );
         }
     }

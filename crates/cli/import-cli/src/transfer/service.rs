@@ -11,8 +11,8 @@ use super::observation::{Observation, ServiceState};
 use super::step::{Goal, Step};
 use super::{Transfer, awaited_start, report};
 use crate::record::{self, Record, Start};
-use crate::response::{ClusterNode, fetch};
-use crate::source::{get, items, text};
+use crate::response::{self, ClusterNode, Connectivity, Versioned, fetch};
+use crate::source::items;
 
 /// Swarm removes virtual IPs at once, also under requests that its frontends are still serving.
 const DRAIN_PERIOD: Duration = Duration::from_secs(5);
@@ -62,8 +62,8 @@ impl Transfer<'_> {
             if service.swarm.running() == 0 {
                 continue;
             }
-            for port in items(&service.planned.spec["EndpointSpec"]["Ports"]) {
-                let port = &port["PublishedPort"];
+            for port in response::read::<Connectivity>(&service.planned.spec)?.endpoint_spec.ports {
+                let port = port.published_port.context("Swarm has not assigned a published port")?;
                 report(context, &format!("Redirecting port {port} to Drover"));
                 for node in &self.plan.nodes {
                     let Ok(id) = self.drover_node(&node.swarm_id) else { continue };
@@ -138,13 +138,13 @@ impl Transfer<'_> {
 
     /// Updates a service in Swarm. If it has changed since it was observed, the next observation repeats the step.
     async fn update(&self, state: &ServiceState, spec: &Value) -> Result<()> {
-        let (path, version) =
-            (format!("/services/{}", text(&state.service["ID"])), &state.service["Version"]);
-        let route = Route::new(format!("{path}/update")).with("version", version["Index"].to_string());
+        let observed: Versioned = response::read(&state.service)?;
+        let (path, version) = (format!("/services/{}", observed.id), observed.version.index);
+        let route = Route::new(format!("{path}/update")).with("version", version.to_string());
         if let Err(error) = self.docker.post_raw(route, spec).await
-            && get(self.docker, Route::new(path)).await?["Version"] == *version
+            && fetch::<Versioned>(self.docker, Route::new(path)).await?.version.index == version
         {
-            return Err(error).with_context(|| format!("update {} in Swarm", text(&spec["Name"])));
+            return Err(error).with_context(|| format!("update {} in Swarm", observed.spec.name));
         }
         Ok(())
     }
@@ -174,7 +174,8 @@ pub(super) async fn create_in_drover(context: &mut Context, services: &[Observat
 pub(super) async fn remove_from_drover(context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
     for Observation { planned, drover, .. } in services {
         report(context, &format!("Removing {} from Drover", planned.name));
-        match context.engine.delete(Route::new(format!("/services/{}", text(&drover.service["ID"])))).await {
+        let id = response::read::<Versioned>(&drover.service)?.id;
+        match context.engine.delete(Route::new(format!("/services/{id}"))).await {
             Err(error) if !error.is_not_found() => {
                 return Err(error).context(format!("remove {}", planned.name));
             }
