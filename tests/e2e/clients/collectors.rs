@@ -1,14 +1,15 @@
-//! Collectors that read the files of Docker: the real rsyslog, and the calls of cAdvisor, which has no package.
+//! Collectors that read the files of Docker: rsyslog and cAdvisor.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::support::{Lab, Service, eventually};
 
 /// Mounts the programs of the machine into an image that has none.
 fn programs() -> String {
     let dirs = ["/usr", "/lib", "/lib64"].into_iter().filter(|dir| Path::new(dir).exists());
-    dirs.map(|dir| format!(" --mount type=bind,ro,src={dir},dst={dir}")).collect()
+    dirs.map(|dir| format!(" --mount type=bind,ro,src={dir},dst={dir}")).collect::<String>()
+        + " --env PATH=/usr/bin"
 }
 
 #[test]
@@ -51,23 +52,17 @@ fn rsyslog_reads_each_line_once_across_rotations() {
 }
 
 #[test]
-fn collectors_find_names_labels_layers_and_volumes_but_no_keys() {
+fn collectors_find_names_labels_and_volumes_but_no_keys() {
     let lab = Lab::start("docker-files", 1, 0);
     let output = |args: &str| lab.drover("m1", args).success().trim().to_owned();
     let flags = "--container-label team=shop --env PASSWORD=hidden --mount src=data,dst=/data drover/whoami";
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);
     let id = output("ps -q --no-trunc");
-    let root = PathBuf::from(output("info -f {{.DockerRootDir}}"));
     let run = |program: &str, args: &str| {
         let mounts = format!("{} --mount type=bind,ro,src=/var/lib/docker,dst=/docker", programs());
         output(&format!("run --rm --user 0 {mounts} --entrypoint /usr/bin/{program} drover/whoami {args}"))
     };
 
-    // cAdvisor needs exactly one version of three numbers, and the directory of the layer.
-    assert_eq!(output("info -f {{.ServerVersion}}").matches('.').count(), 3);
-    let mount = root.join("image/overlay2/layerdb/mounts").join(&id);
-    lab.sh("m1", &format!("test -d {}/overlay2/$(cat {}/mount-id)/diff", root.display(), mount.display()))
-        .success();
     assert_eq!(run("ls", "/docker"), "containers\nvolumes");
     run("ls", &format!("/docker/volumes/data/_data /docker/containers/{id}/{id}-json.log"));
     let description = run("cat", &format!("/docker/containers/{id}/config.v2.json"));
@@ -79,4 +74,32 @@ fn collectors_find_names_labels_layers_and_volumes_but_no_keys() {
         let listed = run("ls", "/docker/containers");
         if listed.contains(&id) { Err(listed) } else { Ok(()) }
     });
+}
+
+#[test]
+fn cadvisor_reports_names_and_labels() {
+    let program = std::env::var("DROVER_CADVISOR").expect("`make test-clients` sets DROVER_CADVISOR");
+    let lab = Lab::start("cadvisor", 1, 0);
+    Service::create(&lab, "m1", "web", "drover/whoami").wait_until_running(1);
+    let root = lab.drover("m1", "info -f {{.DockerRootDir}}").success().trim().to_owned();
+    // It looks for other container runtimes too, so it gets no network and no other socket.
+    let run = format!(
+        "run -d --name cadvisor --network none --user 0 --no-healthcheck {} -v /sys:/sys:ro -v /proc:/rootfs/proc:ro \
+         -v {root}:/rootfs{root}:ro -v /var/lib/docker/:/var/lib/docker:ro -v {}:/api.sock -v {program}:/cadvisor:ro \
+         --entrypoint /cadvisor drover/whoami --docker=unix:///api.sock --docker_only --logtostderr",
+        programs(),
+        lab.socket("m1").display()
+    );
+
+    lab.drover("m1", &run).success();
+
+    for metric in ["container_memory_usage_bytes{", "container_fs_usage_bytes{"] {
+        let parts = [metric, r#",name="web.1."#, r#"container_label_com_docker_swarm_service_name="web""#];
+        eventually(120, "cAdvisor reports the task", || {
+            let scrape = "drover exec cadvisor /usr/bin/curl -s http://127.0.0.1:8080/metrics || true";
+            let text = lab.sh("m1", scrape).success();
+            let is_reported = text.lines().any(|line| parts.iter().all(|part| line.contains(*part)));
+            if is_reported { Ok(()) } else { Err(text) }
+        });
+    }
 }
