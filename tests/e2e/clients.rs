@@ -11,4 +11,5 @@ mod project;
 mod secrets;
 mod service;
 mod swarm_import;
+mod tools;
 mod traefik;

@@ -20,7 +20,7 @@ mod wait;
 
 pub use archive::{box_archive, broken_archives};
 pub use background_process::BackgroundProcess;
-pub use browser::Browser;
+pub use browser::{Browser, target_dir};
 pub use client::{Client, PYTHON, image_archive, stack_dir, tests_dir};
 pub use command_output::CommandOutput;
 pub use docker_registry::DockerRegistry;

@@ -146,7 +146,8 @@ impl Drop for Browser {
     }
 }
 
-fn target_dir() -> PathBuf {
+/// Returns cargo's target directory.
+pub fn target_dir() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     // TARGET/x86_64-unknown-linux-gnu/debug/deps/e2e-…
     test.ancestors().nth(4).expect("cargo's target directory").to_owned()
