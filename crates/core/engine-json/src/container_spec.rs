@@ -395,8 +395,9 @@ impl TryFrom<Healthcheck> for model::Healthcheck {
         check.check_test()?;
         let Healthcheck { test, interval, timeout, start_period, start_interval, retries } = check;
         let read = |value: i64, name: &str| {
-            duration(value, "")
-                .map_err(|_| Invalid::because(format!("{name} in Healthcheck cannot be less than 1ms")))
+            duration(value, "").map_err(|_| {
+                Invalid::because(format!("ContainerSpec: {name} in HealthConfig cannot be less than 1ms"))
+            })
         };
         Ok(Self {
             test,
@@ -405,7 +406,7 @@ impl TryFrom<Healthcheck> for model::Healthcheck {
             start_period: read(start_period, "StartPeriod")?,
             start_interval: read(start_interval, "StartInterval")?,
             retries: u32::try_from(retries)
-                .map_err(|_| Invalid::because("Retries in Healthcheck cannot be negative"))?,
+                .map_err(|_| Invalid::because("ContainerSpec: Retries in HealthConfig cannot be negative"))?,
         })
     }
 }

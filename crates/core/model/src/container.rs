@@ -145,7 +145,9 @@ impl Healthcheck {
         ];
         for (name, duration) in durations {
             if !duration.is_zero() && duration < Duration::from_millis(1) {
-                return Err(Invalid::because(format!("{name} in Healthcheck cannot be less than 1ms")));
+                return Err(Invalid::because(format!(
+                    "ContainerSpec: {name} in HealthConfig cannot be less than 1ms"
+                )));
             }
         }
         Ok(())

@@ -11,7 +11,8 @@ pub fn check_name(name: &str) -> Result<(), Invalid> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     if !edge(name.bytes().next()) || !edge(name.bytes().last()) || !name.bytes().all(is_allowed) {
         return Err(Invalid::because(format!(
-            "invalid name {name:?}: only letters, digits, '-' and '_' are allowed, and it starts and ends with a letter or digit"
+            "invalid name {name:?}: name must be valid as a DNS name component: only letters, digits, '-' and '_' \
+             are allowed, and it starts and ends with a letter or digit"
         )));
     }
     if name.len() > LENGTH_MAX {

@@ -36,7 +36,9 @@ impl Default for UpdateConfig {
 impl UpdateConfig {
     pub(crate) fn validate(&self) -> Result<(), Invalid> {
         if !(0.0..=1.0).contains(&self.max_failure_ratio) {
-            return Err(Invalid::because("update-maxfailureratio cannot be less than 0 or bigger than 1"));
+            return Err(Invalid::because(
+                "TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1",
+            ));
         }
         Ok(())
     }

@@ -135,8 +135,8 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut spec = validate(view, spec, None)?;
-        if let Some(existing) = view.service_by_name(&spec.name) {
-            return Err(name_conflict(&existing.spec.name));
+        if view.service_by_name(&spec.name).is_some() {
+            return Err(name_conflict(&spec.name));
         }
         self.check_routes(view, &spec, None)?;
         volume_options::check(view, &spec, None)?;

@@ -108,11 +108,11 @@ fn invalid_specs_are_refused_with_docker_messages() {
         ),
         (
             json!({"TaskTemplate": {"ContainerSpec": {"Healthcheck": {"Retries": -1}}}}),
-            "Retries in Healthcheck",
+            "ContainerSpec: Retries in HealthConfig",
         ),
         (
             json!({"TaskTemplate": {"ContainerSpec": {"Healthcheck": {"Interval": -1}}}}),
-            "Interval in Healthcheck",
+            "ContainerSpec: Interval in HealthConfig",
         ),
         (secrets(json!({"SecretName": "key"})), "malformed secret reference"),
         (secrets(json!({"SecretName": "key", "SecretID": "x"})), "no target provided"),

@@ -298,7 +298,8 @@ pub(super) fn check_spec(
     json::remove_newer_fields(&mut spec, version);
     if spec.task_template.container_spec.is_none() {
         return Err(ApiError::bad_request(
-            "TaskTemplate.ContainerSpec is missing: only services of containers can be run",
+            "mismatched Runtime and *Spec fields: TaskTemplate.ContainerSpec is missing: \
+             only services of containers can be run",
         ));
     }
     let runtime = spec.task_template.runtime.as_str();
