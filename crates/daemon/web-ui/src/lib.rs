@@ -115,6 +115,7 @@ const FILES: &[(&str, &[u8])] = files![
     "services/update_dialog.js",
     "stacks/deploy_view.js",
     "stacks/edit_view.js",
+    "stacks/hidden_digests.js",
     "stacks/hidden_values.js",
     "stacks/section.js",
     "stacks/stack_actions.js",

@@ -7,6 +7,7 @@ import { ClusterState } from "../assets/core/state.js";
 import { revisionRows } from "../assets/services/revision_rows.js";
 import { countReplicas, worstState } from "../assets/services/service_state.js";
 import { changeEnvironment, environmentChange, hasRoundedNumber, parseVariable } from "../assets/services/spec_edits.js";
+import { hideDigests, restoreDigests } from "../assets/stacks/hidden_digests.js";
 import { hideValues, restoreValues } from "../assets/stacks/hidden_values.js";
 
 test("specifications are compared value by value", () => {
@@ -83,4 +84,18 @@ test("values of an export are hidden, and restored only as whole values", () => 
   assert.doesNotMatch(file, /key|two/);
   assert.equal(restoreValues(file, hidden), exported('"key\\n\\n two\\n"'));
   for (const line of ["- A=<hidden web.A>", "A: <hidden web.A>b", "A: <hidden db.A>"]) assert.throws(() => restoreValues(line, hidden));
+});
+
+test("a digest is restored only for an unchanged image", () => {
+  const rest = "    labels:\n      image: app:1@sha256:cc\n  c:\n    image: host:5000/app@sha256:dd\n";
+  const stack = (a, b) => `services:\n  a:\n    image: ${a}\n  b:\n    image: "${b}"\n${rest}`;
+  const exported = stack("app:1@sha256:aa", "app:1@sha256:bb");
+  const { file, pinned } = hideDigests(exported);
+
+  assert.equal(file, stack("app:1", "app:1"));
+  assert.equal(restoreDigests(file, pinned), exported);
+  for (const image of ["app:2", "app:10", "app", "app:1@sha256:ee"]) {
+    assert.equal(restoreDigests(stack(image, "app:1"), pinned), stack(image, "app:1@sha256:bb"));
+  }
+  assert.match(restoreDigests("services:\n# x\n a:\n  image: 'app:1' # y", pinned), /'app:1@sha256:aa' # y$/);
 });

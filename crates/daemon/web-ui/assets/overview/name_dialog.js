@@ -11,7 +11,7 @@ export function openNameDialog(app) {
   const values = { name: app.cluster.name };
   const name = () => values.name.trim();
   openChangeDialog(app, {
-    title: "Set the cluster name",
+    title: app.cluster.name ? "Rename the cluster" : "Set the cluster name",
     confirm: "Update",
     fields: () => [field("Name", { ...bind(values, "name"), placeholder: "production", autofocus: true })],
     preview: async () => {

@@ -26,7 +26,7 @@ function render(app) {
   const { problemList: list, status } = app.connection;
   const { meaning, title, detail } = verdict(list, status);
   const actions = [
-    app.role === "admin" && actionButton(app, "Set the cluster name", () => openNameDialog(app)),
+    app.role === "admin" && actionButton(app, app.cluster.name ? "Rename the cluster" : "Set the cluster name", () => openNameDialog(app)),
     app.role !== "view" && actionButton(app, "Deploy a compose file", () => location.assign(href("deploy"))),
   ];
   return [

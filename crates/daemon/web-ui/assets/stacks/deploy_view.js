@@ -5,6 +5,7 @@ import { actionButton, emptyState, pageHead } from "../components/page.js";
 import { element } from "../core/dom.js";
 import { base64, bytes } from "../core/format.js";
 import { href } from "../core/router.js";
+import { restoreDigests } from "./hidden_digests.js";
 import { restoreValues } from "./hidden_values.js";
 import { COMPOSE_FILE, NEEDS_CLIENT, hasClient, openPlanDialog } from "./stack_actions.js";
 
@@ -19,6 +20,8 @@ export class DeployView {
   files = [];
   /** @type {Map<string, string>} */
   hidden = new Map();
+  /** @type {Map<string, string>} */
+  pinned = new Map();
   /** The index of the stack, if the file is its export. */
   exportIndex = "";
 
@@ -91,7 +94,8 @@ export class DeployView {
   plan() {
     const { values, options } = this;
     const text = (/** @type {string} */ path, /** @type {string} */ content) => ({ path, content: new TextEncoder().encode(content) });
-    const files = [...this.files, text(COMPOSE_FILE, restoreValues(values.compose, this.hidden)), text(ENV_FILE, values.variables)];
+    const compose = restoreDigests(restoreValues(values.compose, this.hidden), this.pinned);
+    const files = [...this.files, text(COMPOSE_FILE, compose), text(ENV_FILE, values.variables)];
     const Files = Object.fromEntries(files.map(({ path, content }) => [path.replace(/^\.\//, ""), base64(content)]));
     if (Object.keys(Files).length < files.length) throw new Error("Two files have the same path: change or remove one.");
     openPlanDialog(this.app, {

@@ -5,6 +5,7 @@ import { message } from "../core/api.js";
 import { element } from "../core/dom.js";
 import { href } from "../core/router.js";
 import { DeployView } from "./deploy_view.js";
+import { hideDigests } from "./hidden_digests.js";
 import { hideValues, restoreValues } from "./hidden_values.js";
 import { exportStack } from "./stack_actions.js";
 
@@ -25,9 +26,10 @@ export class EditView {
 
   async load() {
     const { File, Index, IsPinned } = await exportStack(this.stack);
-    const { file, hidden } = hideValues(File);
+    const { file: withoutDigests, pinned } = hideDigests(File);
+    const { file, hidden } = hideValues(withoutDigests);
     const form = new DeployView(this.app, this.stack);
-    [form.values.compose, form.options.pin, form.hidden, form.exportIndex] = [file, IsPinned, hidden, Index];
+    [form.values.compose, form.options.pin, form.hidden, form.pinned, form.exportIndex] = [file, IsPinned, hidden, pinned, Index];
     [this.form, this.areValuesHidden] = [{ value: form }, hidden.size > 0];
   }
 
@@ -46,7 +48,7 @@ export class EditView {
         actions: form && this.areValuesHidden && element("button", { onclick: () => this.showValues(form) }, "Show values"),
       }),
       loaded(this.form, (ready) => [
-        notice("This is the export of the running stack. <hidden …> keeps a value, and $$ is a dollar sign. To change an image, also remove its @sha256 digest."),
+        notice("This is the export of the running stack. <hidden …> keeps a value, and $$ is a dollar sign."),
         ready.renderForm(),
       ]),
     ];
