@@ -70,3 +70,27 @@ pub(crate) fn apply(
         ..create
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn network_needs_its_configuration_on_this_host() {
+        for (name, config_only, is_found) in
+            [("lan", true, true), ("lan", false, false), ("other", true, false)]
+        {
+            let inspect = NetworkInspect { name: name.into(), config_only, ..NetworkInspect::default() };
+            let existing = [Arc::new(NetworkDefinition { inspect, has_chosen_subnet: false })];
+            let config_from = Some(engine_json::ConfigFrom { network: "lan".into() });
+
+            let result = apply(NetworkCreate { config_from, ..NetworkCreate::default() }, &existing);
+
+            assert_eq!(
+                result.err().map(|error| error.kind()),
+                (!is_found).then_some(ErrorKind::NotFound),
+                "{name}"
+            );
+        }
+    }
+}
