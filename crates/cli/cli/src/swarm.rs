@@ -1,6 +1,7 @@
 //! `swarm`: the cluster itself.
 
 pub(crate) mod active_format;
+mod advertised_address;
 mod backup;
 mod ca;
 mod encryption;

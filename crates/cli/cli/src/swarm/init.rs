@@ -12,7 +12,7 @@ use super::encryption::{self, Goal, Output};
 use super::node_options::NodeOptions;
 use super::passphrase::PassphraseOptions;
 use super::settings::Settings;
-use super::{join_token, patch, restore, trusted_proxies, unlock_key};
+use super::{advertised_address, join_token, patch, restore, trusted_proxies, unlock_key};
 
 /// The flags, and the group of flags, for what a backup determines.
 const NOT_WITH_RESTORE: [&str; 5] =
@@ -74,6 +74,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if request.data_path_port == 0 && !request.force_new_cluster {
         report_chosen_ports(context).await?;
     }
+    advertised_address::warn(context, &request.advertise_addr).await;
     trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;

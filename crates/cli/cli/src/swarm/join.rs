@@ -5,6 +5,7 @@ use clap::Args;
 use client::{Context, Route};
 use engine_json::{Info, JoinRequest};
 
+use super::advertised_address;
 use super::node_options::NodeOptions;
 
 /// Arguments of `swarm join`.
@@ -31,6 +32,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     };
     context.engine.post_raw(Route::new("/swarm/join"), &request).await?;
     let info: Info = context.engine.get(Route::new("/info")).await?;
+    advertised_address::warn(context, &request.advertise_addr).await;
     let role = if info.swarm.control_available { "manager" } else { "worker" };
     Ok(context.console.write_line(&format!("This node joined a swarm as a {role}."))?)
 }

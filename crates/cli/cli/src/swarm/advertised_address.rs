@@ -1,0 +1,48 @@
+//! The warning for a node that advertises another address than the requested one.
+
+use std::net::{IpAddr, SocketAddr};
+
+use client::{Context, Route};
+use engine_json::Info;
+
+/// Warns if the daemon has replaced the address. The node is a member already, so a failed request is ignored.
+pub(super) async fn warn(context: &mut Context, requested: &str) {
+    let Some(requested) = parse(requested) else { return };
+    let info: Option<Info> = context.engine.get(Route::new("/info")).await.ok();
+    if let Some(text) = info.and_then(|info| warning(requested, &info.swarm.node_addr)) {
+        context.console.write_error_line(&text);
+    }
+}
+
+/// Returns `None` for a name, or for an address that leaves the choice to the daemon.
+fn parse(text: &str) -> Option<IpAddr> {
+    let address = text.parse::<SocketAddr>().map(|it| it.ip()).or_else(|_| text.parse::<IpAddr>()).ok()?;
+    (!address.is_unspecified()).then_some(address.to_canonical())
+}
+
+fn warning(requested: IpAddr, advertised: &str) -> Option<String> {
+    let advertised = parse(advertised).filter(|it| *it != requested)?;
+    Some(format!("WARNING: this node advertises {advertised} instead of {requested}."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_replaced_address_has_a_warning() {
+        for (requested, expected) in [
+            ("172.18.0.1", true),
+            ("172.18.0.1:2377", true),
+            ("192.0.2.1:2377", false),
+            ("eth0", false),
+            ("", false),
+        ] {
+            assert_eq!(
+                parse(requested).and_then(|it| warning(it, "192.0.2.1")).is_some(),
+                expected,
+                "{requested}"
+            );
+        }
+    }
+}
