@@ -34,6 +34,7 @@ test-clients: root packages-test packages-clients ## Test with current docker, b
 test-release: root test-arm64 packages-test ## Run the long tests, and those with the previous release and on arm64; needs root
 	@./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
+	RELEASE_SEEDS=0..2000 $(CARGO) test --locked -p control --test verbs release_model
 	@./tests/minimal-root.sh bookworm
 	@./tests/minimal-root.sh trixie
 

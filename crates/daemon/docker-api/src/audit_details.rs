@@ -139,4 +139,17 @@ mod tests {
             assert_eq!(read_json_body(request.unwrap().into_body()).await.unwrap(), body);
         }
     }
+
+    #[test]
+    fn query_of_an_authentication_server_is_masked() {
+        for (url, is_shown) in [("http://sso/abc", true), ("http://sso/?token=abc", false)] {
+            let mut spec = ClusterSpec::default();
+            spec.labels.insert("drover.options.staff.forward_auth".into(), url.into());
+
+            let Details(text) = of_cluster_update(&ClusterSpec::default(), &spec, &Rotation::default());
+
+            assert!(text.contains("staff"), "{text}");
+            assert_eq!(text.contains("abc"), is_shown, "{text}");
+        }
+    }
 }

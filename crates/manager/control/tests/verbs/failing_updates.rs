@@ -126,3 +126,17 @@ async fn rollback_of_a_failed_update_restores_no_open_entry_point() {
         assert_eq!((&*cluster.running("web"), entry_points.len()), ("v1", 1), "{open}");
     }
 }
+
+#[tokio::test]
+async fn rollback_of_a_failed_update_keeps_a_host_address() {
+    let mut cluster = PlannedCluster::with(&["web image=v1 publish=9000:80"]).await;
+
+    cluster
+        .update("web image=bad publish=9000:80 drover.port.80.host_ip=127.0.0.1 on-failure=rollback")
+        .await;
+    cluster.run(40).await;
+
+    let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
+    assert_eq!(cluster.running("web"), "v1");
+    assert_eq!(entry_points[0].restrictions, ["host_ip=127.0.0.1"]);
+}

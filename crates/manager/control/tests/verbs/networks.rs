@@ -1,7 +1,8 @@
 use control::ErrorKind;
-use model::{IpamPool, NetworkSpec, UpdateState, UpdateStatus};
+use model::{FormatVersion, IpamPool, NetworkSpec, UpdateState, UpdateStatus};
 use store::Change;
 
+use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec};
 
 fn named(name: &str) -> NetworkSpec {
@@ -251,4 +252,35 @@ async fn concurrent_network_removal_and_service_creation_never_both_succeed() {
             both => panic!("round {round}: {both:?}"),
         }
     }
+}
+
+#[tokio::test]
+async fn drivers_other_than_overlay_need_format_5() {
+    for (format, expected) in
+        [(FormatVersion::V4, Some(ErrorKind::FailedPrecondition)), (FormatVersion::V5, None)]
+    {
+        let cluster = PlannedCluster::with_format(format, &[]).await;
+        for driver in ["bridge", "macvlan"] {
+            let network = NetworkSpec {
+                driver: driver.into(),
+                config_from: "lan".into(),
+                ..named(&format!("on-{driver}"))
+            };
+
+            let result = cluster.manager.control.create_network(network).await;
+
+            assert_eq!(result.err().map(|error| error.kind), expected, "{driver}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn host_network_is_an_entry_point() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec("web on-name=host")).await.unwrap();
+
+    let found = control::entry_points(&cluster.view(), &cluster.service("web"));
+
+    let rows: Vec<_> = found.iter().map(|it| (it.address.as_str(), it.kind.as_str())).collect();
+    assert_eq!(rows, [("all ports", "host network")]);
 }

@@ -344,3 +344,18 @@ async fn outcome_outlasts_its_stack_for_a_minute() {
 
     assert!(cluster.manager.view().release(id).is_none());
 }
+
+#[tokio::test]
+async fn automatic_rollback_skips_a_removal_that_opens_a_path() {
+    let web = "web image=v1 drover.route=http://a.test";
+    for (option, is_kept) in [(" drover.route.allow=::1", true), ("", false)] {
+        let mut cluster = deployed(&format!("{web} | db image=v1")).await;
+        let admin = format!("admin image=v1 drover.route=http://a.test/admin{option}");
+
+        release_with_rollback(&cluster, &format!("{web} | {admin} | db after=admin image=bad")).await;
+        cluster.run(90).await;
+
+        assert_eq!(cluster.running("db"), "v1");
+        assert_eq!(cluster.manager.view().service_by_name("admin").is_some(), is_kept, "{option}");
+    }
+}

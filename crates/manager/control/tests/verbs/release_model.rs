@@ -75,7 +75,7 @@ fn failure(seed: u64) -> Option<String> {
 }
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("RELEASE_SEEDS") else { return 0..200 };
+    let Ok(text) = std::env::var("RELEASE_SEEDS") else { return 0..60 };
     let range = text.split_once("..").and_then(|(first, end)| first.parse().ok().zip(end.parse().ok()));
     let (first, end) = range.expect("RELEASE_SEEDS is FIRST..END");
     first..end
