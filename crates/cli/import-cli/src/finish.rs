@@ -7,11 +7,12 @@ use client::{Context, Route};
 use engine_json::import::{Dockerd, Location};
 use serde_json::Value;
 use swarm_import::task::{Task, TaskState};
+use swarm_import::view::View;
 use swarm_import::{Options, Plan, is_job};
 
 use crate::response::{self, Versioned};
 pub use crate::source::SourceArguments as Arguments;
-use crate::source::{Source, get, items, text};
+use crate::source::{Source, get, items};
 use crate::transfer::monitor::{MONITOR_PERIOD, is_failing};
 use crate::transfer::observation::ServiceState;
 use crate::transfer::report;
@@ -56,8 +57,12 @@ async fn unswitched_services(context: &mut Context, in_swarm: &Value, plan: &Pla
     for group in &plan.groups {
         for service in &group.services {
             let name = &service.name;
-            let find =
-                |list| items(list).iter().map(|found| &found["Spec"]).find(|spec| spec["Name"] == *name);
+            let find = |list| {
+                items(list)
+                    .iter()
+                    .map(|found| found.object_view().spec().json())
+                    .find(|spec| spec.spec_view().name() == *name)
+            };
             let is_stopped = find(in_swarm).is_none_or(|spec| record::is_stopped(spec) || is_job(spec));
             match find(&in_drover) {
                 Some(spec) if is_stopped && service.is_origin_of(spec) => {}
@@ -92,8 +97,8 @@ async fn failing_services(context: &mut Context, in_swarm: &Value) -> Result<Vec
     }
     let after = observe_drover(context).await?;
     let mut failing = Vec::new();
-    for spec in items(in_swarm).iter().map(|service| &service["Spec"]) {
-        let name = text(&spec["Name"]);
+    for spec in items(in_swarm).iter().map(|service| service.object_view().spec().json()) {
+        let name = spec.spec_view().name();
         if let (Some(record), Some(before), Some(after)) =
             (record::read(spec)?, before.get(name), after.get(name))
             && let Some(problem) = task_problem(before, after, record.running)

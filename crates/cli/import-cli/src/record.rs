@@ -9,8 +9,7 @@ use label::IMPORT_STATE;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swarm_import::Volume;
-
-use crate::source::{items, text};
+use swarm_import::view::View;
 
 /// Stops a global service, since no node meets it.
 const STOP_CONSTRAINT: &str = "node.id==stopped-by-drover-import";
@@ -49,24 +48,27 @@ pub enum Start {
 }
 
 pub fn read(spec: &Value) -> Result<Option<Record>> {
-    let record =
-        spec["Labels"][IMPORT_STATE.name].as_str().map(|label| serde_json::from_slice(label.as_bytes()));
-    record.transpose().with_context(|| format!("read label {} of {}", IMPORT_STATE.name, text(&spec["Name"])))
+    let record = spec.spec_view().labels()[IMPORT_STATE.name]
+        .as_str()
+        .map(|label| serde_json::from_slice(label.as_bytes()));
+    record
+        .transpose()
+        .with_context(|| format!("read label {} of {}", IMPORT_STATE.name, spec.spec_view().name()))
 }
 
 pub fn replicas(spec: &Value) -> Option<u64> {
-    spec["Mode"]["Replicated"]["Replicas"].as_u64()
+    spec.spec_view().mode().replicated().replicas()
 }
 
 /// Returns `true` if a switch has stopped the service, and nobody has started it since.
 pub fn is_stopped(spec: &Value) -> bool {
-    spec["Labels"][IMPORT_STATE.name].is_string()
+    spec.spec_view().labels()[IMPORT_STATE.name].is_string()
         && (replicas(spec) == Some(0)
             || constraints(spec).iter().any(|constraint| constraint == STOP_CONSTRAINT))
 }
 
 fn constraints(spec: &Value) -> &[Value] {
-    items(&spec["TaskTemplate"]["Placement"]["Constraints"])
+    spec.spec_view().task_template().placement().constraints()
 }
 
 fn set_replicas(spec: &mut Value, replicas: Option<u64>) {
@@ -133,7 +135,7 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
     let current = replicas(spec).unwrap_or(0);
     let mut volumes: BTreeMap<u64, &Volume> = BTreeMap::new();
     for volume in &record.volumes {
-        let own = volume.replicas.iter().filter(|replica| spec["Name"] == replica.service);
+        let own = volume.replicas.iter().filter(|replica| spec.spec_view().name() == replica.service);
         volumes.extend(own.map(|replica| (replica.slot, volume)));
     }
     volumes.retain(|slot, _| Some(*slot) <= record.replicas);
@@ -158,13 +160,13 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
     let (allowed, excluded): (Vec<&str>, Vec<&str>) =
         nodes.iter().partition(|node| **node == volume.node || count_on(node) > 0);
     let is_mounted = |it: &&Volume| {
-        it.replicas.iter().any(|replica| spec["Name"] == replica.service && replica.slot == slot)
+        it.replicas.iter().any(|replica| spec.spec_view().name() == replica.service && replica.slot == slot)
     };
     let has_copies = |node: &str| {
         let mut mounted = record.volumes.iter().filter(is_mounted);
         mounted.all(|own| record.volumes.iter().any(|copy| copy.name == own.name && copy.node == node))
     };
-    let has_no_preferences = items(&spec["TaskTemplate"]["Placement"]["Preferences"]).is_empty();
+    let has_no_preferences = spec.spec_view().task_template().placement().preferences().is_empty();
     let is_ambiguous = allowed
         .iter()
         .any(|node| !has_copies(node) && (!has_no_preferences || count_on(node) <= count_on(&volume.node)));

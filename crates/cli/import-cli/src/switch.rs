@@ -9,6 +9,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::{Context, Route};
 use engine_json::{DryRunRequest, RiskAssessment};
 use swarm_import::task::TaskState;
+use swarm_import::view::View;
 use swarm_import::{Finding, Group, Options, Plan, Risk};
 
 use crate::lock::Lock;
@@ -68,8 +69,8 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
         }
         let services = transfer.observe(&context.engine).await?;
         let is_planned = |service: &Observation| {
-            let version = &service.swarm.service["Version"]["Index"];
-            state.services.iter().any(|it| it.id == service.planned.swarm_id && *version == it.version)
+            let version = service.swarm.service.object_view().version().index();
+            state.services.iter().any(|it| it.id == service.planned.swarm_id && version == it.version)
         };
         if let Some(service) = services.iter().find(|service| !is_planned(service)) {
             report(context, &format!("{} has changed in Swarm: planning again", service.planned.name));
@@ -91,7 +92,9 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
                 .services
                 .iter()
                 .filter(|stored| group.services.iter().any(|own| own.swarm_id == stored.id));
-            let specs = Some(members.map(|service| service.json["Spec"].clone()).collect::<Vec<_>>());
+            let specs = Some(
+                members.map(|service| service.json.object_view().spec().json().clone()).collect::<Vec<_>>(),
+            );
             if prepared != specs {
                 prepare::run_for_group(
                     context,

@@ -14,6 +14,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use client::{Context, EngineClient};
 use format::escape;
+use swarm_import::view::View;
 use swarm_import::{Group, Plan, Volume};
 
 use crate::source::SourceArguments;
@@ -87,7 +88,7 @@ pub fn warn(context: &mut Context, warning: &str) {
 
 fn awaited_start(state: &ServiceState, cluster: &str) -> String {
     let error = state.error().map(|error| format!(": {error}")).unwrap_or_default();
-    format!("{} to start in {cluster}{error}", crate::source::text(&state.spec()["Name"]))
+    format!("{} to start in {cluster}{error}", state.spec().spec_view().name())
 }
 
 impl<'a> Transfer<'a> {

@@ -4,6 +4,7 @@ use anyhow::{Result, anyhow, ensure};
 use client::{Context, Error, Route};
 use serde_json::{Value, json};
 use swarm_import::Plan;
+use swarm_import::view::View;
 
 /// The size of the specs in one request. A daemon accepts 2 MiB, which includes names and networks.
 const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -53,7 +54,7 @@ pub(crate) async fn check(context: &Context, plan: &mut Plan, group: Option<&str
 async fn forecast_services(context: &Context, networks: &[&Value], specs: &[Value]) -> Result<Vec<Outcome>> {
     // Names make the manager simulate the cluster, which the search for refusals does not need.
     let with_names = |specs: Vec<&Value>| {
-        let names: Vec<&Value> = specs.iter().map(|spec| &spec["Name"]).collect();
+        let names: Vec<&str> = specs.iter().map(|spec| spec.spec_view().name()).collect();
         json!({"Networks": networks, "Services": specs, "Names": names})
     };
     let mut outcomes = vec![Ok(Value::Null); specs.len()];

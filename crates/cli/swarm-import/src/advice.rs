@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::json::{at, entries, list, number, text};
+use crate::json::text;
 use crate::service::{has_ended, is_job};
 use crate::task::{Task, TaskState};
+use crate::view::View;
 use crate::{Cluster, Level, Risk, Service};
-
-const RESTART_CONDITION: &str = "/TaskTemplate/RestartPolicy/Condition";
 
 const PROXY_SUBNET_HINT: &str = "Drover's routes connect from 198.18.0.0/16, but many applications accept \
     X-Forwarded-* only from private addresses: run 'drover swarm update --proxy-subnet 10.254.0.0/16'";
@@ -35,20 +34,23 @@ pub(crate) fn program(image: &str) -> Option<&str> {
 }
 
 pub(crate) fn is_cronjob(spec: &Value) -> bool {
-    spec["Labels"]["swarm.cronjob.schedule"].is_string()
+    spec.spec_view().labels()["swarm.cronjob.schedule"].is_string()
 }
 
 pub(crate) fn check(source: &Value, tasks: &[&Task], cluster: &Cluster, service: &mut Service) {
     let Service { spec, findings, image, .. } = service;
     let is_true =
         |value: &Value| value.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true);
-    let is_enabled = |setting: &label::Label| is_true(&at(&cluster.settings, "/Spec/Labels")[setting.name]);
+    let is_enabled =
+        |setting: &label::Label| is_true(&cluster.settings.object_view().spec().labels()[setting.name]);
     let program = program(image);
     if let Some((_, hint)) = REPLACEMENTS.iter().find(|(name, _)| program == Some(name)) {
         findings.add(Level::Hint, hint);
     }
-    let has_proxy_subnet = at(&cluster.settings, "/Spec/Labels")[label::PROXY_SUBNET.name].is_string();
-    let gets_routes = is_true(&spec["Labels"]["traefik.enable"]) && is_enabled(&label::TRAEFIK_LABELS);
+    let has_proxy_subnet =
+        cluster.settings.object_view().spec().labels()[label::PROXY_SUBNET.name].is_string();
+    let gets_routes =
+        is_true(&spec.spec_view().labels()["traefik.enable"]) && is_enabled(&label::TRAEFIK_LABELS);
     if gets_routes {
         findings.add(Level::Changed, "Labels: those of Traefik become routes");
     }
@@ -71,10 +73,16 @@ pub(crate) fn check(source: &Value, tasks: &[&Task], cluster: &Cluster, service:
         let message =
             "its tasks start again, also those that have exited: remove the service, or scale it to 0";
         findings.add(Level::Risk(Risk::Rerun), message);
-    } else if text(spec, RESTART_CONDITION) == "none" && replicas(spec) != Some(0) {
+    } else if spec.spec_view().task_template().restart_policy().condition() == "none"
+        && replicas(spec) != Some(0)
+    {
         findings.add(Level::Warning, "its running tasks start again, despite the restart condition none");
     }
-    if list(spec, "/TaskTemplate/ContainerSpec/Hosts")
+    if spec
+        .spec_view()
+        .task_template()
+        .container_spec()
+        .hosts()
         .iter()
         .any(|host| text(host, "").contains("host-gateway"))
     {
@@ -82,12 +90,15 @@ pub(crate) fn check(source: &Value, tasks: &[&Task], cluster: &Cluster, service:
                        daemons have --host-gateway-ip: check the addresses on which programs of the host listen";
         findings.add(Level::Warning, message);
     }
-    let labels = entries(spec, "/Labels").chain(entries(spec, "/TaskTemplate/ContainerSpec/Labels"));
+    let labels =
+        spec.spec_view().labels().as_object().into_iter().flatten().chain(
+            spec.spec_view().task_template().container_spec().labels().as_object().into_iter().flatten(),
+        );
     for (name, _) in labels.filter(|(name, _)| label::find(name).is_some()) {
         findings.add(Level::Warning, &format!("the label {name} has no effect in Swarm, but in Drover"));
     }
     if let state @ ("updating" | "paused" | "rollback_started" | "rollback_paused") =
-        text(source, "/UpdateStatus/State")
+        source.object_view().update_status().state()
     {
         let message = format!(
             "its update is unfinished ({state}): all tasks start with the newest spec, which may be broken; \
@@ -99,14 +110,20 @@ pub(crate) fn check(source: &Value, tasks: &[&Task], cluster: &Cluster, service:
 
 /// Returns the number of replicas of a replicated service.
 fn replicas(spec: &Value) -> Option<u64> {
-    at(spec, "/Mode/Replicated").is_object().then(|| number(spec, "/Mode/Replicated/Replicas"))
+    spec.spec_view()
+        .mode()
+        .replicated()
+        .json()
+        .is_object()
+        .then(|| spec.spec_view().mode().replicated().replicas().unwrap_or(0))
 }
 
 /// Returns `true` if the restart policy has left a task that has exited without a replacement.
 fn has_exited_replica(spec: &Value, tasks: &[&Task]) -> bool {
-    let may_give_up = matches!(text(spec, RESTART_CONDITION), "none" | "on-failure")
-        || number(spec, "/TaskTemplate/RestartPolicy/MaxAttempts") > 0;
-    let is_global = at(spec, "/Mode/Global").is_object();
+    let may_give_up =
+        matches!(spec.spec_view().task_template().restart_policy().condition(), "none" | "on-failure")
+            || spec.spec_view().task_template().restart_policy().max_attempts() > 0;
+    let is_global = spec.spec_view().mode().global().is_object();
     let key = |task: &Task| if is_global { task.node().to_owned() } else { task.slot.to_string() };
     let tasks = || tasks.iter().filter(|task| task.desired_state != TaskState::Remove);
     let active: BTreeSet<String> = tasks().filter(|task| !has_ended(task)).copied().map(key).collect();

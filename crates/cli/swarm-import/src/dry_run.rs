@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::json::{CONSTRAINTS, MOUNTS, entries, list, remove, text};
+use crate::view::View;
 use crate::{Action, Kind, Level, Object, Plan, Service, advice, secret};
 
 impl Plan {
@@ -44,11 +45,15 @@ impl Plan {
         // The volumes are not in Drover yet. A constraint stands for their binding.
         if let [first, others @ ..] = &service.storage.copies[..] {
             retain(&mut spec, MOUNTS, &|mount| {
-                mount["Type"] != "volume" || text(mount, "/Source").contains("{{")
+                mount.mount_view().kind() != "volume" || mount.mount_view().source().contains("{{")
             });
             let node = self.node(&first.node).and_then(|node| node.id.as_ref());
             if let Some(id) = node.filter(|_| others.iter().all(|copy| copy.node == first.node)) {
-                let constraints = [list(&spec, CONSTRAINTS), &[format!("node.id=={id}").into()]].concat();
+                let constraints = [
+                    spec.spec_view().task_template().placement().constraints(),
+                    &[format!("node.id=={id}").into()],
+                ]
+                .concat();
                 spec["TaskTemplate"]["Placement"]["Constraints"] = constraints.into();
             }
         }

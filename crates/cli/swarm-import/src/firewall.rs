@@ -1,11 +1,11 @@
 //! Restrictions of published ports that apply only to Docker.
 
-use crate::json::{PORTS, list};
+use crate::view::View;
 use crate::{Level, Plan, Risk, Service};
 
 /// Reports the rules of `DOCKER-USER` for a service that publishes ports.
 pub(crate) fn check(plan: &Plan, service: &mut Service) {
-    if list(&service.spec, PORTS).is_empty() {
+    if service.spec.spec_view().endpoint_spec().ports().is_empty() {
         return;
     }
     let (hosts, rules): (Vec<&str>, Vec<&String>) = (plan.nodes.iter())

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::swarm_state::State;
+use crate::view::View;
 use engine_json::import::Location;
 
-use crate::json::{list, text};
 use crate::service::{has_ended, push_new};
 use crate::task::Task;
 use crate::{Finding, Kind, Level, Plan, Risk, Service, Volume, volume};
@@ -55,7 +55,7 @@ impl Group {
 }
 
 fn stack(service: &Service) -> Option<&str> {
-    service.spec["Labels"][model::STACK_LABEL].as_str()
+    service.spec.spec_view().labels()[model::STACK_LABEL].as_str()
 }
 
 pub(crate) fn partition(state: &State, plan: &Plan, services: Vec<Service>) -> Vec<Group> {
@@ -108,7 +108,7 @@ fn first_members(services: &[Service], plan: &Plan) -> Vec<usize> {
         // Stacks and single services name groups, so that equal names must mean one group.
         join(*stacks.entry(stack(service).unwrap_or(&service.name)).or_insert(index));
         for object in service.objects.iter().map(|object| &plan.objects[*object]) {
-            if object.kind == Kind::Network && object.body["Ingress"] != true {
+            if object.kind == Kind::Network && !object.body.network_view().ingress() {
                 join(*networks.entry(&object.name).or_insert(index));
             }
         }
@@ -162,14 +162,19 @@ fn derive_fields(group: &mut Group, plan: &Plan) {
 /// Reports the standalone containers on the networks of each group.
 fn report_attachments(state: &State, plan: &Plan, groups: &mut [Group]) {
     for task in state.tasks.iter().map(|task| &task.json) {
-        let container = text(task, "/Spec/NetworkAttachmentSpec/ContainerID");
+        let container = task.object_view().spec().network_attachment_spec_container_id();
         if container.is_empty() || Task::deserialize(task).is_ok_and(|task| has_ended(&task)) {
             continue;
         }
-        let object =
-            format!("container {} on {}", format::short_id(container), plan.hostname(text(task, "/NodeID")));
-        for attachment in list(task, "/Spec/Networks") {
-            let Some(index) = plan.objects.iter().position(|it| attachment["Target"] == it.swarm_id) else {
+        let object = format!(
+            "container {} on {}",
+            format::short_id(container),
+            plan.hostname(task.object_view().node_id())
+        );
+        for attachment in task.object_view().spec().networks() {
+            let Some(index) =
+                plan.objects.iter().position(|it| attachment.attachment_view().target() == it.swarm_id)
+            else {
                 continue;
             };
             if let Some(group) = groups.iter_mut().find(|group| group.objects.contains(&index)) {

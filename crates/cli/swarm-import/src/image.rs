@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::json::text;
 use crate::service::{RunningContainer, push_new};
+use crate::view::View;
 use crate::{Cluster, Level, Plan, Risk, Service};
 
 const FIELD: &str = "TaskTemplate.ContainerSpec.Image";
@@ -43,9 +43,9 @@ pub(crate) fn convert(
         }
     }
     let other = cluster.nodes.iter().find_map(|node| {
-        let own = cluster.dockerds.get(text(node, "/ID"))?.drover_tags.get(&tag)?;
+        let own = cluster.dockerds.get(node.object_view().id())?.drover_tags.get(&tag)?;
         let differs = !ids.is_empty() && ids.iter().all(|id| id != own && copy_of(id) != Some(own));
-        differs.then(|| format!("{} on {}", short_id(own), text(node, "/Description/Hostname")))
+        differs.then(|| format!("{} on {}", short_id(own), node.object_view().description().hostname()))
     });
     let Some(other) = other else { return };
     let problem = format!("{FIELD}: Drover has another image as {tag} ({other})");
@@ -60,7 +60,7 @@ pub(crate) fn convert(
 
 /// Returns `true` if the only known image of a tag can be copied, suits all nodes, and no task may have another one.
 fn can_pin(plan: &Plan, cluster: &Cluster, tag: &str, service: &Service) -> bool {
-    let architecture = |node| text(node, "/Description/Platform/Architecture");
+    let architecture = |node| serde_json::Value::object_view(node).description().platform_architecture();
     plan.nodes.iter().flat_map(|node| &node.dockerd).any(|dockerd| dockerd.tags.contains_key(tag))
         && plan.nodes.windows(2).all(|pair| pair[0].architecture == pair[1].architecture)
         && cluster.nodes.windows(2).all(|pair| architecture(&pair[0]) == architecture(&pair[1]))

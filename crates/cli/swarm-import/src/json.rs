@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::view::View;
+
 pub(crate) const MOUNTS: &str = "/TaskTemplate/ContainerSpec/Mounts";
 pub(crate) const CONSTRAINTS: &str = "/TaskTemplate/Placement/Constraints";
 pub(crate) const NETWORKS: &str = "/TaskTemplate/Networks";
@@ -41,11 +43,11 @@ pub(crate) fn remove(value: &mut Value, name: &str) -> Option<Value> {
 
 /// Returns the id in Swarm of an imported object.
 pub(crate) fn import_id(spec: &Value) -> Option<&str> {
-    spec["Labels"][label::IMPORT_ID.name].as_str()
+    spec.spec_view().labels()[label::IMPORT_ID.name].as_str()
 }
 
 /// Returns what an earlier command has recorded in the labels of an object.
 pub(crate) fn import_state(spec: &Value) -> Value {
-    let recorded = spec["Labels"][label::IMPORT_STATE.name].as_str().unwrap_or_default();
+    let recorded = spec.spec_view().labels()[label::IMPORT_STATE.name].as_str().unwrap_or_default();
     serde_json::from_slice(recorded.as_bytes()).unwrap_or_default()
 }

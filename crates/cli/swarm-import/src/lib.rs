@@ -29,6 +29,7 @@ pub mod swarm_state;
 pub mod task;
 mod template;
 mod time_zone;
+pub mod view;
 mod volume;
 
 use std::collections::BTreeMap;

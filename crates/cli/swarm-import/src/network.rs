@@ -1,12 +1,13 @@
 //! Conversion of networks.
 
 use crate::swarm_state::State;
+use crate::view::View;
 use engine_json::NetworkCreate;
 use model::{NetworkSpec, Subnet};
 use serde_json::{Value, json};
 
 use crate::finding::Findings;
-use crate::json::{NETWORKS, PORTS, entries, import_id, list, remove, text};
+use crate::json::{import_id, remove, text};
 use crate::{Action, Cluster, Kind, Level, Object};
 
 const FIELDS: [&str; 9] =
@@ -14,11 +15,16 @@ const FIELDS: [&str; 9] =
 
 /// Returns `true` for the networks `host` and `bridge`.
 pub(crate) fn is_predefined(network: &crate::swarm_state::Object) -> bool {
-    network.json["Labels"]["com.docker.swarm.predefined"].is_string()
+    network.json.network_view().labels()["com.docker.swarm.predefined"].is_string()
 }
 
 pub(crate) fn uses_ingress(service_spec: &Value) -> bool {
-    list(service_spec, PORTS).iter().any(|port| port["PublishMode"] != "host")
+    service_spec
+        .spec_view()
+        .endpoint_spec()
+        .ports()
+        .iter()
+        .any(|port| port.port_view().publish_mode() != "host")
 }
 
 pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
@@ -26,7 +32,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
     let mut objects: Vec<Object> = networks.map(|network| convert(network, cluster)).collect();
     for existing in &cluster.networks {
         let Some(swarm_id) = import_id(existing) else { continue };
-        let (id, name) = (text(existing, "/Id"), text(existing, "/Name"));
+        let (id, name) = (existing.network_view().id(), existing.network_view().name());
         if objects.iter().all(|object| object.id != id)
             && objects.iter().any(|object| overlaps(&object.body, existing))
             && !is_used(existing, cluster)
@@ -53,17 +59,21 @@ fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
         body[field] = network.json[field].clone();
     }
     remove(&mut body["Options"], NetworkSpec::VNI_OPTION);
-    if matches!(text(&body, "/Driver"), "" | "overlay") {
+    if matches!(body.network_view().driver(), "" | "overlay") {
         convert_mtu(&mut body, &mut findings);
     }
     body["Labels"][label::IMPORT_ID.name] = network.id.as_str().into();
-    let key = if body["Ingress"] == true { "Ingress" } else { "Name" };
+    let key = if body.network_view().ingress() { "Ingress" } else { "Name" };
     let existing = cluster.networks.iter().find(|existing| existing[key] == body[key]);
     let action = existing.map_or(Action::Create, |existing| compare(&body, existing, cluster, &mut findings));
-    let source = text(&network.json, "/ConfigFrom/Network");
+    let source = network.json.network_view().config_from_network();
     if action != Action::Keep && !source.is_empty() {
         body["ConfigFrom"] = json!({"Network": source});
-        if cluster.networks.iter().all(|it| it["Name"] != source || it["ConfigOnly"] != true) {
+        if cluster
+            .networks
+            .iter()
+            .all(|it| it.network_view().name() != source || !it.network_view().config_only())
+        {
             let message = format!(
                 "ConfigFrom: first create {source} in Drover on each node, with network create --config-only"
             );
@@ -73,7 +83,7 @@ fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
     if action != Action::Keep || existing.and_then(import_id).is_some() {
         validate(&body, &mut findings);
     }
-    let id = existing.map_or("", |existing| text(existing, "/Id")).into();
+    let id = existing.map_or("", |existing| existing.network_view().id()).into();
     let (swarm_id, name) = (network.id.clone(), network.name().into());
     Object { kind: Kind::Network, swarm_id, name, action, body, id, version: 0, findings }
 }
@@ -82,7 +92,7 @@ fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
 fn convert_mtu(body: &mut Value, findings: &mut Findings) {
     const VXLAN_OVERHEAD_BYTES: u32 = 50;
     let option = NetworkSpec::MTU_OPTION;
-    let Ok(path_mtu) = text(&body["Options"][option], "").parse::<u32>() else { return };
+    let Ok(path_mtu) = text(&body.network_view().options()[option], "").parse::<u32>() else { return };
     let mtu = path_mtu.saturating_sub(VXLAN_OVERHEAD_BYTES);
     body["Options"][option] = mtu.to_string().into();
     let message = format!(
@@ -106,11 +116,11 @@ fn compare(wanted: &Value, existing: &Value, cluster: &Cluster, findings: &mut F
     if import_id(existing) == import_id(wanted) {
         return Action::Keep;
     }
-    if existing["Scope"] != "swarm" {
+    if existing.network_view().scope() != "swarm" {
         findings.add(Level::Refused, "this host has a local network of this name in Drover: remove it");
         return Action::Keep;
     }
-    let is_ingress = wanted["Ingress"] == true;
+    let is_ingress = wanted.network_view().ingress();
     let differences = differences(wanted, existing);
     let is_outdated = if is_ingress { !differences.is_empty() } else { import_id(existing).is_some() };
     if is_outdated && !is_used(existing, cluster) {
@@ -121,7 +131,8 @@ fn compare(wanted: &Value, existing: &Value, cluster: &Cluster, findings: &mut F
     }
     for setting in differences {
         let protects = setting == "Internal"
-            || setting == NetworkSpec::ENCRYPTED_OPTION && existing["Options"][setting].is_null();
+            || setting == NetworkSpec::ENCRYPTED_OPTION
+                && existing.network_view().options()[setting].is_null();
         let level = if protects { Level::Refused } else { Level::Changed };
         findings.add(level, &format!("{setting} differs in the network that Drover has: remove that one"));
     }
@@ -131,10 +142,18 @@ fn compare(wanted: &Value, existing: &Value, cluster: &Cluster, findings: &mut F
 fn differences<'a>(wanted: &'a Value, existing: &'a Value) -> Vec<&'a str> {
     let mut names = vec!["Internal", "Attachable", "EnableIPv6"];
     names.retain(|flag| (wanted[flag] == true) != (existing[flag] == true));
-    names.extend((wanted["Driver"] != existing["Driver"]).then_some("Driver"));
+    names.extend((wanted.network_view().driver() != existing.network_view().driver()).then_some("Driver"));
     names.extend((subnet(wanted) != subnet(existing)).then_some("Subnet"));
-    for (name, _) in entries(wanted, "/Options").chain(entries(existing, "/Options")) {
-        let (in_swarm, in_drover) = (&wanted["Options"][name], &existing["Options"][name]);
+    for (name, _) in wanted
+        .network_view()
+        .options()
+        .as_object()
+        .into_iter()
+        .flatten()
+        .chain(existing.network_view().options().as_object().into_iter().flatten())
+    {
+        let (in_swarm, in_drover) =
+            (&wanted.network_view().options()[name], &existing.network_view().options()[name]);
         let differs = match name.as_str() {
             // Each cluster assigns its own.
             NetworkSpec::VNI_OPTION => false,
@@ -150,7 +169,7 @@ fn differences<'a>(wanted: &'a Value, existing: &'a Value) -> Vec<&'a str> {
 }
 
 fn subnet(network: &Value) -> Option<Subnet> {
-    text(list(network, "/IPAM/Config").first()?, "/Subnet").parse().ok()
+    text(network.network_view().ipam_config().first()?, "/Subnet").parse().ok()
 }
 
 fn overlaps(a: &Value, b: &Value) -> bool {
@@ -158,9 +177,14 @@ fn overlaps(a: &Value, b: &Value) -> bool {
 }
 
 fn is_used(network: &Value, cluster: &Cluster) -> bool {
-    cluster.services.iter().map(|service| &service["Spec"]).any(|spec| {
-        network["Ingress"] == true && uses_ingress(spec)
-            || list(spec, NETWORKS).iter().any(|attachment| attachment["Target"] == network["Id"])
+    cluster.services.iter().map(|service| service.object_view().spec().json()).any(|spec| {
+        network.network_view().ingress() && uses_ingress(spec)
+            || spec
+                .spec_view()
+                .task_template()
+                .networks()
+                .iter()
+                .any(|attachment| attachment.attachment_view().target() == network.network_view().id())
     })
 }
 

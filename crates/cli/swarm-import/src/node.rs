@@ -1,11 +1,12 @@
 //! The counterparts of Swarm's nodes, and their labels and availability.
 
 use crate::swarm_state::State;
+use crate::view::View;
 use engine_json::import::Dockerd;
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{CONSTRAINTS, at, entries, import_id, import_state, list, number, remove, text};
+use crate::json::{at, import_id, import_state, remove, text};
 use crate::{Cluster, Finding, Level};
 
 const HOSTNAME: &str = "/Description/Hostname";
@@ -35,16 +36,17 @@ pub(crate) fn pair(state: &State, cluster: &Cluster, reported: &mut Vec<Finding>
             swarm_id: source.id.clone(),
             hostname: source.name().into(),
             is_ready: is_ready(&source.json),
-            architecture: text(&source.json, "/Description/Platform/Architecture").into(),
+            architecture: source.json.object_view().description().platform_architecture().into(),
             ..Node::default()
         };
         if let Some(target) = counterpart(source, state, cluster) {
-            let id = text(target, "/ID");
-            let spec = merge(source, &target["Spec"], cluster);
+            let id = target.object_view().id();
+            let spec = merge(source, target.object_view().spec().json(), cluster);
             compare(&source.json, target, &spec, &mut findings);
             node.id = Some(id.into());
             node.dockerd = cluster.dockerds.get(id).cloned();
-            node.update = (spec != target["Spec"]).then(|| (number(target, "/Version/Index"), spec));
+            node.update = (spec != *target.object_view().spec().json())
+                .then(|| (target.object_view().version().index(), spec));
             if node.dockerd.is_none() {
                 findings.add(
                     Level::Warning,
@@ -64,7 +66,7 @@ pub(crate) fn pair(state: &State, cluster: &Cluster, reported: &mut Vec<Finding>
 }
 
 fn is_ready(node: &Value) -> bool {
-    text(node, "/Status/State") == "ready"
+    node.object_view().status().state() == "ready"
 }
 
 /// Finds the node on the same host. Its dockerd knows; without one, a host name decides if it is unambiguous.
@@ -73,11 +75,11 @@ fn counterpart<'a>(
     state: &State,
     cluster: &'a Cluster,
 ) -> Option<&'a Value> {
-    let reported = |node: &Value| cluster.dockerds.get(text(node, "/ID")).map_or("", |it| &it.node_id);
+    let reported = |node: &Value| cluster.dockerds.get(node.object_view().id()).map_or("", |it| &it.node_id);
     if let Some(node) = cluster.nodes.iter().find(|node| reported(node) == source.id) {
         return Some(node);
     }
-    let has_name = |node: &Value| text(node, HOSTNAME) == source.name();
+    let has_name = |node: &Value| node.object_view().description().hostname() == source.name();
     // A host that has joined the swarm again has left a namesake that is down.
     let mut namesakes = state.nodes.iter().filter(|other| other.id != source.id && has_name(&other.json));
     if namesakes.any(|other| is_ready(&other.json) || !is_ready(&source.json)) {
@@ -89,25 +91,30 @@ fn counterpart<'a>(
 
 /// Applies what has changed in Swarm since the last import, so that changes in Drover are kept.
 fn merge(source: &crate::swarm_state::Object, present: &Value, cluster: &Cluster) -> Value {
-    let (wanted, imported) = (&source.json["Spec"], import_state(present));
+    let (wanted, imported) = (source.json.object_view().spec().json(), import_state(present));
     let mut spec = present.clone();
     // Changing a label in Swarm must not move the tasks of Drover.
     let needs_update = |name: &str| {
-        wanted["Labels"][name] != imported["Labels"][name]
+        wanted.spec_view().labels()[name] != imported.spec_view().labels()[name]
             && (imported.is_null() || !is_in_constraint(name, cluster))
     };
-    for (name, _) in entries(&imported, "/Labels").filter(|(name, _)| needs_update(name)) {
+    for (name, _) in
+        imported.spec_view().labels().as_object().into_iter().flatten().filter(|(name, _)| needs_update(name))
+    {
         remove(&mut spec["Labels"], name);
     }
-    for (name, value) in entries(wanted, "/Labels").filter(|(name, _)| needs_update(name)) {
+    for (name, value) in
+        wanted.spec_view().labels().as_object().into_iter().flatten().filter(|(name, _)| needs_update(name))
+    {
         spec["Labels"][name] = value.clone();
     }
     if wanted["Name"].is_string() && wanted["Name"] != imported["Name"] {
         spec["Name"] = wanted["Name"].clone();
     }
     // Draining a node before it leaves the swarm must not stop the services that have been switched.
-    let has_switched = || cluster.services.iter().any(|service| import_id(&service["Spec"]).is_some());
-    let availability = text(wanted, "/Availability");
+    let has_switched =
+        || cluster.services.iter().any(|service| import_id(service.object_view().spec().json()).is_some());
+    let availability = wanted.spec_view().availability();
     if availability != imported["Availability"].as_str().unwrap_or("active")
         && (availability == "active" || imported.is_null() || !has_switched())
     {
@@ -121,7 +128,10 @@ fn merge(source: &crate::swarm_state::Object, present: &Value, cluster: &Cluster
 /// Returns `true` if a constraint of a service in Drover names a node label.
 fn is_in_constraint(label: &str, cluster: &Cluster) -> bool {
     let key = format!("node.labels.{label}");
-    let constraints = cluster.services.iter().flat_map(|service| list(&service["Spec"], CONSTRAINTS));
+    let constraints = cluster
+        .services
+        .iter()
+        .flat_map(|service| service.object_view().spec().task_template().placement().constraints());
     constraints
         .filter_map(|it| text(it, "").split(['=', '!']).next())
         .any(|it| it.trim().eq_ignore_ascii_case(&key))
@@ -136,19 +146,24 @@ fn compare(source: &Value, target: &Value, spec: &Value, findings: &mut Findings
     };
     check("Hostname", at(source, HOSTNAME), at(target, HOSTNAME));
     for field in ["Role", "Availability"] {
-        check(field, &source["Spec"][field], &spec[field]);
+        check(field, &source.object_view().spec().json()[field], &spec[field]);
     }
-    for (name, value) in entries(source, "/Spec/Labels") {
-        check(&format!("Labels.{name}"), value, &spec["Labels"][name]);
+    for (name, value) in source.object_view().spec().labels().as_object().into_iter().flatten() {
+        check(&format!("Labels.{name}"), value, &spec.spec_view().labels()[name]);
     }
-    for (name, value) in entries(spec, "/Labels") {
-        if source["Spec"]["Labels"][name].is_null()
+    for (name, value) in spec.spec_view().labels().as_object().into_iter().flatten() {
+        if source.object_view().spec().labels()[name].is_null()
             && ![label::IMPORT_ID.name, label::IMPORT_STATE.name].contains(&name.as_str())
         {
             check(&format!("Labels.{name}"), &Value::Null, value);
         }
     }
-    for (name, value) in entries(source, "/Description/Engine/Labels") {
-        check(&format!("Engine.Labels.{name}"), value, &at(target, "/Description/Engine/Labels")[name]);
+    for (name, value) in source.object_view().description().engine_labels().as_object().into_iter().flatten()
+    {
+        check(
+            &format!("Engine.Labels.{name}"),
+            value,
+            &target.object_view().description().engine_labels()[name],
+        );
     }
 }

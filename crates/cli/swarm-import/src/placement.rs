@@ -4,6 +4,7 @@ use model::{Constraint, Operator, ServiceSpec};
 use serde_json::Value;
 
 use crate::json::{entries, text};
+use crate::view::View;
 use crate::{Cluster, Node, Plan};
 
 /// A node of Drover.
@@ -17,17 +18,19 @@ pub(crate) struct Candidate<'a> {
 impl Candidate<'_> {
     /// Returns its spec after the import.
     fn spec(&self) -> &Value {
-        self.node.and_then(|node| node.update.as_ref()).map_or(&self.json["Spec"], |(_, spec)| spec)
+        self.node
+            .and_then(|node| node.update.as_ref())
+            .map_or(self.json.object_view().spec().json(), |(_, spec)| spec)
     }
 
     /// Returns `true` if it is neither paused nor drained.
     pub fn is_active(&self) -> bool {
-        self.spec()["Availability"] == "active"
+        self.spec().spec_view().availability() == "active"
     }
 
     /// Returns the properties that placeholders have for this node in Drover.
     pub fn description(&self) -> Node {
-        let architecture = text(self.json, "/Description/Platform/Architecture").into();
+        let architecture = self.json.object_view().description().platform_architecture().into();
         Node { hostname: self.hostname.into(), architecture, ..Node::default() }
     }
 }
@@ -37,7 +40,7 @@ pub(crate) fn candidates<'a>(cluster: &'a Cluster, plan: &'a Plan) -> Vec<Candid
     let candidate = |json: &'a Value| {
         let id = json["ID"].as_str();
         let node = plan.nodes.iter().find(|node| node.id.as_deref() == id);
-        Candidate { hostname: text(json, "/Description/Hostname"), node, json }
+        Candidate { hostname: json.object_view().description().hostname(), node, json }
     };
     cluster.nodes.iter().map(candidate).collect()
 }
@@ -59,9 +62,9 @@ fn may_match(constraint: &Constraint, node: &Value, spec: &Value) -> bool {
         entries(owner, pointer).find(|(key, _)| *key == name).map_or("", |(_, value)| text(value, ""))
     };
     let value = match constraint.key.to_ascii_lowercase().as_str() {
-        "node.id" => text(node, "/ID"),
-        "node.hostname" => text(node, "/Description/Hostname"),
-        "node.role" => text(spec, "/Role"),
+        "node.id" => node.object_view().id(),
+        "node.hostname" => node.object_view().description().hostname(),
+        "node.role" => spec.spec_view().role(),
         key if key.starts_with("node.labels.") => label(spec, "/Labels"),
         key if key.starts_with("engine.labels.") => label(node, "/Description/Engine/Labels"),
         _ => return true,

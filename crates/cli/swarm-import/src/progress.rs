@@ -3,18 +3,19 @@
 use image_reference::Digest;
 use serde_json::{Value, json};
 
-use crate::json::{import_state, number, remove};
+use crate::json::{import_state, remove};
 use crate::service::{is_desired_running_or_ready, is_job};
 use crate::task::Task;
+use crate::view::View;
 use crate::{Level, Risk, Service};
 
 /// Compares a service of Swarm with the one that was imported from it, if any.
 pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], service: &mut Service) {
     // A switch does not change jobs in Swarm.
-    if is_job(&source["Spec"]) {
+    if is_job(source.object_view().spec().json()) {
         return;
     }
-    let record = import_state(&source["Spec"]);
+    let record = import_state(source.object_view().spec().json());
     service.is_stopped = !record.is_null() && !tasks.iter().any(|task| is_desired_running_or_ready(task));
     let problem = match imported {
         None if record.is_null() => return,
@@ -26,8 +27,9 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], s
         None => "a switch or revert has not ended",
         Some(_) if !service.is_stopped => "it is in Drover, but not stopped in Swarm",
         Some(imported) => {
-            let running = number(imported, "/ServiceStatus/RunningTasks");
-            let expected = number(imported, "/ServiceStatus/DesiredTasks").min(number(&record, "/Running"));
+            let running = imported.object_view().service_status().running_tasks();
+            let expected =
+                imported.object_view().service_status().desired_tasks().min(record.record_view().running());
             if running < expected {
                 service
                     .findings
@@ -42,12 +44,13 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], s
 
 /// Records from which spec a service is created, and reports if Swarm has got another one since.
 pub(crate) fn track_spec(source: &Value, imported: Option<&Value>, service: &mut Service) {
-    let mut spec = source["Spec"].clone();
+    let mut spec = source.object_view().spec().json().clone();
     remove(&mut spec["Labels"], label::IMPORT_STATE.name);
     remove_empty(&mut spec);
     let state = json!({"Source": Digest::of(spec.to_string().as_bytes()).hex()});
     service.spec["Labels"][label::IMPORT_STATE.name] = state.to_string().into();
-    if !service.is_stopped && imported.is_some_and(|it| import_state(&it["Spec"]) != state) {
+    if !service.is_stopped && imported.is_some_and(|it| import_state(it.object_view().spec().json()) != state)
+    {
         let message = "its spec in Swarm is not the one that was imported, and Drover keeps its own: after an unfinished \
                        --overlap, revert the group first; otherwise make the changes that you need in Drover";
         service.findings.add(Level::Risk(Risk::ChangedSpec), message);

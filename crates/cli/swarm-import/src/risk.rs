@@ -1,5 +1,6 @@
 //! The findings for which `switch` needs the consent of the user.
 
+use crate::view::View;
 use crate::{Level, Risk, Service};
 
 /// Turns the risks that a refusal would not avert into warnings, so that an interrupted switch can continue.
@@ -19,7 +20,7 @@ impl Service {
     pub fn accept(&mut self, risks: &[Risk]) {
         let own = risks.iter().filter(|risk| self.findings.list.iter().any(|it| it.risk() == Some(**risk)));
         let names = Risk::join(own);
-        if !names.is_empty() && self.spec["Labels"][label::ACCEPT_RISKS.name].is_null() {
+        if !names.is_empty() && self.spec.spec_view().labels()[label::ACCEPT_RISKS.name].is_null() {
             self.spec["Labels"][label::ACCEPT_RISKS.name] = names.into();
         }
     }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::swarm_state::State;
+use crate::view::View;
 use engine_json::{SecretKind, SecretSpec};
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{import_id, list, number, text};
+use crate::json::{import_id, list};
 use crate::{Action, Cluster, Kind, Level, Object};
 
 /// The lists of references in the spec of a service, each with the field of the id.
@@ -22,7 +23,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
         [(Kind::Secret, &state.secrets, &cluster.secrets), (Kind::Config, &state.configs, &cluster.configs)]
     {
         let mut by_name = BTreeMap::new();
-        by_name.extend(existing.iter().map(|secret| (text(secret, "/Spec/Name"), secret)));
+        by_name.extend(existing.iter().map(|secret| (secret.object_view().spec().name(), secret)));
         for secret in secrets {
             objects.push(convert(kind, secret, by_name.get(secret.name()).unwrap_or(&&Value::Null), cluster));
         }
@@ -32,12 +33,14 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
 
 fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cluster: &Cluster) -> Object {
     let mut findings = Findings::with_unknown_fields(kind.as_str(), secret);
-    let mut body = secret.json["Spec"].clone();
+    let mut body = secret.json.object_view().spec().json().clone();
     body["Labels"][label::IMPORT_ID.name] = secret.id.as_str().into();
-    let (id, present) = (text(existing, "/ID"), &existing["Spec"]);
+    let (id, present) = (existing.object_view().id(), existing.object_view().spec().json());
     let action = match import_id(present) {
         None if existing.is_null() => Action::Create,
-        Some(source) if source == secret.id && present["Labels"] == body["Labels"] => Action::Keep,
+        Some(source) if source == secret.id && present.spec_view().labels() == body.spec_view().labels() => {
+            Action::Keep
+        }
         Some(source) if source == secret.id => Action::Update,
         Some(_) if !is_used(id, cluster) => Action::Replace,
         None if body["Driver"].is_object() => {
@@ -48,7 +51,7 @@ fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cl
         Some(_) | None => {
             findings
                 .add(Level::Warning, "Drover has another one of this name, which must have the same content");
-            body["Labels"] = present["Labels"].clone();
+            body["Labels"] = present.spec_view().labels().clone();
             Action::Update
         }
     };
@@ -56,7 +59,7 @@ fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cl
         validate(kind, &body, &mut findings);
     }
     let (swarm_id, name, version) =
-        (secret.id.clone(), secret.name().into(), number(existing, "/Version/Index"));
+        (secret.id.clone(), secret.name().into(), existing.object_view().version().index());
     Object { kind, swarm_id, name, action, body, id: id.into(), version, findings }
 }
 
@@ -72,8 +75,8 @@ fn validate(kind: Kind, body: &Value, findings: &mut Findings) -> Option<()> {
 
 fn is_used(id: &str, cluster: &Cluster) -> bool {
     cluster.services.iter().any(|service| {
-        REFERENCES
-            .iter()
-            .any(|(pointer, field)| list(&service["Spec"], pointer).iter().any(|it| it[field] == id))
+        REFERENCES.iter().any(|(pointer, field)| {
+            list(service.object_view().spec().json(), pointer).iter().any(|it| it[field] == id)
+        })
     })
 }

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crate::swarm_state::State;
+use crate::view::View;
 use engine_json::ServiceSpec;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::finding::Findings;
 use crate::json::{
-    CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, import_state, list, list_mut, number, remove, text,
+    CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, import_state, list_mut, remove, text,
 };
 use crate::task::{Task, TaskState};
 use crate::volume::{self, Inventory, Storage};
@@ -80,11 +81,11 @@ impl Service {
 pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options: Options) -> Vec<Service> {
     let mut tasks: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
     for task in &state.tasks {
-        tasks.entry(text(&task.json, "/ServiceID")).or_default().push(&task.json);
+        tasks.entry(task.json.object_view().service_id()).or_default().push(&task.json);
     }
     let (mut objects, mut existing, mut order) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     objects.extend(plan.objects.iter().map(|object| object.swarm_id.as_str()).zip(0..));
-    existing.extend(cluster.services.iter().map(|service| (text(service, "/Spec/Name"), service)));
+    existing.extend(cluster.services.iter().map(|service| (service.object_view().spec().name(), service)));
     order.extend(state.services.iter().map(crate::swarm_state::Object::name).zip(0_usize..));
     let mut containers: BTreeMap<&str, Vec<RunningContainer<'_>>> = BTreeMap::new();
     for node in &plan.nodes {
@@ -102,7 +103,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster, plan: &Plan, options
         existing,
         other_users: volume::selection::other_users(cluster),
         network_names: state.networks.iter().map(|network| (network.id.as_str(), network.name())).collect(),
-        ingress: plan.objects.iter().position(|object| object.body["Ingress"] == true),
+        ingress: plan.objects.iter().position(|object| object.body.network_view().ingress()),
         time_zones: time_zone::of_schedulers(state, cluster),
         inventory: Inventory::new(cluster, plan),
     };
@@ -142,9 +143,9 @@ impl Converter<'_> {
         let mut service = Service {
             swarm_id: source.id.clone(),
             name: source.name().into(),
-            spec: source.json["Spec"].clone(),
+            spec: source.json.object_view().spec().json().clone(),
             registry_auth: source.registry_auth.clone(),
-            image: text(&source.json, "/Spec/TaskTemplate/ContainerSpec/Image").into(),
+            image: source.json.object_view().spec().task_template().container_spec().image().into(),
             is_skipped: !self.options.completed_jobs && is_ended_job(&source.json, tasks),
             findings,
             ..Service::default()
@@ -153,7 +154,9 @@ impl Converter<'_> {
         advice::check(&source.json, tasks, self.cluster, &mut service);
         service.spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
         match self.existing.get(source.name()) {
-            Some(it) if service.is_origin_of(&it["Spec"]) => service.id = Some(text(it, "/ID").into()),
+            Some(it) if service.is_origin_of(it.object_view().spec().json()) => {
+                service.id = Some(it.object_view().id().into())
+            }
             Some(_) => service.refuse(&service.name_conflict()),
             None => {}
         }
@@ -171,9 +174,9 @@ impl Converter<'_> {
         if service.is_skipped {
             report_skipped(&source.json, tasks, &mut service);
         } else if service.id.is_none()
-            && *at(&service.spec, "/Mode/Replicated/Replicas") != 0
+            && service.spec.spec_view().mode().replicated().replicas() != Some(0)
             // After a stop, the record decides for how many tasks a switch waits.
-            && number(&import_state(&source.json["Spec"]), "/Running") == 0
+            && import_state(source.json.object_view().spec().json()).record_view().running() == 0
             && !tasks.iter().any(|task| is_running(task))
             && has_failed(&source.json, tasks)
         {
@@ -196,12 +199,12 @@ impl Converter<'_> {
     /// Refers to networks by name, which is valid before and after they are created.
     fn convert_networks(&self, service: &mut Service) {
         if let Some(legacy) = remove(&mut service.spec, "Networks")
-            && list(&service.spec, NETWORKS).is_empty()
+            && service.spec.spec_view().task_template().networks().is_empty()
         {
             service.spec["TaskTemplate"]["Networks"] = legacy;
         }
         for attachment in list_mut(&mut service.spec, NETWORKS) {
-            let id = text(attachment, "/Target");
+            let id = attachment.attachment_view().target();
             service.objects.extend(self.objects.get(id));
             match self.network_names.get(id) {
                 Some(&name) => attachment["Target"] = name.into(),
@@ -322,18 +325,18 @@ pub fn has_ended(task: &Task) -> bool {
 
 /// Returns `true` for the spec of a replicated or global job.
 pub fn is_job(spec: &Value) -> bool {
-    at(spec, "/Mode/ReplicatedJob").is_object() || at(spec, "/Mode/GlobalJob").is_object()
+    spec.spec_view().mode().replicated_job().is_object() || spec.spec_view().mode().global_job().is_object()
 }
 
 fn is_ended_job(service: &Value, tasks: &[&Task]) -> bool {
-    is_job(&service["Spec"])
-        && !advice::is_cronjob(&service["Spec"])
+    is_job(service.object_view().spec().json())
+        && !advice::is_cronjob(service.object_view().spec().json())
         && tasks.iter().all(|task| has_ended(task) && task.desired_state != TaskState::Ready)
 }
 
 /// Returns `true` if the last task that has ended in some slot has failed. Earlier runs of a job do not count.
 fn has_failed(service: &Value, tasks: &[&Task]) -> bool {
-    let iteration = number(service, "/JobStatus/JobIteration/Index");
+    let iteration = service.object_view().job_status_job_iteration().index();
     let is_global =
         ["/Spec/Mode/Global", "/Spec/Mode/GlobalJob"].iter().any(|mode| at(service, mode).is_object());
     let mut last: BTreeMap<(u64, &str), &Task> = BTreeMap::new();
@@ -354,15 +357,15 @@ fn has_failed(service: &Value, tasks: &[&Task]) -> bool {
 
 /// Writes the ports that Swarm has chosen into the spec, since clients know them.
 fn keep_assigned_ports(source: &Value, service: &mut Service) {
-    let is_ingress = |port: &Value| port["PublishMode"] != "host";
+    let is_ingress = |port: &Value| port.port_view().publish_mode() != "host";
     let is_same = |a: &Value, b: &Value, field: &str| a[field] == b[field] && a["Protocol"] == b["Protocol"];
     let ports = list_mut(&mut service.spec, PORTS);
-    for assigned in list(source, "/Endpoint/Ports").iter().filter(|port| is_ingress(port)) {
+    for assigned in source.object_view().endpoint().ports().iter().filter(|port| is_ingress(port)) {
         if ports.iter().any(|port| is_same(port, assigned, "PublishedPort")) {
             continue;
         }
         let mut unset =
-            ports.iter_mut().filter(|port| is_ingress(port) && number(port, "/PublishedPort") == 0);
+            ports.iter_mut().filter(|port| is_ingress(port) && port.port_view().published_port() == 0);
         if let Some(port) = unset.find(|port| is_same(port, assigned, "TargetPort")) {
             let (target, published) = (&assigned["TargetPort"], &assigned["PublishedPort"]);
             port["PublishedPort"] = published.clone();
@@ -371,7 +374,7 @@ fn keep_assigned_ports(source: &Value, service: &mut Service) {
             service.findings.add(Level::Changed, &message);
         }
     }
-    for port in ports.iter().filter(|port| number(port, "/PublishedPort") == 0) {
+    for port in ports.iter().filter(|port| port.port_view().published_port() == 0) {
         let message = format!("EndpointSpec.Ports: {} is published on a new random port", port["TargetPort"]);
         service.findings.add(Level::Warning, &message);
     }
@@ -380,7 +383,7 @@ fn keep_assigned_ports(source: &Value, service: &mut Service) {
 /// While dockerd runs, its socket would show a proxy such as Traefik the stopped services of Swarm.
 fn replace_docker_socket(service: &mut Service) {
     for mount in list_mut(&mut service.spec, MOUNTS) {
-        let source = text(mount, "/Source");
+        let source = mount.mount_view().source();
         if DOCKER_SOCKETS.map(Path::new).contains(&Path::new(source)) {
             let message = format!(
                 "TaskTemplate.ContainerSpec.Mounts: the source {source} becomes {DROVER_SOCKET}; change it in compose \
@@ -394,14 +397,14 @@ fn replace_docker_socket(service: &mut Service) {
 
 /// Applies the checks of the API that need no cluster.
 fn validate(Service { spec, findings, .. }: &mut Service) -> Option<model::ServiceSpec> {
-    if at(spec, "/TaskTemplate/ContainerSpec").is_null() {
+    if spec.spec_view().task_template().container_spec().json().is_null() {
         findings.add(Level::Refused, "TaskTemplate.Runtime: only services of containers can be run");
         return None;
     }
     let request: ServiceSpec = findings.decode(spec)?;
     let converted = findings.ok_or_refuse(model::ServiceSpec::try_from(request))?;
     findings.ok_or_refuse(converted.unsupported_reason().map_or(Ok(()), Err));
-    let driver = text(spec, "/TaskTemplate/LogDriver/Name");
+    let driver = spec.spec_view().task_template().log_driver_name();
     if !driver.is_empty() && !model::LogDriver::NAMES.contains(&driver) {
         let names = model::LogDriver::NAMES.join(", ");
         findings.add(

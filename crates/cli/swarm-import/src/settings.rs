@@ -1,9 +1,10 @@
 //! The settings of the swarm, which are compared and not imported.
 
 use crate::swarm_state::State;
+use crate::view::View;
 
 use crate::finding::Findings;
-use crate::json::{at, list, text};
+use crate::json::at;
 use crate::{Cluster, Finding, Level};
 
 /// Each setting, and how it is made in Drover.
@@ -27,12 +28,12 @@ pub(crate) fn compare(state: &State, cluster: &Cluster) -> Vec<Finding> {
                 findings.add(Level::Ignored, &format!("{name} is {value} in Swarm: see 'drover {command}'"));
             }
         }
-        if !list(&swarm.json, "/Spec/CAConfig/ExternalCAs").is_empty() {
+        if !swarm.json.object_view().spec().external_cas().is_empty() {
             findings.add(Level::Ignored, "Spec.CAConfig.ExternalCAs: the managers are the only CA");
         }
     }
     for volume in &state.volumes {
-        let object = format!("volume {}", text(&volume.json, "/Spec/Name"));
+        let object = format!("volume {}", volume.json.object_view().spec().name());
         findings.list.push(Finding {
             level: Level::Ignored,
             object,

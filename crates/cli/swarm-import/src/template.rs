@@ -9,6 +9,7 @@ use placeholder::{Placeholders, TaskContext};
 use crate::finding::Findings;
 use crate::placement::Candidate;
 use crate::slot::Slots;
+use crate::view::View;
 use crate::{Kind, Level, Node, Object, Plan, Risk, Service};
 
 /// Differs from the id 0 also in its first characters, to which a template may shorten it.
@@ -50,8 +51,10 @@ pub(crate) fn check(
     service: &mut Service,
 ) {
     let objects: Vec<&Object> = service.objects.iter().map(|index| &plan.objects[*index]).collect();
-    let has_templates = objects.iter().any(|object| !object.body["Templating"].is_null());
-    if service.is_skipped || !has_templates && !service.spec["TaskTemplate"].to_string().contains("{{") {
+    let has_templates = objects.iter().any(|object| !object.body.spec_view().templating().is_null());
+    if service.is_skipped
+        || !has_templates && !service.spec.spec_view().task_template().json().to_string().contains("{{")
+    {
         return;
     }
     let mounts = spec.task.container.secrets.iter().filter(|_| has_templates);

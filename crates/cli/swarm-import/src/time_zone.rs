@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::json::{list, text};
 use crate::swarm_state::State;
+use crate::view::View;
 use crate::{Cluster, Level, Service, advice};
 
 const SCHEDULE: &str = "/Labels/swarm.cronjob.schedule";
@@ -13,8 +13,10 @@ const DEFAULT_ZONE: &str = "UTC";
 pub(crate) fn of_schedulers(state: &State, cluster: &Cluster) -> BTreeSet<String> {
     let mut zones = BTreeSet::new();
     for service in state.services.iter().map(|service| &service.json).chain(&cluster.services) {
-        if advice::program(text(service, "/Spec/TaskTemplate/ContainerSpec/Image")) == Some("swarm-cronjob") {
-            let variables = list(service, "/Spec/TaskTemplate/ContainerSpec/Env");
+        if advice::program(service.object_view().spec().task_template().container_spec().image())
+            == Some("swarm-cronjob")
+        {
+            let variables = service.object_view().spec().task_template().container_spec().env();
             let zone = variables.iter().rev().find_map(|variable| variable.as_str()?.strip_prefix("TZ="));
             zones.insert(
                 zone.filter(|zone| !zone.is_empty())

@@ -22,6 +22,7 @@ use crate::placement::{self, Candidate};
 use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, push_new};
 use crate::slot::Slots;
 use crate::template::{OTHER_ID, PlaceholderIds, placeholders};
+use crate::view::View;
 use crate::{Backing, Cluster, Daemon, Level, Node, Plan, Risk, Service};
 use other_copies::CopyIndex;
 
@@ -104,7 +105,7 @@ pub(crate) fn locate(
     service: &mut Service,
 ) -> Storage {
     let Inventory { plan, candidates, copies } = inventory;
-    let record = import_state(&source["Spec"]);
+    let record = import_state(source.object_view().spec().json());
     let mut locator = Locator {
         slots,
         is_recorded: !record.is_null(),
@@ -133,8 +134,10 @@ pub(crate) fn locate(
     storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
     // Swarm deletes the tasks of a stopped service, so that `switch` records their volumes.
     // A task that someone has started since then may have an empty namesake.
-    storage.copies.retain(|copy| list(&record, "/Volumes").iter().all(|it| it["Name"] != copy.name));
-    for recorded in list(&record, "/Volumes") {
+    storage
+        .copies
+        .retain(|copy| record.record_view().volumes().iter().all(|it| it.spec_view().name() != copy.name));
+    for recorded in record.record_view().volumes() {
         let (name, node) = (text(recorded, "/Name").into(), text(recorded, "/Node").into());
         let replica = |it| Replica { service: text(it, "/Service").into(), slot: number(it, "/Slot") };
         storage.recorded.push(Volume {

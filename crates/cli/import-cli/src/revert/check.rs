@@ -3,6 +3,7 @@
 use anyhow::Result;
 use engine_json::import::Location;
 use serde_json::Value;
+use swarm_import::view::View;
 use swarm_import::{Group, Level, Node, Volume, is_system_path};
 
 use super::placement::{obstacle, unconstrained_volume};
@@ -10,7 +11,6 @@ use super::risk::{self, Risk};
 use super::storage;
 use crate::record::{self, Record};
 use crate::response::{ClusterNode, VolumeCopy};
-use crate::source::{items, text};
 use crate::transfer::observation::Observation;
 
 /// The objects of both clusters, as their APIs return them.
@@ -94,17 +94,17 @@ impl Check<'_> {
     /// Finds the services that stay in Drover, and share something with the group.
     fn other_services(&mut self) {
         let members = || self.services.iter().map(|service| service.drover.spec());
-        for spec in self.clusters.drover_services.iter().map(|service| &service["Spec"]) {
-            let name = text(&spec["Name"]);
+        for spec in self.clusters.drover_services.iter().map(|service| service.object_view().spec().json()) {
+            let name = spec.spec_view().name();
             if self.is_member(name) {
                 continue;
             }
-            for source in mounts(spec).iter().map(|mount| text(&mount["Source"])) {
+            for source in mounts(spec).iter().map(|mount| mount.mount_view().source()) {
                 if self.group.volumes.iter().any(|volume| volume.name == source) {
                     self.findings.refusals.push(format!(
                         "service {name} uses volume {source}, and is not in the group: remove it from Drover first"
                     ));
-                } else if members().flat_map(writable_mounts).any(|own| own["Source"] == source) {
+                } else if members().flat_map(writable_mounts).any(|own| own.mount_view().source() == source) {
                     self.findings
                         .warnings
                         .push(format!("service {name} stays in Drover, and also mounts {source}"));
@@ -149,10 +149,13 @@ impl Check<'_> {
             return;
         }
         for mount in dockerd.drover_mounts.iter().filter(|mount| mount.volume == *name) {
-            let service =
-                self.clusters.drover_services.iter().find(|service| service["ID"] == mount.service_id);
+            let service = self
+                .clusters
+                .drover_services
+                .iter()
+                .find(|service| service.object_view().id() == mount.service_id);
             if mount.service_id.is_empty()
-                || service.is_some_and(|it| !self.is_member(text(&it["Spec"]["Name"])))
+                || service.is_some_and(|it| !self.is_member(it.object_view().spec().name()))
             {
                 self.findings.refusals.push(format!(
                     "container {0} mounts volume {name}: run `drover rm {0}` on {hostname}",
@@ -194,7 +197,7 @@ impl Check<'_> {
     }
 
     fn placement(&mut self, spec: &Value, record: &Record) {
-        let (name, nodes) = (text(&spec["Name"]), self.clusters.swarm_nodes);
+        let (name, nodes) = (spec.spec_view().name(), self.clusters.swarm_nodes);
         let refusals = &mut self.findings.refusals;
         for volume in &record.volumes {
             let is_needed = volume.replicas.iter().any(|replica| Some(replica.slot) <= record.replicas);
@@ -206,7 +209,7 @@ impl Check<'_> {
         }
         let obstacles: Vec<String> = nodes.iter().filter_map(|node| obstacle(spec, node)).collect();
         let eligible = (nodes.len() - obstacles.len()) as u64;
-        let limit = spec["TaskTemplate"]["Placement"]["MaxReplicas"].as_u64().filter(|limit| *limit > 0);
+        let limit = spec.spec_view().task_template().placement().max_replicas().filter(|limit| *limit > 0);
         if eligible.saturating_mul(limit.unwrap_or(u64::MAX)) < record.running {
             refusals.push(format!("Swarm has too few nodes for {name}: {}", obstacles.join("; ")));
         }
@@ -216,7 +219,7 @@ impl Check<'_> {
         let active = self.clusters.swarm_nodes.iter().filter(|node| node.spec.availability == "active");
         let active: Vec<&str> = active.map(|node| node.id.as_str()).collect();
         if record::needs_paused_nodes(stopped, record, &active)? {
-            let name = text(&stopped["Name"]);
+            let name = stopped.spec_view().name();
             self.findings
                 .warnings
                 .push(format!("to start {name}, this command will ask you to pause nodes in Swarm"));
@@ -226,7 +229,7 @@ impl Check<'_> {
 
     fn completed_tasks(&mut self, service: &Observation<'_>, spec: &Value) {
         let runs_once =
-            matches!(text(&spec["TaskTemplate"]["RestartPolicy"]["Condition"]), "none" | "on-failure");
+            matches!(spec.spec_view().task_template().restart_policy().condition(), "none" | "on-failure");
         let has_ended = match service.drover.service {
             Value::Null => service.expected() == 0,
             _ => service.drover.running() == 0 || service.drover.completed() > 0,
@@ -241,19 +244,20 @@ impl Check<'_> {
 }
 
 pub fn mounts(spec: &Value) -> &[Value] {
-    items(&spec["TaskTemplate"]["ContainerSpec"]["Mounts"])
+    spec.spec_view().task_template().container_spec().mounts()
 }
 
 /// Returns the mounts to which a service can write data that outlives its tasks.
 fn writable_mounts(spec: &Value) -> impl Iterator<Item = &Value> {
     mounts(spec).iter().filter(|mount| {
-        let source = text(&mount["Source"]);
-        mount["ReadOnly"] != true && !source.is_empty() && !is_system_path(source)
+        let source = mount.mount_view().source();
+        !mount.mount_view().read_only() && !source.is_empty() && !is_system_path(source)
     })
 }
 
 fn networks(spec: &Value) -> impl Iterator<Item = &str> {
-    let targets = items(&spec["TaskTemplate"]["Networks"]).iter().map(|network| text(&network["Target"]));
+    let targets =
+        spec.spec_view().task_template().networks().iter().map(|network| network.attachment_view().target());
     targets.filter(|target| !matches!(*target, "host" | "bridge"))
 }
 

@@ -2,9 +2,10 @@
 
 use serde_json::Value;
 use swarm_import::Volume;
+use swarm_import::view::View;
 
 use crate::response::ClusterNode;
-use crate::source::{items, text};
+use crate::source::text;
 
 /// Returns why a node of Swarm takes no task of a spec.
 pub fn obstacle(spec: &Value, node: &ClusterNode) -> Option<String> {
@@ -34,14 +35,14 @@ pub fn unconstrained_volume(spec: &Value, volumes: &[Volume], nodes: &[ClusterNo
         Some(format!(
             "no constraint keeps {} with volume {} on {own}: after the revert, Swarm may replace a task on {other}, \
              without its data",
-            text(&spec["Name"]),
+            spec.spec_view().name(),
             volume.name
         ))
     })
 }
 
 fn unmet_constraint<'a>(spec: &'a Value, node: &ClusterNode) -> Option<&'a str> {
-    let mut constraints = items(&spec["TaskTemplate"]["Placement"]["Constraints"]).iter().map(text);
+    let mut constraints = spec.spec_view().task_template().placement().constraints().iter().map(text);
     constraints.find(|constraint| meets(node, constraint) == Some(false))
 }
 

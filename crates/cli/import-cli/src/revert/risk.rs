@@ -4,11 +4,11 @@ use engine_json::import::Dockerd;
 use serde_json::Value;
 use swarm_import::Node;
 pub use swarm_import::Risk;
+use swarm_import::view::View;
 
 use super::placement::obstacle;
 use crate::record::Record;
 use crate::response::ClusterNode;
-use crate::source::text;
 use crate::transfer::observation::Observation;
 
 const REMEDIES: [(Risk, &str); 5] = [
@@ -29,10 +29,10 @@ pub fn remedy(risk: Risk) -> String {
 
 /// Finds the files that are deleted with the tasks of a service in Drover.
 pub fn anonymous_volumes(service: &Value, nodes: &[Node]) -> Vec<(Risk, String)> {
-    let (name, mut risks) = (text(&service["Spec"]["Name"]), Vec::new());
+    let (name, mut risks) = (service.object_view().spec().name(), Vec::new());
     for node in nodes {
         let mounts = node.dockerd.iter().flat_map(|dockerd| &dockerd.anonymous_mounts);
-        for mount in mounts.filter(|mount| service["ID"] == mount.service_id) {
+        for mount in mounts.filter(|mount| service.object_view().id() == mount.service_id) {
             let problem = format!("{name} loses its anonymous volume {} on {}", mount.volume, node.hostname);
             risks.push((Risk::AnonymousVolume, problem));
         }
@@ -59,12 +59,12 @@ pub fn missing_image(
     let hosts: Vec<&str> =
         needed.into_iter().filter(lacks_image).map(|node| node.hostname.as_str()).collect();
     let problem =
-        format!("Docker lacks the image {image} of {} on {}", text(&spec["Name"]), hosts.join(", "));
+        format!("Docker lacks the image {image} of {} on {}", spec.spec_view().name(), hosts.join(", "));
     (record.running > 0 && !hosts.is_empty()).then_some((Risk::MissingImage, problem))
 }
 
 pub fn image(spec: &Value) -> &str {
-    text(&spec["TaskTemplate"]["ContainerSpec"]["Image"])
+    spec.spec_view().task_template().container_spec().image()
 }
 
 /// Returns the name of an image as dockerd lists it, without a digest.

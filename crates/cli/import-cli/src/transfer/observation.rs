@@ -8,6 +8,7 @@ use engine_json::Filters;
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use swarm_import::task::{Task, TaskState};
+use swarm_import::view::View;
 use swarm_import::{Service, has_ended, is_job};
 
 use super::step::{Goal, InDrover, InSwarm, Status, Step};
@@ -15,7 +16,7 @@ use super::{CONCURRENT_REQUESTS, Transfer};
 use crate::node;
 use crate::record::{self, Record, TaskCounts};
 use crate::response::fetch;
-use crate::source::{get, items, text};
+use crate::source::{get, items};
 
 /// Keeps the URL of a list request short.
 const FILTERS_MAX: usize = 100;
@@ -49,7 +50,7 @@ pub fn is_desired(task: &Task) -> bool {
 
 impl ServiceState {
     pub fn spec(&self) -> &Value {
-        &self.service["Spec"]
+        self.service.object_view().spec().json()
     }
 
     /// Counts tasks. One that has completed for good counts as ready.
@@ -68,8 +69,10 @@ impl ServiceState {
 
     /// Counts the replicas that have completed for good, without replaced tasks and slots that were scaled down.
     pub fn completed(&self) -> u64 {
-        if !matches!(text(&self.spec()["TaskTemplate"]["RestartPolicy"]["Condition"]), "none" | "on-failure")
-        {
+        if !matches!(
+            self.spec().spec_view().task_template().restart_policy().condition(),
+            "none" | "on-failure"
+        ) {
             return 0;
         }
         let mut last: BTreeMap<(u64, &str), &Task> = BTreeMap::new();
@@ -86,7 +89,7 @@ impl ServiceState {
 
     /// Returns `true` if a replica is not ready, or no task of a global service.
     pub fn lacks_tasks(&self) -> bool {
-        let is_global = self.spec()["Mode"]["Global"].is_object();
+        let is_global = self.spec().spec_view().mode().global().is_object();
         self.counts().ready < record::replicas(self.spec()).unwrap_or(u64::from(is_global))
     }
 
@@ -98,7 +101,7 @@ impl ServiceState {
 
     /// Returns the replicas, or the number of nodes of a global service, which may differ between the clusters.
     fn desired_count(&self) -> Option<u64> {
-        if !self.spec()["Mode"]["Global"].is_object() {
+        if !self.spec().spec_view().mode().global().is_object() {
             return record::replicas(self.spec());
         }
         // A node counts even if its task has ended without a replacement.
@@ -118,8 +121,9 @@ impl ServiceState {
 
     /// Returns the latest error of a task, except of those that were given up before the last update.
     pub fn error(&self) -> Option<&str> {
-        let is_current =
-            |task: &&Task| is_desired(task) || task.created_at.as_str() >= text(&self.service["UpdatedAt"]);
+        let is_current = |task: &&Task| {
+            is_desired(task) || task.created_at.as_str() >= self.service.object_view().updated_at()
+        };
         let failed = self.tasks.iter().filter(is_current).filter(|task| task.status.error.is_some());
         failed.max_by_key(|task| task.version.index)?.status.error.as_deref()
     }
@@ -222,8 +226,9 @@ impl<'a> Transfer<'a> {
         let services = get(drover, list("/services", "name", |service| service.name.clone())).await?;
         let tasks =
             drover.get::<Vec<Task>>(list("/tasks", "name", |service| format!("{}.", service.name))).await?;
-        let has_service =
-            |task: &Task| items(&services).iter().any(|service| service["ID"] == task.service_id);
+        let has_service = |task: &Task| {
+            items(&services).iter().any(|service| service.object_view().id() == task.service_id)
+        };
         // Without storage, a task on a failed node must not keep the group from starting.
         let is_awaited = |task: &Task| {
             self.group.has_storage
@@ -265,10 +270,11 @@ fn imported(planned: &Service, found: ServiceState, goal: Goal) -> Result<Servic
 }
 
 fn find_service(name: &str, services: &Value, tasks: &[Task]) -> ServiceState {
-    let Some(service) = items(services).iter().find(|service| service["Spec"]["Name"] == name) else {
+    let Some(service) = items(services).iter().find(|service| service.object_view().spec().name() == name)
+    else {
         return ServiceState::default();
     };
-    let tasks = tasks.iter().filter(|task| task.service_id == service["ID"]);
+    let tasks = tasks.iter().filter(|task| task.service_id == service.object_view().id());
     ServiceState { service: service.clone(), tasks: tasks.cloned().collect() }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use client::{Context, Route};
 use serde_json::Value;
+use swarm_import::view::View;
 
 use super::monitor::{MONITOR_PERIOD, count_stable};
 use super::observation::{Observation, ServiceState};
@@ -12,7 +13,6 @@ use super::step::{Goal, Step};
 use super::{Transfer, awaited_start, report};
 use crate::record::{self, Record, Start};
 use crate::response::{self, ClusterNode, Connectivity, Versioned, fetch};
-use crate::source::items;
 
 /// Swarm removes virtual IPs at once, also under requests that its frontends are still serving.
 const DRAIN_PERIOD: Duration = Duration::from_secs(5);
@@ -32,7 +32,7 @@ impl Transfer<'_> {
             volumes.retain_mut(|volume| {
                 // The plan does not say which service uses a volume without bindings.
                 if volume.replicas.is_empty() {
-                    return !items(&planned.spec["TaskTemplate"]["ContainerSpec"]["Mounts"]).is_empty();
+                    return !planned.spec.spec_view().task_template().container_spec().mounts().is_empty();
                 }
                 volume.replicas.retain(|replica| replica.service == planned.name);
                 !volume.replicas.is_empty()

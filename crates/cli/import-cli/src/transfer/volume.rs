@@ -4,6 +4,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use client::{Context, Route};
 use engine_json::import::{Dockerd, Location};
 use futures_util::future::join_all;
+use swarm_import::view::View;
 use swarm_import::{Volume, find_stray_copy};
 
 use super::observation::Observation;
@@ -33,7 +34,8 @@ impl Transfer<'_> {
         }
         if self.goal != Goal::Revert {
             // Services are created after all moves. Their volumes may have been moved or bound within Drover since.
-            let exists = |name: &str| services.iter().any(|service| service.drover.spec()["Name"] == name);
+            let exists =
+                |name: &str| services.iter().any(|service| service.drover.spec().spec_view().name() == name);
             volumes.retain(|volume| !volume.replicas.iter().any(|replica| exists(&replica.service)));
         }
         let is_recorded = |name: &str| recorded.iter().any(|volume| volume.name == name);

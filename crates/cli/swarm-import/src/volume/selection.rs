@@ -6,7 +6,8 @@ use engine_json::import::Location;
 
 use super::anonymous::is_anonymous;
 use crate::finding::Findings;
-use crate::json::{MOUNTS, import_id, list, text};
+use crate::json::import_id;
+use crate::view::View;
 use crate::{Cluster, Finding, Level, Node, Plan, Service, Volume};
 
 /// Returns the copies that a group moves, each once.
@@ -43,9 +44,14 @@ pub(crate) type UsersBySource<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 /// Indexes the services of Drover that were not imported.
 pub(crate) fn other_users(cluster: &Cluster) -> UsersBySource<'_> {
     let mut users = UsersBySource::new();
-    for spec in cluster.services.iter().map(|it| &it["Spec"]).filter(|spec| import_id(spec).is_none()) {
-        for mount in list(spec, MOUNTS) {
-            users.entry(text(mount, "/Source")).or_default().insert(text(spec, "/Name"));
+    for spec in cluster
+        .services
+        .iter()
+        .map(|it| it.object_view().spec().json())
+        .filter(|spec| import_id(spec).is_none())
+    {
+        for mount in spec.spec_view().task_template().container_spec().mounts() {
+            users.entry(mount.mount_view().source()).or_default().insert(spec.spec_view().name());
         }
     }
     users
