@@ -37,9 +37,9 @@ pub struct TransferArguments {
     /// Maximum time to wait for tasks to stop, and again for tasks to start
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = format::duration::parse_unsigned)]
     timeout: Duration,
-    /// Change nothing if there is a risk that is not accepted; an import does so without this flag too
-    #[arg(long = "refuse-risks")]
-    _refuse_risks: bool,
+    /// Change nothing if there is a risk that is not accepted; only firewall-rules needs this flag
+    #[arg(long)]
+    pub refuse_risks: bool,
     #[command(flatten)]
     pub source: SourceArguments,
 }

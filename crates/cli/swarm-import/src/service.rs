@@ -169,7 +169,7 @@ impl Converter<'_> {
         keep_assigned_ports(&source.json, &mut service);
         replace_docker_socket(&mut service);
         time_zone::keep(&self.time_zones, &mut service);
-        firewall::check(self.plan, &mut service);
+        firewall::check(self.plan, self.cluster, self.options, &mut service);
         let spec = validate(&mut service);
         if service.is_skipped {
             report_skipped(&source.json, tasks, &mut service);

@@ -3,10 +3,20 @@
 use std::process::Command;
 
 /// Returns the rules of the chain. It runs the same programs as dockerd, which select nftables or the legacy tables.
+/// An empty rule stands for IPv4 rules that could not be listed. Many hosts have no tables for IPv6.
 pub(crate) fn user_rules() -> Vec<String> {
-    let list = |program: &str| Command::new(program).args(["-w", "5", "-S", "DOCKER-USER"]).output().ok();
-    let outputs = ["iptables", "ip6tables"].into_iter().filter_map(list);
-    outputs.flat_map(|output| parse(&String::from_utf8_lossy(&output.stdout))).collect()
+    let mut rules = list("iptables").unwrap_or_else(|| vec![String::new()]);
+    rules.extend(list("ip6tables").unwrap_or_default());
+    rules
+}
+
+fn list(program: &str) -> Option<Vec<String>> {
+    let run = |chain: &[&str]| {
+        let output = Command::new(program).args(["-w", "5", "-S"]).args(chain).output().ok()?;
+        output.status.success().then(|| parse(&String::from_utf8_lossy(&output.stdout)))
+    };
+    // The listing of the whole table distinguishes a missing chain from a failure.
+    run(&["DOCKER-USER"]).or_else(|| run(&[]))
 }
 
 /// Returns the rules before the unconditional return that dockerd adds.

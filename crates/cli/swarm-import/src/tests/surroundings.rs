@@ -23,9 +23,27 @@ fn firewall_rules_block_only_groups_with_published_ports() {
     sides.dockerd("b").firewall_rules.push("-j DROP".into());
     sides.service("web", json!({"EndpointSpec": {"Ports": [{"TargetPort": 80, "PublishedPort": 80}]}}));
     sides.service("worker", json!({}));
+    sides.dockerd("a").firewall_rules.push(String::new());
+    sides.assert_prints(&["[firewall-rules]", "has rules on b,", "could not be read on a:"]);
+    assert!(sides.plan().group("web").unwrap().risks().is_empty());
+    sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
 
     let plan = sides.plan();
 
     assert_eq!(plan.group("web").unwrap().risks(), [Risk::FirewallRules]);
     assert!(plan.group("worker").unwrap().risks().is_empty());
+}
+
+#[test]
+fn builds_with_the_same_content_are_one_image() {
+    for (second, risks) in [("same", vec![]), ("other", vec![Risk::AmbiguousImage])] {
+        let mut sides = Sides::new();
+        sides.service("web", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"] = "app:1".into();
+        for (node, id, content) in [("a", "first", "same"), ("b", "second", second)] {
+            sides.dockerd(node).tags.insert("app:1".into(), id.into());
+            sides.dockerd(node).image_contents.insert(id.into(), content.into());
+        }
+
+        assert_eq!(sides.plan().groups[0].risks(), risks, "{second}");
+    }
 }
