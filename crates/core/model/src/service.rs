@@ -122,8 +122,10 @@ impl ServiceSpec {
     pub fn validate(&self) -> Result<(), Invalid> {
         check_name(&self.name)?;
         self.task.validate()?;
-        if self.mode.is_job() && (self.update.is_some() || self.rollback.is_some()) {
-            return Err(Invalid::because("update and rollback configuration is not allowed for jobs"));
+        if self.mode.is_job() && self.update.is_some() {
+            return Err(Invalid::because(
+                "Jobs may not have an update config: rolling updates are not allowed for jobs",
+            ));
         }
         for config in [&self.update, &self.rollback].into_iter().flatten() {
             config.validate()?;
