@@ -7,6 +7,7 @@ mod build;
 mod collectors;
 mod compose;
 mod contexts;
+mod differential;
 mod project;
 mod secrets;
 mod service;

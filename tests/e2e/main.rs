@@ -28,6 +28,7 @@ mod daemon_config;
 mod daemon_crashes;
 mod daemon_restart;
 mod devices;
+mod differential;
 mod disk_space;
 mod dns;
 mod docker_client;

@@ -8,6 +8,8 @@ const RECEIVERS: &str = "problem-monitor/receivers";
 const PREVIOUS_RELEASE: &str = "tests/previous_release::";
 /// The start of the names of the jobs that import from dockerd 28 with the classic image store.
 const CLASSIC_STORE: &str = "tests/swarm_import::current_docker::";
+/// The start of the names of the jobs that compare many sequences of requests with dockerd 28.
+const DIFFERENTIAL: &str = "tests/differential::";
 /// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
 const LONG: &[&str] = &[
     "tests/backup::thousand_services",
@@ -38,7 +40,7 @@ impl Suite {
         }
         if job.starts_with(CLIENTS) || job.starts_with(RECEIVERS) {
             self == Self::Clients
-        } else if job.starts_with(PREVIOUS_RELEASE) || job.starts_with(CLASSIC_STORE) {
+        } else if [PREVIOUS_RELEASE, CLASSIC_STORE, DIFFERENTIAL].iter().any(|start| job.starts_with(start)) {
             self == Self::Release
         } else if LONG.iter().any(|long| job.starts_with(long)) {
             // It needs nothing that the default suite lacks, so that its name suffices.
