@@ -61,9 +61,11 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// Starts with this view.
+    /// Starts with this view, in which versions of ended releases may have started already.
     pub fn new(view: View) -> Self {
-        Self { view, ..Self::default() }
+        let mut oracle = Self::default();
+        oracle.observe(&view);
+        oracle
     }
 
     /// Returns the index of the last checked view.
