@@ -35,7 +35,7 @@ def every_case() -> Iterator[Operation]:
             yield from (Operation(kind, "create", name), Operation(kind, "update", name, case))
             yield Operation(kind, "remove", name)
         yield from initial_objects(kind)
-        yield Operation(kind, "create", OBJECTS[0])
+        yield from (Operation(kind, "create", OBJECTS[0], case) for case in ("plain", "name-in-capitals"))
         yield from (Operation(kind, "list", "", case) for case in FILTERS)
     yield Operation("services", "rollback", OBJECTS[0])
     for kind in ("networks", "secrets", "configs"):
