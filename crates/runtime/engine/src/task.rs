@@ -130,6 +130,15 @@ impl Engine {
             .create_task_resources(&entry, &settings, image.layers, network_namespace, files, volume_ids)
             .await;
         self.register_new_volumes(&entry, &anonymous).await;
+        self.finish_task_creation(entry, created).await
+    }
+
+    /// Publishes the container, or deletes what a failed creation has left.
+    async fn finish_task_creation(
+        &self,
+        entry: Arc<ContainerEntry>,
+        created: Result<(), Error>,
+    ) -> Result<(), Error> {
         match created {
             Ok(()) => {
                 self.table().insert(entry.clone());
