@@ -17,7 +17,7 @@ use store::View;
 pub use entry_point::{Address, EntryPoint, restriction_name};
 pub use gap::{Comparison, Gap, missing_in_share};
 pub use succession::Loss;
-pub use write::{Transfer, Write, rollback_opens};
+pub use write::{Transfer, Write};
 
 /// The entry points of a service.
 pub struct Exposure<'v> {

@@ -23,8 +23,7 @@ mod stage;
 pub use binding::bind;
 pub use dependents::{changed_definitions, dependents, dependents_of_bound_sets};
 pub use exposure::{
-    Address, Comparison, EntryPoint, Exposure, Gap, Loss, Transfer, Write, missing_in_share,
-    restriction_name, rollback_opens,
+    Address, Comparison, EntryPoint, Exposure, Gap, Loss, Transfer, Write, missing_in_share, restriction_name,
 };
 pub use lookup::Unresolved;
 pub use preview::preview;

@@ -20,7 +20,7 @@ use store::View;
 pub use deployment::deployment_report;
 pub(crate) use enforcement::with_acceptance;
 pub use exposure::{exposure_warnings, removal_risks};
-pub(crate) use exposure::{is_restriction, opens_routes, route_warnings, unprotected_share};
+pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -13,6 +13,7 @@
 //! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
 //! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
 
+mod automatic_rollback;
 mod delayed_start;
 mod dependencies;
 mod displacement;
@@ -33,7 +34,6 @@ mod replicated;
 mod restart;
 pub mod revision;
 mod rollout;
-mod route_restrictions;
 mod scale;
 mod scheduled_job;
 mod scope;
@@ -48,6 +48,7 @@ use std::collections::BTreeSet;
 use model::{Mode, ServiceId, StopCause, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
+pub use crate::automatic_rollback::AutomaticRollback;
 pub use crate::delayed_start::{DelayedStart, delayed_starts};
 pub use crate::dependencies::{
     dependencies_in_stack, hold_blockers, interrupted_dependency, start_blockers, update_blockers,
@@ -58,7 +59,6 @@ pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
     needs_verdict, running_since, start_version,
 };
-pub use crate::route_restrictions::restricted_specs;
 use crate::scope::Scope;
 
 /// Plans the changes after which each service has its desired tasks.

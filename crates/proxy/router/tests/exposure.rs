@@ -154,7 +154,7 @@ fn host_addresses_are_ordered_by_their_clients() {
         Exposure::of(&view, &web.spec)
     });
     for (from, old) in services.iter().enumerate() {
-        assert_eq!(old.open_entry_points().is_empty(), from < 2);
+        assert_eq!(old.open_entry_points().is_empty(), from == 0);
         for (to, new) in services.iter().enumerate() {
             assert_eq!(new.removed_restrictions(old, Comparison::Options).is_empty(), to <= from);
         }

@@ -212,7 +212,7 @@ fn have_same_target(sides: Sides<'_>) -> bool {
     if let Address::Port(port) = &open.address {
         return match &restricted.address {
             Address::Port(other) => port.protocol == other.protocol,
-            Address::Route { .. } => port.protocol == Protocol::Tcp && reach(port) >= Reach::Public,
+            Address::Route { .. } => port.protocol == Protocol::Tcp && reach(port) > Reach::Loopback,
         };
     }
     let mut targets = [restricted, open].into_iter().filter_map(|it| it.target_path(it.host(), it.path()));

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Service, ServiceSpec};
+use model::ServiceSpec;
 use route::Route;
 use store::View;
 
 use super::gap::removed_option;
-use super::{Comparison, EntryPoint, Exposure, is_same_url, restriction_name, selection};
+use super::{Comparison, EntryPoint, is_same_url, restriction_name, selection};
 
 /// Creations, updates and removals of services that apply together.
 pub struct Write<'w> {
@@ -66,33 +66,6 @@ impl<'w> Write<'w> {
         }
         transfers
     }
-
-    /// Returns the services with an open entry point that none of the written services had.
-    pub fn with_new_open_entry_points(&self) -> Vec<String> {
-        let open = |spec: &ServiceSpec| -> Vec<String> {
-            let exposure = Exposure::of(self.view, spec);
-            exposure.open_entry_points().iter().map(|gap| gap.open.to_string()).collect()
-        };
-        let known: BTreeSet<String> = self.replaced().flat_map(&open).collect();
-        let specs = self.specs.values().flatten();
-        specs
-            .filter(|spec| open(spec).iter().any(|it| !known.contains(it)))
-            .map(|it| it.name.clone())
-            .collect()
-    }
-}
-
-/// Returns `true` if a rollback to a spec adds an open entry point, or removes or changes a restriction of the service
-/// or of one that uses its middlewares.
-pub fn rollback_opens(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
-    let (next, _) = crate::preview(view, Service { spec: spec.clone(), ..service.clone() }, 0);
-    let dependents = crate::dependents(view, service.spec.middlewares().keys());
-    let others = dependents.into_iter().filter(|id| *id != service.id).filter_map(|id| view.service(id));
-    let removes = others.map(|it| (&it.spec, &it.spec)).chain([(&service.spec, spec)]).any(|(old, new)| {
-        let (before, after) = (Exposure::of(view, old), Exposure::of(&next, new));
-        !after.removed_restrictions(&before, Comparison::Values).is_empty()
-    });
-    removes || !Write::of(view, spec).with_new_open_entry_points().is_empty()
 }
 
 fn resolve<'s>(view: &View, specs: impl Iterator<Item = &'s ServiceSpec>) -> Vec<Routes<'s>> {

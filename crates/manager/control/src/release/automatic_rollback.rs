@@ -1,19 +1,18 @@
-//! The limits of an automatic rollback: it undoes no later write, and opens no route or port.
+//! The limits of an automatic rollback: it undoes no later write.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Release, ReleaseState, Service, ServiceSpec, SpecPart, StepAction};
+use orchestrator::AutomaticRollback;
 use orchestrator::revision::{Action, Rollback};
-use route_resolution::{Comparison, Write};
 use store::View;
 
 use super::edit::is_valid;
 use super::step;
-use crate::risk::opens_routes;
 
 /// Reduces the rollback of a stack to the changes of a failed release, and of the superseded ones before it.
-pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) {
+pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> AutomaticRollback {
     let releases = || view.releases_of_stack(&failed.stack).map(|it| &**it);
     let superseded = releases().filter(|it| {
         it.state == ReleaseState::Superseded && it.sequence < failed.sequence && it.number > Some(rollback.to)
@@ -31,31 +30,27 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) {
             last_writers.remove(step.name.as_str());
         }
     }
-    rollback.steps.retain_mut(|step| {
+    let mut specs = BTreeMap::new();
+    rollback.steps.retain(|step| {
         let Some(release) = last_writers.get(step.name.as_str()) else { return false };
-        let Action::Update { current, target } = &mut step.action else { return true };
-        let edited = with_edits(view, release, current, &target.spec);
-        let Some(spec) = with_restrictions(view, current, &edited) else { return false };
-        Arc::make_mut(target).spec = spec;
+        let spec = match &step.action {
+            Action::Create { target } => Some(target.spec.clone()),
+            Action::Update { current, target } => Some(with_edits(view, release, current, &target.spec)),
+            Action::Remove { .. } => None,
+            Action::Cancel { .. } | Action::Keep | Action::Skip => return true,
+        };
+        specs.insert(step.name.clone(), spec.map(|it| crate::risk::with_format(view, &it).into_owned()));
         true
     });
-    while let Some(name) = opening_step(view, rollback) {
-        rollback.steps.retain(|step| step.name != name);
-    }
-}
-
-/// Returns the name of a step through which the whole rollback adds a risk of exposure.
-fn opening_step(view: &View, rollback: &Rollback) -> Option<String> {
-    let mut write = Write { view, specs: BTreeMap::new() };
-    for step in &rollback.steps {
-        if let Action::Create { target } | Action::Update { target, .. } = &step.action {
-            write.specs.insert(step.name.as_str(), Some(&target.spec));
-        } else if matches!(step.action, Action::Remove { .. }) {
-            write.specs.insert(step.name.as_str(), None);
+    let decision = AutomaticRollback::decide(view, specs);
+    for step in &mut rollback.steps {
+        if let (Action::Update { target, .. }, Some(Some(spec))) =
+            (&mut step.action, decision.specs.get(&step.name))
+        {
+            Arc::make_mut(target).spec.clone_from(spec);
         }
     }
-    let names = write.transfers(Comparison::Values).into_iter().flat_map(|it| [it.from, it.to]);
-    names.chain(write.with_new_open_entry_points()).find(|it| write.specs.contains_key(it.as_str()))
+    decision
 }
 
 /// Returns a restored spec with the later edits that are valid for it.
@@ -72,12 +67,4 @@ fn with_edits(view: &View, release: &Release, service: &Service, restored: &Serv
         }
     }
     spec
-}
-
-/// Returns a restored spec with the restrictions in effect, or with all routes in effect if that is not enough.
-fn with_restrictions(view: &View, service: &Service, restored: &ServiceSpec) -> Option<ServiceSpec> {
-    orchestrator::restricted_specs(service, restored).into_iter().find(|spec| {
-        // The refusal of a stored spec is reported as the failure of the rollback.
-        (spec == restored || is_valid(view, service, spec)) && !opens_routes(view, service, spec)
-    })
 }

@@ -201,8 +201,8 @@ impl Transaction {
         })
     }
 
-    /// Returns the rollback after a failure. It undoes nothing that others have deployed.
-    fn plan_rollback(&self, release: &Release) -> Option<Rollback> {
+    /// Returns the rollback after a failure, and adds its risk to the reason. It undoes nothing that others have deployed.
+    fn plan_rollback(&self, release: &mut Release) -> Option<Rollback> {
         let revisions =
             own_revisions(&self.view, release).into_iter().filter_map(|id| self.view.revision(id));
         let unsuccessful = revisions.filter(|it| it.state != RevisionState::Succeeded);
@@ -211,8 +211,11 @@ impl Transaction {
             return None;
         }
         let mut rollback = Rollback::automatic(&self.view, &release.stack, failed, self.now)?;
-        automatic_rollback::limit(&self.view, release, &mut rollback);
-        (!rollback.steps.is_empty()).then_some(rollback)
+        let decision = automatic_rollback::limit(&self.view, release, &mut rollback);
+        if let Some(failure) = &mut release.failure {
+            failure.reason.push_str(&decision.note);
+        }
+        (!decision.is_refused && !rollback.steps.is_empty()).then_some(rollback)
     }
 
     /// Ensures that nothing further of a release starts.

@@ -109,6 +109,18 @@ pub fn exposure_warnings(before: &View, after: &View, accepted: &BTreeSet<Risk>)
             warnings.push(format!("the option allow of the set {name} {ALLOWS_EVERYONE}"));
         }
     }
+    for set in &new.bound_sets {
+        let known = old.bound_sets.iter().find(|it| it.name == set.name);
+        let added = set.hosts.iter().filter(|host| known.is_none_or(|it| !it.hosts.contains(host)));
+        let unused = added.filter(|host| {
+            !after.services().any(|it| it.spec.routes().iter().any(|route| route.host.overlaps(host)))
+        });
+        let hosts: Vec<String> = unused.map(ToString::to_string).collect();
+        warnings.extend(
+            short_list(hosts)
+                .map(|it| format!("no route matches {it}, to which the set {} is bound", set.name)),
+        );
+    }
     let of_services = changed_exposures([before, after]).flat_map(|(spec, sides)| {
         let mut lines = added_risks(spec, &sides, accepted);
         let [old, new] = &sides;
@@ -185,20 +197,12 @@ pub(crate) fn unprotected_share(
     Some(RiskFinding::new(Risk::OpenEntryPoint, text, format!("give both {}", restriction_name(&missing)?)))
 }
 
-/// Returns `true` if a rollback to a spec, as it would be stored, opens a route or a port.
-pub(crate) fn opens_routes(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
-    let mut spec = with_format(view, spec).into_owned();
-    let is_sharing = shares_middlewares(view, &spec, Some(service));
-    spec.endpoint.shares_middlewares |= is_sharing;
-    route_resolution::rollback_opens(view, service, &spec)
-}
-
 pub(crate) fn is_restriction(middleware: &Middleware) -> bool {
     restriction_name(middleware).is_some()
 }
 
 /// A spec from a client has no format yet.
-fn with_format<'s>(view: &View, spec: &'s ServiceSpec) -> Cow<'s, ServiceSpec> {
+pub(crate) fn with_format<'s>(view: &View, spec: &'s ServiceSpec) -> Cow<'s, ServiceSpec> {
     let service = view.service_by_name(&spec.name).map(|it| &**it);
     let mut spec = Cow::Borrowed(spec);
     if spec.endpoint.route_format.is_none()
@@ -229,7 +233,7 @@ fn open_entry_points(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Vec<RiskFin
             format!("{open} leads to the same port and path as {restricted}, without its option {option}");
         let remedy = match open.route() {
             Some(_) => "remove that route, or give it the same restrictions",
-            None => "remove that port, or publish it on a private host address",
+            None => "remove that port, or publish it on a loopback address",
         };
         RiskFinding::new(Risk::OpenEntryPoint, text, remedy)
     };

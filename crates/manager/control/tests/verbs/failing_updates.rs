@@ -1,6 +1,7 @@
 //! Versions that crash, and the targets of their rollbacks.
 
 use model::FormatVersion;
+use rand::{Rng, SeedableRng};
 
 use crate::planned_cluster::PlannedCluster;
 
@@ -96,7 +97,6 @@ async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
 async fn rollback_of_a_failed_update_keeps_its_restrictions_from_format_5_on() {
     for (format, other, name) in [
         (FormatVersion::V5, "drover.route.port=81", "drover.route.allow"),
-        (FormatVersion::V5, "drover.routes.admin=http://a.test/admin", "drover.routes.admin.allow"),
         (FormatVersion::V4, "drover.route.port=81", "drover.route.allow"),
     ] {
         let web = "web drover.route=http://a.test";
@@ -113,7 +113,7 @@ async fn rollback_of_a_failed_update_keeps_its_restrictions_from_format_5_on() {
 }
 
 #[tokio::test]
-async fn rollback_of_a_failed_update_restores_no_open_entry_point() {
+async fn rollback_of_a_failed_update_restores_its_entry_points() {
     let web = "web drover.route=http://a.test drover.route.port=80 drover.route.allow=::1";
     for open in ["publish=9000:80", "drover.routes.b=http://b.test drover.routes.b.port=80"] {
         let mut cluster =
@@ -123,7 +123,7 @@ async fn rollback_of_a_failed_update_restores_no_open_entry_point() {
         cluster.run(40).await;
 
         let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
-        assert_eq!((&*cluster.running("web"), entry_points.len()), ("v1", 1), "{open}");
+        assert_eq!((&*cluster.running("web"), entry_points.len()), ("v1", 2), "{open}");
     }
 }
 
@@ -139,4 +139,42 @@ async fn rollback_of_a_failed_update_keeps_a_host_address() {
     let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
     assert_eq!(cluster.running("web"), "v1");
     assert_eq!(entry_points[0].restrictions, ["host_ip=127.0.0.1"]);
+}
+
+/// Returns a service with a target port, a list of addresses (none, wide, narrow) and a published port (none, two others).
+fn exposed([target, allow, published]: [usize; 3]) -> String {
+    let allow = ["", "drover.route.allow=10.0.0.0/8", "drover.route.allow=10.0.0.0/16"][allow];
+    let published = ["", "publish=9000:90", "publish=9000:91"][published];
+    format!("web drover.route=http://a.test drover.route.port=8{target} {allow} {published}")
+}
+
+#[tokio::test]
+async fn rollback_between_random_specs_keeps_only_added_restrictions_and_names_what_it_opens() {
+    for seed in 0..100 {
+        let mut rng = rand::rngs::StdRng::seed_from_u64(seed);
+        let [earlier, failed]: [[usize; 3]; 2] = [(); 2].map(|()| [(); 3].map(|()| rng.random_range(0..3)));
+        let refuses = rng.random_bool(0.5);
+        let cluster = PlannedCluster::with(&[&exposed(failed)]).await;
+        let mut draft = store::Draft::new(cluster.manager.view());
+        let mut settings = model::Cluster::clone(draft.view().cluster().unwrap());
+        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
+        draft.put(settings);
+        let specs = |choices| {
+            let mut spec = crate::support::spec(&exposed(choices));
+            spec.endpoint.route_format = Some(model::LabelFormat::Drover);
+            std::collections::BTreeMap::from([("web".to_owned(), Some(spec))])
+        };
+
+        let found = orchestrator::AutomaticRollback::decide(draft.view(), specs(earlier));
+
+        let [target, allow, published] = earlier;
+        let (widens, returns) = ((allow, failed[1]) == (1, 2), published != 0 && published != failed[2]);
+        assert_eq!(
+            found.specs,
+            specs([target, if allow == 0 { failed[1] } else { allow }, published]),
+            "{seed}"
+        );
+        assert_eq!(["loses", "returns"].map(|it| found.note.contains(it)), [widens, returns], "{seed}");
+        assert_eq!(found.is_refused, refuses && widens, "{seed}");
+    }
 }

@@ -302,13 +302,11 @@ async fn automatic_rollback_keeps_the_later_edits_of_every_writer() {
 }
 
 #[tokio::test]
-async fn automatic_rollback_opens_no_route() {
+async fn automatic_rollback_keeps_an_added_restriction() {
     let web = |words: &str| format!("{words} drover.route=http://a.test");
-    for (migrate, image, name) in [
-        ("bad restart=none", "v2", "drover.route.allow"),
-        ("v1", "bad", "drover.route.allow"),
-        ("v1", "bad drover.routes.admin=http://a.test/admin", "drover.routes.admin.allow"),
-    ] {
+    for (migrate, image, name) in
+        [("bad restart=none", "v2", "drover.route.allow"), ("v1", "bad", "drover.route.allow")]
+    {
         let mut cluster = deployed(&shop("v1", &web("v1"))).await;
 
         let id = release_with_rollback(&cluster, &shop(migrate, &web(&format!("{image} {name}=::1")))).await;
@@ -346,16 +344,20 @@ async fn outcome_outlasts_its_stack_for_a_minute() {
 }
 
 #[tokio::test]
-async fn automatic_rollback_skips_a_removal_that_opens_a_path() {
+async fn automatic_rollback_names_a_removal_that_opens_a_path() {
     let web = "web image=v1 drover.route=http://a.test";
-    for (option, is_kept) in [(" drover.route.allow=::1", true), ("", false)] {
+    for (option, is_named) in [(" drover.route.allow=::1", true), ("", false)] {
         let mut cluster = deployed(&format!("{web} | db image=v1")).await;
         let admin = format!("admin image=v1 drover.route=http://a.test/admin{option}");
 
-        release_with_rollback(&cluster, &format!("{web} | {admin} | db after=admin image=bad")).await;
+        let id =
+            release_with_rollback(&cluster, &format!("{web} | {admin} | db after=admin image=bad")).await;
         cluster.run(90).await;
 
         assert_eq!(cluster.running("db"), "v1");
-        assert_eq!(cluster.manager.view().service_by_name("admin").is_some(), is_kept, "{option}");
+        let view = cluster.manager.view();
+        let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
+        assert!(view.service_by_name("admin").is_none());
+        assert_eq!(reason.contains("removed-restriction: http://a.test/admin"), is_named, "{reason}");
     }
 }

@@ -13,7 +13,7 @@ use super::progress::{self, UpdateProgress};
 use super::{config_of, image, set_completed, set_status, start};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
-use crate::{restart, route_restrictions};
+use crate::{AutomaticRollback, restart};
 
 /// The age up to which the end of a task counts as reported by a node on its return, and not before its silence.
 const LATE_REPORT_AGE_MAX: Duration = Duration::from_secs(2);
@@ -93,15 +93,17 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
             service_plan,
             UpdateStatus { state: UpdateState::RollbackPaused, message, image_error: None, ..status },
         );
-    } else if config.failure_action == FailureAction::Rollback && service_plan.service.previous.is_some() {
-        match route_restrictions::rollback_target(service_plan.view(), &service_plan.service) {
-            Some(target) => roll_back(service_plan, target, format!("update rolled back {due_to}")),
-            None => {
-                let message = format!(
-                    "update paused {due_to}; a rollback would remove a restriction of a route or port"
-                );
-                set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
-            }
+    } else if config.failure_action == FailureAction::Rollback
+        && service_plan.service.previous.is_some()
+        && let Some((earlier, version)) = service_plan.service.automatic_rollback_target()
+    {
+        let AutomaticRollback { specs, is_refused, note } =
+            AutomaticRollback::decide(service_plan.view(), [(earlier.name.clone(), Some(earlier))].into());
+        if !is_refused && let Some(spec) = specs.into_values().flatten().next() {
+            roll_back(service_plan, (spec, version), format!("update rolled back {due_to}{note}"));
+        } else {
+            let message = format!("update paused {due_to}{note}");
+            set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
         }
     } else {
         let message = format!("update paused {due_to}");

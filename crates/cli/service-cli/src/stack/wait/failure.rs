@@ -62,11 +62,16 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
     let further = if task.is_some() { format!(" and {logs}") } else { String::new() };
     let mut lines = vec![format!("{summary}; see `drover service why {name}`{further}{consequences}")];
     if release.failure_action == "rollback" {
-        let reason =
-            match release.services.iter().all(|it| matches!(it.action, engine_json::ReleaseAction::Keep)) {
-                true => "this release has changed nothing",
-                false => "no earlier success has specs that would undo the changes of this release",
-            };
+        let reason = match release
+            .services
+            .iter()
+            .all(|it| matches!(it.action, engine_json::ReleaseAction::Keep))
+        {
+            true => "this release has changed nothing",
+            false => {
+                "no earlier success has specs that would undo the changes of this release without a refused risk"
+            }
+        };
         lines.push(format!(
             "stack {0} was not rolled back, since {reason}; see `drover stack rollback --dry-run {0}`",
             release.stack
