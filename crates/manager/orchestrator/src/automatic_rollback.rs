@@ -107,7 +107,8 @@ fn with_added_restrictions(
     for name in added().filter(|name| matches!(label::split_port(name), Some((_, "host_ip")))) {
         let mut next = spec.clone();
         SpecPart::Label(name.to_owned()).copy(failed, &mut next);
-        if next.validate().is_ok() && next.ports_with_host_ips().ne(spec.ports_with_host_ips()) {
+        let next = next.with_host_ips();
+        if next.validate().is_ok() && next.endpoint.ports != spec.endpoint.ports {
             spec = next;
         }
     }
