@@ -51,6 +51,30 @@ fn services_use_a_bridge_with_the_configuration_of_their_node() {
     }
 }
 
+#[test]
+fn stop_first_update_needs_no_spare_address() {
+    let lab = Lab::start("one-addr", 1, 0);
+    let [drover, docker] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let range = "--subnet 10.98.0.0/24 --gateway 10.98.0.1 --ip-range 10.98.0.53/32";
+    docker.run(&format!("network create --config-only {range} settings")).success();
+    docker.run("network create -d bridge --scope swarm --config-from settings lan").success();
+    let flags = "-d --no-resolve-image --name web --network lan --stop-grace-period 1s";
+    docker.run(&format!("service create {flags} {SERVER}")).success();
+    let wait_for_states = |expected: &[&str]| {
+        eventually(30, "the newest task runs, and none was rejected", || {
+            let output = docker.run("service ps web --format '{{.CurrentState}}'").success();
+            let states: Vec<&str> = output.lines().filter_map(|line| line.split(' ').next()).collect();
+            if states == expected { Ok(()) } else { Err(output.clone()) }
+        });
+    };
+    wait_for_states(&["Running"]);
+
+    docker.run("service update -d --no-resolve-image --force web").success();
+
+    wait_for_states(&["Running", "Shutdown"]);
+}
+
 impl Client<'_> {
     /// Requests the page of a name or address from inside a container. Returns an empty string on failure.
     fn fetch(&self, container: &str, target: &str) -> String {

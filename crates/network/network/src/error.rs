@@ -43,7 +43,7 @@ pub enum Error {
     )]
     NoFreeSubnet { bridge: &'static str },
     /// A network of this host has no free address.
-    #[error("no address is left in {subnet}, the range of this host's bridge")]
+    #[error("no address is left in {subnet}, the range of the network on this host")]
     NoFreeAddress { subnet: Ipv4Net },
     /// The kernel has no IPv6.
     #[error("the kernel has no IPv6: boot it without ipv6.disable=1, or use IPv4 alone")]

@@ -16,6 +16,7 @@ use crate::lease::Lease;
 use crate::network_reconciler::NetworkSnapshot;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
 use crate::step::{RunnerStep, next_step};
+use crate::task_assignment::defers_container;
 use crate::volume_gate::{Admission, VolumeGate};
 use crate::{backoff, unresponsive};
 
@@ -132,7 +133,9 @@ impl Runner {
         let runtime = self.runtime.clone();
         // Credentials may have changed during the wait.
         let assignment = self.assignments.borrow().clone();
-        let preparation = runtime.prepare(&assignment);
+        let is_deferred = defers_container(&assignment);
+        let preparation =
+            if is_deferred { runtime.pull_image(&assignment) } else { runtime.prepare(&assignment) };
         tokio::pin!(preparation);
         let result = tokio::select! {
             result = &mut preparation => result,
@@ -144,6 +147,14 @@ impl Runner {
         };
         drop(permits);
         match result {
+            Ok(()) if is_deferred => {
+                self.report(
+                    TaskState::Preparing,
+                    "waiting",
+                    "waits for its start before it takes an address",
+                );
+                let _is_withdrawn = self.assignments.wait_for(|it| !defers_container(it)).await.is_err();
+            }
             Ok(()) => {
                 self.status.container = Some(ContainerStatus { pid: 0, exit_code: 0 });
                 self.report(TaskState::Ready, "prepared", "");

@@ -23,6 +23,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// clean up.
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), Error>;
 
+    /// Pulls the image of a task whose `prepare` has to wait. A runtime without images has nothing to do.
+    async fn pull_image(&self, _assignment: &TaskAssignment) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Starts the container created by `prepare`. This has no effect on a running container.
     async fn start(&self, task: TaskId) -> Result<StartedContainer, Error>;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Task, TaskId};
+use model::{Task, TaskId, TaskState};
 use tokio::sync::watch;
 use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
 
@@ -42,6 +42,13 @@ pub(crate) fn affected_tasks(message: &Assignment, items: &AssignmentItems) -> O
         }
     }
     (message.sequence != 0).then_some(tasks)
+}
+
+/// Returns `true` if the container of a task must not be created yet. It would take an address that the node allocates,
+/// and the predecessor may have the only one. Jobs are exempt, since managers start them only after their preparation.
+pub(crate) fn defers_container(assignment: &TaskAssignment) -> bool {
+    let TaskAssignment { task, spec, .. } = assignment;
+    task.desired_state == TaskState::Ready && !task.is_job && !spec.node_networks.is_empty()
 }
 
 /// Sends an assignment to a runner if it differs from the previous one.

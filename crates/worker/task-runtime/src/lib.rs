@@ -142,6 +142,11 @@ impl agent::Runtime for Runtime {
         created
     }
 
+    async fn pull_image(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
+        let name = &assignment.spec.task.container.image;
+        self.image(name, &assignment.spec.credentials_for(name)).await.map(drop)
+    }
+
     async fn start(&self, task: TaskId) -> Result<StartedContainer, RuntimeError> {
         let id = container_id(task);
         let started = self.engine.start_task(&id).await.map_err(|error| end_cause::engine_error(&error))?;
