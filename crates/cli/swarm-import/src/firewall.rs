@@ -12,11 +12,10 @@ pub(crate) fn check(plan: &Plan, cluster: &Cluster, options: Options, service: &
     for node in &plan.nodes {
         // The plan already names the nodes without a dockerd that answers.
         let Some(dockerd) = &node.dockerd else { continue };
-        // An empty rule stands for a listing that has failed.
-        if dockerd.firewall_rules.iter().any(String::is_empty) {
+        if dockerd.firewall_unreadable {
             unread.push(node.hostname.as_str());
         }
-        if let Some(rule) = dockerd.firewall_rules.iter().find(|rule| !rule.is_empty()) {
+        if let Some(rule) = dockerd.firewall_rules.first() {
             hosts.push(node.hostname.as_str());
             rules.push(rule);
         }

@@ -42,6 +42,9 @@ pub struct Dockerd {
     /// The rules that an administrator has added to the chain `DOCKER-USER`.
     #[serde(default)]
     pub firewall_rules: Vec<String>,
+    /// Whether the IPv4 rules of that chain could not be listed.
+    #[serde(default)]
+    pub firewall_unreadable: bool,
     /// The ids of Drover's images on this node, by tag.
     #[serde(default)]
     pub drover_tags: BTreeMap<String, String>,

@@ -81,7 +81,8 @@ components:
           description: The ids of images, by tag. They are listed together with the volumes.
           additionalProperties: {type: string}
         Digests: {type: array, items: {type: string}, description: The ids and manifest digests of these images.}
-        FirewallRules: {type: array, items: {type: string}, description: The rules that were added to the chain DOCKER-USER. An empty string stands for a listing that has failed.}
+        FirewallRules: {type: array, items: {type: string}, description: The rules that were added to the chain DOCKER-USER.}
+        FirewallUnreadable: {type: boolean, description: Whether the IPv4 rules of that chain could not be listed.}
         ImageContents:
           type: object
           description: A digest of the configuration and the layers, by image id; for the images of tasks and their repeated builds.

@@ -2,12 +2,12 @@
 
 use std::process::Command;
 
-/// Returns the rules of the chain. It runs the same programs as dockerd, which select nftables or the legacy tables.
-/// An empty rule stands for IPv4 rules that could not be listed. Many hosts have no tables for IPv6.
-pub(crate) fn user_rules() -> Vec<String> {
-    let mut rules = list("iptables").unwrap_or_else(|| vec![String::new()]);
-    rules.extend(list("ip6tables").unwrap_or_default());
-    rules
+/// Adds the rules of the chain. It runs the same programs as dockerd, which select nftables or the legacy tables.
+pub(crate) fn add_user_rules(found: &mut engine_json::import::Dockerd) {
+    let ipv4 = list("iptables");
+    // Many hosts have no tables for IPv6.
+    found.firewall_unreadable = ipv4.is_none();
+    found.firewall_rules = ipv4.into_iter().chain(list("ip6tables")).flatten().collect();
 }
 
 fn list(program: &str) -> Option<Vec<String>> {

@@ -78,7 +78,7 @@ impl Importer {
                 found.drover_mounts =
                     found.volumes.iter().flat_map(|volume| self.drover_mounts(&volume.name)).collect();
                 found.anonymous_mounts = self.anonymous_mounts();
-                found.firewall_rules = firewall::user_rules();
+                firewall::add_user_rules(&mut found);
                 dockerd.add_images(&mut found)?;
                 image::add_drover_images(&self.images, &mut found);
                 found.exited_tasks = volume::exited_tasks(&dockerd)?;

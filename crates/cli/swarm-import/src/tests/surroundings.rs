@@ -23,7 +23,7 @@ fn firewall_rules_block_only_groups_with_published_ports() {
     sides.dockerd("b").firewall_rules.push("-j DROP".into());
     sides.service("web", json!({"EndpointSpec": {"Ports": [{"TargetPort": 80, "PublishedPort": 80}]}}));
     sides.service("worker", json!({}));
-    sides.dockerd("a").firewall_rules.push(String::new());
+    sides.dockerd("a").firewall_unreadable = true;
     sides.assert_prints(&["[firewall-rules]", "has rules on b,", "could not be read on a:"]);
     assert!(sides.plan().group("web").unwrap().risks().is_empty());
     sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
