@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::Error;
-use crate::response::{ContainerSummary, Failure, ImageContent, ImageSummary, System};
+use crate::response::{ContainerSummary, DockerContainer, Failure, ImageContent, ImageSummary, System};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// dockerd writes a whole image to its disk before it responds.
@@ -62,11 +62,21 @@ impl Dockerd {
 
     /// Adds the images to a description that has the containers.
     pub fn add_images(&self, found: &mut engine_json::import::Dockerd) -> Result<(), Error> {
-        let images: Vec<ImageSummary> = self.get("/images/json")?.unwrap_or_default();
+        let images: Vec<ImageSummary> = self.get("/images/json?manifests=1")?.unwrap_or_default();
         for image in &images {
             found.tags.extend(image.repo_tags.iter().map(|tag| (tag.clone(), image.id.clone())));
             let manifests = image.repo_digests.iter().filter_map(|name| Some(name.split_once('@')?.1));
             found.digests.extend(manifests.chain([image.id.as_str()]).map(str::to_owned));
+        }
+        // In containerd's image store, an unchanged build replaces an image by one with another id and the same manifest.
+        for task in found.containers.iter_mut().filter(|container| !container.service_id.is_empty()) {
+            if images.iter().all(|image| image.id != task.image_id)
+                && let Ok(Some(container)) =
+                    self.get::<DockerContainer>(&format!("/containers/{}/json", task.name))
+                && let Some(id) = image_with_manifest_of(&container, &images)
+            {
+                task.image_id = id;
+            }
         }
         found.image_contents = self.image_contents(&images, &found.containers);
         Ok(())
@@ -131,6 +141,13 @@ impl Dockerd {
     }
 }
 
+/// Returns the id of an image that has the manifest from which a container was created.
+fn image_with_manifest_of(container: &DockerContainer, images: &[ImageSummary]) -> Option<String> {
+    let digest = &container.image_manifest_descriptor.as_ref()?.digest;
+    let image = images.iter().find(|image| image.manifests.iter().any(|manifest| manifest.id == *digest))?;
+    Some(image.id.clone())
+}
+
 /// Reads the head of a response, and nothing of its body.
 fn read_status(stream: &mut UnixStream) -> io::Result<Option<u16>> {
     let (mut head, mut byte) = (Vec::new(), [0]);
@@ -149,4 +166,25 @@ fn read_status(stream: &mut UnixStream) -> io::Result<Option<u16>> {
 
 fn read_json<T: DeserializeOwned>(stream: UnixStream) -> io::Result<T> {
     engine_json::decode(io::read_to_string(stream)?.as_bytes()).map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rebuilt_image_is_found_by_the_manifest_of_a_container() {
+        let images =
+            json!([{"Id": "other"}, {"Id": "rebuilt", "Manifests": [{"ID": "attestation"}, {"ID": "same"}]}]);
+        let images: Vec<ImageSummary> = engine_json::decode(images.to_string().as_bytes()).unwrap();
+        for (response, expected) in [
+            (r#"{"ImageManifestDescriptor": {"digest": "same"}}"#, Some("rebuilt")),
+            (r#"{"ImageManifestDescriptor": {"digest": "changed"}}"#, None),
+            ("{}", None),
+        ] {
+            let container: DockerContainer = engine_json::decode(response.as_bytes()).unwrap();
+
+            assert_eq!(image_with_manifest_of(&container, &images).as_deref(), expected, "{response}");
+        }
+    }
 }

@@ -46,6 +46,30 @@ pub(crate) struct ImageSummary {
     pub created: i64,
     pub repo_tags: Vec<String>,
     pub repo_digests: Vec<String>,
+    /// Only with containerd's image store.
+    pub manifests: Vec<ManifestSummary>,
+}
+
+/// A manifest of an image.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct ManifestSummary {
+    #[serde(rename = "ID")]
+    pub id: String,
+}
+
+/// The response of `GET /containers/{name}/json`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct DockerContainer {
+    pub image_manifest_descriptor: Option<Descriptor>,
+}
+
+/// A reference to a manifest.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Descriptor {
+    pub digest: String,
 }
 
 /// The response of `GET /images/{name}/json`.

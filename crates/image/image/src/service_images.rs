@@ -35,8 +35,12 @@ impl ImageStore {
 
     /// Returns the images that were neither pulled from a registry outside of the cluster nor pushed to one.
     pub fn images_without_registry(&self) -> BTreeSet<Digest> {
+        self.images_without_external_digest(|_| true)
+    }
+
+    fn images_without_external_digest(&self, counts: impl Fn(Digest) -> bool) -> BTreeSet<Digest> {
         let is_external = |name: Reference| {
-            name.digest().is_some()
+            name.digest().is_some_and(&counts)
                 && !name.is_reserved()
                 && name.registry_location() == RegistryLocation::Outside
         };
@@ -47,6 +51,13 @@ impl ImageStore {
             ids.remove(id);
         }
         ids
+    }
+
+    /// Returns the images that no registry is known to have. A digest without its manifest is no evidence: with
+    /// containerd's image store, dockerd also reports one for an image that was never pushed.
+    pub fn irreplaceable_images(&self) -> BTreeSet<Digest> {
+        let manifests = self.inner.lock_state().manifests.clone();
+        self.images_without_external_digest(|digest| manifests.contains(&digest))
     }
 
     /// Adds to the error of a missing tag that the repository has an image without one, as tasks pull them.

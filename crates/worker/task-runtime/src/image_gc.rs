@@ -119,12 +119,12 @@ impl ImageGc {
                 };
                 let ids = ids_of(|_| true);
                 let needed =
-                    &ids_of(|image| !image.is_only_in_revisions) | &self.images.images_without_registry();
+                    &ids_of(|image| !image.is_only_in_revisions) | &self.images.irreplaceable_images();
                 ProtectedImages { evictable: &ids - &needed, ids, error: None }
             }
             Err(error) => {
                 let mut ids = self.recorded_images().await;
-                ids.extend(self.images.images_without_registry());
+                ids.extend(self.images.irreplaceable_images());
                 ProtectedImages { ids, evictable: BTreeSet::new(), error: Some(format::error_chain(&*error)) }
             }
         }

@@ -64,6 +64,18 @@ async fn all_tags_of_a_repository_are_pushed_at_once() {
 }
 
 #[tokio::test]
+async fn imported_digest_is_no_evidence_of_a_push() {
+    let store = TestStore::open().await;
+    store.load(two_layers("web:1")).await.unwrap();
+    let id = store.images.inspect("web:1").unwrap().id;
+    let name = named("registry.example", "web").by_digest(Digest::of("index".as_bytes()));
+
+    store.images.record_digests(id, vec![name]).await.unwrap();
+
+    assert!(store.images.irreplaceable_images().contains(&id));
+}
+
+#[tokio::test]
 async fn image_round_trips_through_push_and_pull() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let name = named(&registry.address, "team/web:1");
