@@ -138,8 +138,7 @@ fn make_healthy(lab: &Lab, task: &Task) {
 fn container_of_a_task_has_endpoint_ids_and_survives_a_refused_restart() {
     let lab = Lab::start("taskcont", 1, 0);
     lab.docker("m1", "network create --driver overlay back").success();
-    Service::create(&lab, "m1", "web", "--network back --restart-condition none drover/whoami")
-        .wait_until_running(1);
+    Service::create(&lab, "m1", "web", "--network back drover/whoami").wait_until_running(1);
     let container = lab.docker("m1", "ps -q").success();
     let inspect =
         |format: &str| lab.docker("m1", &format!("inspect --format '{format}' {container}")).success();
@@ -149,8 +148,9 @@ fn container_of_a_task_has_endpoint_ids_and_survives_a_refused_restart() {
     assert_eq!(inspect("{{.State.Running}}"), "true");
     let task = lab.docker("m1", "service ps -q web").success();
     for client in Client::both(&lab, "m1") {
-        let format = "{{.ID}} {{.Status.ContainerStatus.ContainerID}}";
-        client.run(&format!("inspect --format '{format}' {task}")).prints(&[&task, &container]);
+        let format = "{{.Status.ContainerStatus.ContainerID}}";
+        client.run(&format!("inspect --format '{format}' {task}")).prints(&[&container]);
+        client.run(&format!("container inspect --format '{{{{.ID}}}}' {task}")).prints(&[&container]);
         client.run(&format!("logs {task}")).success();
     }
     let endpoint = inspect("{{.NetworkSettings.Networks.back.EndpointID}}");

@@ -81,9 +81,9 @@ def expect_page(port: int, expected: str) -> None:
 
 
 def restart(service: str) -> None:
-    """Does what the restart button of a container does."""
+    """Does what the restart button of a service does."""
     [old] = containers(service)
-    docker(f"restart {old}")
+    docker(f"service update --detach --force {service}")
     eventually("the task is replaced", lambda: containers(service) != [old])
 
 
@@ -205,7 +205,7 @@ class Tools(unittest.TestCase):
         self.assertEqual(json.loads(docker("stack ps --format json komodo"))["Name"], "komodo_db.1")
         eventually("the log is read", lambda: "started" in docker("service logs --tail 10 komodo_db"))
         restart("komodo_db")
-        eventually("the volume is bound", lambda: "Details" in manager.api.inspect_volume("komodo_data"))
+        eventually("the volume is bound", lambda: "Status" in manager.api.inspect_volume("komodo_data"))
         self.assertEqual(docker("volume inspect komodo_data --format", "{{.Status.Services}}"), "komodo_db")
 
         objects = run(PROGRAMS / "bollard-client").splitlines()

@@ -26,7 +26,6 @@ where
                 let mut value: Value = serde_json::from_str(object)?;
                 // The docker CLI applies templates to its Go types, in which `Id` is called `ID`.
                 if template.contains(".ID")
-                    && value.get("ID").is_none()
                     && let Some(id) = value.get("Id").cloned()
                 {
                     value["ID"] = id;

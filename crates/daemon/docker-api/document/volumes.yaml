@@ -270,8 +270,8 @@ components:
         Name: {type: string}
         Options: {type: [object, 'null'], additionalProperties: {type: string}}
         Scope: {type: string, description: Always `local`.}
-        Details: {$ref: '#/components/schemas/StringMap', x-drover-extension: true, description: 'Details, such as the `Services` that are bound to it, or `Replica`, `Target` and `Expires` of an anonymous volume with data.'}
-        Status: {$ref: '#/components/schemas/StringMap', description: 'Replaces `Details` when the command `docker` or `drover` inspects a volume.'}
+        Details: {$ref: '#/components/schemas/StringMap', x-drover-extension: true, description: 'Replaces `Status` for bollard: in requests with `Content-Type`, but neither `User-Agent` nor `Connection`.'}
+        Status: {$ref: '#/components/schemas/StringMap', description: 'Details, such as the `Services` that are bound to it, or `Replica`, `Target` and `Expires` of an anonymous volume with data.'}
         UsageData: {$ref: '#/components/schemas/VolumeUsage', description: 'The usage, only if requested.'}
 
     VolumeState:

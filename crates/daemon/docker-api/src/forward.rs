@@ -25,7 +25,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use model::{NodeId, RestartCondition};
+use model::NodeId;
 use node_client::NodeClient;
 
 use crate::access::Access;
@@ -133,13 +133,6 @@ impl Forwarder {
         let (kind, name, rest) = (parts.next(), parts.next().unwrap_or_default(), parts.next());
         match (kind, rest) {
             (Some("containers"), rest) if !matches!(name, "" | "json" | "create" | "prune") => {
-                if rest == Some("restart") && self.is_task_without_restart(name) {
-                    let text = format!(
-                        "container {name} is a task of a service that is a job or has the restart condition none: use \
-                         `service update --force`"
-                    );
-                    return Target::Refused(ApiError::new(Status::Conflict, text));
-                }
                 let location = match Box::pin(self.locate(method, name)).await {
                     Ok(Some(location)) => location,
                     Ok(None) => return Target::Local(None),
@@ -162,18 +155,6 @@ impl Forwarder {
             }
             _ => Target::Local(None),
         }
-    }
-
-    /// Returns `true` for the container of a task that might not be replaced if it were stopped.
-    fn is_task_without_restart(&self, name: &str) -> bool {
-        let Some(control) = self.backend.control() else { return false };
-        let (view, local_id) = (control.view(), self.engine.container_id(name));
-        let Some(task) = find_task(&view, local_id.as_deref().unwrap_or(name)) else { return false };
-        task.is_job
-            || view.template(task.template_id()).is_some_and(|template| {
-                let condition = template.task.restart.as_ref().map(|policy| &policy.condition);
-                template.one_off.is_some() || matches!(condition, Some(RestartCondition::None))
-            })
     }
 
     /// Finds a container that this host does not have, or whose name is another one here.

@@ -7,6 +7,7 @@ mod event_format;
 mod long_query;
 mod revocation;
 mod task_inspect;
+mod volume_status;
 mod websocket_stream;
 
 use std::net::SocketAddr;
@@ -164,7 +165,10 @@ impl Api {
             if let Some(task) = self.inspected_task(&request) {
                 return Box::pin(self.inspect_task(task, request, route, client)).await;
             }
-            return self.handle_with_access(request, route, client).await;
+            // A manager decodes the volumes of other nodes itself.
+            let is_renamed = self.access != Access::Forwarded && volume_status::needs_renaming(&request);
+            let response = self.handle_with_access(request, route, client).await?;
+            return if is_renamed { volume_status::rename(response).await } else { Ok(response) };
         }
         let (websocket, request) = websocket_stream::split(request).await?;
         let response = Box::pin(self.handle_with_access(request, route, client)).await?;

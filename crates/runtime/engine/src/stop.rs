@@ -9,7 +9,7 @@ use container_config::restart::UserAction;
 
 use crate::events::Action;
 use crate::lifecycle::LifecycleState;
-use crate::record::Origin;
+use crate::start::check_not_task;
 use crate::table::ContainerEntry;
 use crate::{ContainerId, Engine, Error, ErrorKind};
 
@@ -99,13 +99,11 @@ impl Engine {
         let _ = lifecycle.wait_for(|lifecycle| !lifecycle.state.is_alive()).await;
     }
 
-    /// Stops a container if it is running, and starts it again. A running task is only stopped: its service replaces it.
+    /// Stops a container if it is running, and starts it again.
     pub async fn restart(&self, name: &str, options: StopOptions) -> Result<(), Error> {
         let (entry, signal) = (self.entry(name)?, options.parse_signal()?);
-        let is_task = entry.record().origin == Origin::Task;
-        if is_task && matches!(entry.lifecycle().state, LifecycleState::Running) {
-            return self.stop(name, options).await;
-        }
+        // Checked before the container is stopped.
+        check_not_task(&entry)?;
         self.run_to_completion(move |engine| async move {
             entry.is_auto_remove_suspended.store(true, Ordering::Relaxed);
             let result = match engine.stop_inner(&entry, signal, options.timeout).await {

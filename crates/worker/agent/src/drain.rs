@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ForwardingMode, Protocol, SpecVersion, StopCause, Task, TaskId, TaskState};
+use model::{ForwardingMode, Protocol, SpecVersion, Task, TaskId, TaskState};
 use tokio::sync::watch;
-use wire::assignment::{AssignedEndpoint, AssignedPort, AssignmentItem, AssignmentItems, ItemKey};
+use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::runtime::{Runtime, TaskAssignment};
 
@@ -47,9 +47,11 @@ impl DrainScope {
 
     fn active(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
         let task = &assignment.task;
+        let mut ports = items
+            .range(ItemKey::Port(0, Protocol::Tcp)..)
+            .map_while(|(_, item)| if let AssignmentItem::Port(port) = item { Some(port) } else { None });
         let has_http_ingress = items.contains_key(&ItemKey::Routes(task.service))
-            || ports(items)
-                .any(|port| port.service == task.service && port.forwarding_mode == ForwardingMode::Http);
+            || ports.any(|port| port.service == task.service && port.forwarding_mode == ForwardingMode::Http);
         let balanced_ports = match items.get(&ItemKey::Policy(task.service)) {
             Some(AssignmentItem::Policy(policy)) => policy.traffic.balanced_ports.clone(),
             _ => BTreeSet::new(),
@@ -61,24 +63,6 @@ impl DrainScope {
             .then(|| idle_timeout.saturating_mul(REQUEST_DEADLINE_FACTOR));
         Self::Active { idle_timeout, request_deadline, has_http_ingress, balanced_ports }
     }
-}
-
-/// Returns `true` if a task stops without a drain: its service is removed, so that no name, port or route leads to it,
-/// and sets no drain timeout. Tools wait only the stop grace period for such a task.
-pub(crate) fn is_skipped(assignment: &TaskAssignment, items: &AssignmentItems) -> bool {
-    let task = &assignment.task;
-    let names = task.addresses.iter().map(|address| ItemKey::Service(address.network, task.service));
-    task.desired_state == TaskState::Remove
-        && task.is_stopped_for(StopCause::User)
-        && !assignment.spec.service_labels.has_drain_timeout()
-        && !names.chain([ItemKey::Routes(task.service)]).any(|key| items.contains_key(&key))
-        && ports(items).all(|port| port.service != task.service)
-}
-
-fn ports(items: &AssignmentItems) -> impl Iterator<Item = &AssignedPort> {
-    items
-        .range(ItemKey::Port(0, Protocol::Tcp)..)
-        .map_while(|(_, item)| if let AssignmentItem::Port(port) = item { Some(port) } else { None })
 }
 
 /// Waits while proxies may still ask a withdrawn task for assets.
@@ -141,7 +125,7 @@ fn ready_replicas<'a>(
 mod tests {
     use model::{NodeId, PortTimeouts, ServiceId, TrafficPolicy};
     use testkit::notation::{self, id_bits};
-    use wire::assignment::{AssignedPolicy, AssignedService};
+    use wire::assignment::{AssignedPolicy, AssignedPort};
 
     use super::*;
 
@@ -178,32 +162,6 @@ mod tests {
         let task = Arc::clone(own_tasks().find(|task| !task.is_live()).unwrap());
         let spec = Arc::clone(view.template(task.template_id()).unwrap());
         (TaskAssignment { task, spec, ..crate::fake::assignment("1→a running") }, items)
-    }
-
-    #[test]
-    fn only_a_removed_service_without_a_drain_timeout_is_not_drained() {
-        let name = AssignmentItem::Service(AssignedService {
-            network: model::NetworkId::from_bits(id_bits("back")),
-            service: ServiceId::from_bits(id_bits("db")),
-            name: "db".to_owned(),
-            aliases: Vec::new(),
-            stack: None,
-            virtual_ip: None,
-            ports: Vec::new(),
-        });
-        for (options, item, state, expected) in [
-            ("", None, TaskState::Remove, true),
-            ("", None, TaskState::Shutdown, false),
-            ("", Some(name), TaskState::Remove, false),
-            ("drover.drain.timeout=10s", None, TaskState::Remove, false),
-        ] {
-            let (mut assignment, items) = stopping(&format!("db {options} : {STOPPING}"), item);
-            let task = Arc::make_mut(&mut assignment.task);
-            task.desired_state = TaskState::Running;
-            task.request_stop(state, StopCause::User);
-
-            assert_eq!(is_skipped(&assignment, &items), expected, "{options} {state:?}");
-        }
     }
 
     #[test]
@@ -259,6 +217,16 @@ mod tests {
                 "{service}"
             );
         }
+    }
+
+    #[test]
+    fn removed_service_waits_for_requests_but_not_for_idle_connections() {
+        let tasks = "db : 1→a running to-remove ip=back:10.0.1.2, 2→b running to-remove ip=back:10.0.1.3";
+
+        assert!(matches!(
+            scope(tasks, None),
+            DrainScope::Active { request_deadline: None, has_http_ingress: false, .. }
+        ));
     }
 
     #[test]

@@ -379,9 +379,6 @@ impl Runner {
         }
         self.wait_for_withdrawal().await;
         let items = self.networks.borrow().items.clone();
-        if drain::is_skipped(assignment, &items) {
-            return;
-        }
         drain::serve_assets(assignment, &items).await;
         self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
         drain::extend(&*self.runtime, self.assignments.clone(), &items).await;

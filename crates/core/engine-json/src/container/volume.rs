@@ -21,8 +21,8 @@ pub struct Volume {
     pub options: Labels,
     /// Always `local`.
     pub scope: String,
-    /// Drover's details. Earlier releases send them as `Status`, where Docker's schema demands objects as values.
-    #[serde(rename = "Details", alias = "Status", skip_serializing_if = "empty")]
+    /// Details reported by the driver.
+    #[serde(skip_serializing_if = "empty")]
     pub status: Labels,
     /// The usage, only if requested.
     #[serde(skip_serializing_if = "empty")]

@@ -52,19 +52,8 @@ async fn volumes_in_use(app: &App) -> BTreeSet<String> {
     mounts.filter(|mount| mount.kind == "volume").map(|mount| mount.name).collect()
 }
 
-/// The command lines get the details as `Status`, where scripts and earlier releases of `drover` read them.
-async fn inspect(app: App, Name(name): Name, headers: http::HeaderMap) -> RouteResult {
-    let volume = app.engine.volume(&name).await?;
-    let agent = headers.get(http::header::USER_AGENT).and_then(|it| it.to_str().ok()).unwrap_or_default();
-    if volume.status.is_empty() || !matches!(agent.split('/').next(), Some("Docker-Client" | "Drover-Client"))
-    {
-        return Ok(respond::ok(&volume));
-    }
-    let mut json = serde_json::json!(volume);
-    if let Some(details) = json.as_object_mut().and_then(|fields| fields.remove("Details")) {
-        json["Status"] = details;
-    }
-    Ok(respond::ok(&json))
+async fn inspect(app: App, Name(name): Name) -> RouteResult {
+    Ok(respond::ok(&app.engine.volume(&name).await?))
 }
 
 async fn create(app: App, Json(body): Json<VolumeBody>) -> RouteResult {

@@ -22,10 +22,10 @@ type Object = Map<String, Value>;
 #[derive(Serialize)]
 struct ContainerAndTask {
     #[serde(flatten)]
-    container: Object,
+    task: Object,
     /// Last, since Go takes the later one of `Id` and `ID`.
     #[serde(flatten)]
-    task: Object,
+    container: Object,
 }
 
 impl ContainerAndTask {
@@ -36,7 +36,7 @@ impl ContainerAndTask {
         if let Some(Value::Object(status)) = task.get_mut("Status") {
             status.entry("Err").or_insert(Value::from(""));
         }
-        Self { container, task }
+        Self { task, container }
     }
 }
 
@@ -81,7 +81,7 @@ impl Api {
     }
 }
 
-async fn read_object(response: Response) -> Result<Object, ApiError> {
+pub(super) async fn read_object(response: Response) -> Result<Object, ApiError> {
     let body = response.into_body().collect().await.map_err(|error| ApiError::internal(error.to_string()))?;
     serde_json::from_slice(&body.to_bytes()).map_err(|error| ApiError::internal(error.to_string()))
 }
