@@ -82,6 +82,8 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
                 if cause.problem.is(Kind::NotListening)
                     && listener::is_starting(&failures.replicas, input.now) => {}
             Some(cause) => cause.problem.severity = cause.problem.severity.min(detected.problem.severity),
+            None if failures.are_refused_connections()
+                && listener::is_port_corrected(&failures.replicas, failures.since()) => {}
             None => found.push(detected),
         }
     }

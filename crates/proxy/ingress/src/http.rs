@@ -15,6 +15,7 @@ mod lost_backend;
 mod observation;
 mod request_stream;
 mod response_stream;
+mod route_outcome;
 mod routing;
 mod session;
 mod stall;

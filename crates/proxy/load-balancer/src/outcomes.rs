@@ -1,6 +1,6 @@
 //! What has become of the requests to a service since the last reading, as the evidence of problems.
 //!
-//! A request that succeeds only reads this state, except for the first one after a reading.
+//! A request that is served only reads this state, except for the first one after a reading.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,7 +18,8 @@ pub(crate) struct Outcomes {
     has_ignored: AtomicBool,
     has_served: AtomicBool,
     has_abandoned: AtomicBool,
-    client_errors: AtomicU64,
+    has_route_changed: AtomicBool,
+    refusals: Mutex<BTreeMap<RequestFault, u64>>,
     without_replica: AtomicU64,
     long_requests: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
@@ -48,9 +49,9 @@ impl PoolMember {
         match class {
             ResponseClass::Success => {
                 repeated.record_success(source);
-                let Outcomes { has_served, client_errors, .. } = &self.service.outcomes;
+                let Outcomes { has_served, refusals, .. } = &self.service.outcomes;
                 if status >= 400 {
-                    client_errors.fetch_add(1, Relaxed);
+                    *lock(refusals).entry(RequestFault::ClientError(status)).or_default() += 1;
                 } else if !has_served.load(Relaxed) {
                     has_served.store(true, Relaxed);
                 }
@@ -79,6 +80,17 @@ impl Upstream {
         self.pool().service.outcomes.record_error(fault.filter(|_| self.has_backends()));
     }
 
+    /// Records a request that an option of its route answers.
+    pub fn record_route_reply(&self, status: u16) {
+        let pool = self.pool();
+        *lock(&pool.service.outcomes.refusals).entry(RequestFault::RouteReply(status)).or_default() += 1;
+    }
+
+    /// Records the first request of a new or changed route.
+    pub fn record_route_change(&self) {
+        self.pool().service.outcomes.has_route_changed.store(true, Relaxed);
+    }
+
     /// Records that a client has left before its response.
     pub fn record_abandoned_request(&self) {
         self.pool().service.outcomes.has_abandoned.store(true, Relaxed);
@@ -98,7 +110,8 @@ impl Service {
             has_ignored,
             has_served,
             has_abandoned,
-            client_errors,
+            has_route_changed,
+            refusals,
             without_replica,
             long_requests,
             faults,
@@ -110,7 +123,8 @@ impl Service {
             has_ignored: has_ignored.swap(false, Relaxed),
             has_served: has_served.swap(false, Relaxed),
             has_abandoned: has_abandoned.swap(false, Relaxed),
-            client_errors: client_errors.swap(0, Relaxed),
+            has_route_changed: has_route_changed.swap(false, Relaxed),
+            refusals: std::mem::take(&mut *lock(refusals)).into_iter().collect(),
             without_replica: without_replica.swap(0, Relaxed),
             successes: self.responses.take_successes(),
             long_requests: long_requests.swap(0, Relaxed),
@@ -150,8 +164,10 @@ mod tests {
             attempts.record_response(&mut backend, status, ResponseClass::of(status, None));
         }
         upstream.record_local_reply(Some(RequestFault::QueueFull));
+        upstream.record_route_reply(429);
 
         let taken = service.take_outcomes().unwrap();
+        assert_eq!(taken.refusals, [(RequestFault::ClientError(404), 1), (RequestFault::RouteReply(429), 1)]);
         assert_eq!((taken.has_arrivals, taken.successes, taken.consecutive_failures["a"]), (true, 2, 1));
         assert_eq!(taken.faults, [(RequestFault::Status(500), 2), (RequestFault::QueueFull, 1)]);
         assert_eq!(service.take_outcomes(), None);

@@ -17,8 +17,12 @@ pub enum RequestFault {
     TimedOut,
     QueueFull,
     QueueTimeout,
-    /// A new version answers only with 4xx.
-    ClientError,
+    /// The application has answered with this 4xx status.
+    ClientError(u16),
+    /// An option of the route has answered with this status.
+    RouteReply(u16),
+    /// The authentication server of the route has failed, or has not answered.
+    Authentication,
     /// The service has no replica.
     NoReplica,
 }
@@ -42,8 +46,10 @@ pub struct RequestOutcomes {
     pub has_served: bool,
     /// Set if a client has left before its response.
     pub has_abandoned: bool,
-    /// The successes with a status from 400 on.
-    pub client_errors: u64,
+    /// Set if a new or changed route has had its first request.
+    pub has_route_changed: bool,
+    /// The answers that are no errors by themselves: the successes with 4xx, and the replies of route options.
+    pub refusals: Vec<(RequestFault, u64)>,
     /// The requests that were refused while the service had no replica.
     pub without_replica: u64,
     pub successes: u64,

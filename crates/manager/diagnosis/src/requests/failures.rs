@@ -7,6 +7,7 @@ use model::{NodeId, ServiceId, Task, TaskId, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::requests::{FailingRequests, RequestFault};
 use problem::{Severity, name_some};
+use route::AuthServer;
 use store::View;
 
 use super::reached_maximum;
@@ -71,6 +72,9 @@ impl<'a> Failures<'a> {
 
     /// Returns the task whose log most probably shows the cause.
     pub fn example(&self) -> Option<&'a Task> {
+        if matches!(self.main_fault(), Some(RequestFault::Authentication | RequestFault::RouteReply(_))) {
+            return None;
+        }
         let ready = self.replicas.live().filter(|task| task.is_ready());
         self.tasks.first().copied().or_else(|| ready.max_by_key(|task| task.spec_version))
     }
@@ -80,16 +84,24 @@ impl<'a> Failures<'a> {
     }
 
     pub fn severity(&self) -> Severity {
-        let may_be_intended =
-            matches!(self.main_fault(), Some(RequestFault::ClientError | RequestFault::NoReplica));
+        let may_be_intended = matches!(
+            self.main_fault(),
+            Some(RequestFault::ClientError(_) | RequestFault::RouteReply(_) | RequestFault::NoReplica)
+        );
         if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
 
-    /// Returns `true` if most are responses of the application.
+    /// Returns `true` if most are responses of the application or of its route.
     pub fn are_responses(&self) -> bool {
         matches!(
             self.main_fault(),
-            Some(RequestFault::Status(_) | RequestFault::Grpc | RequestFault::ClientError)
+            Some(
+                RequestFault::Status(_)
+                    | RequestFault::Grpc
+                    | RequestFault::ClientError(_)
+                    | RequestFault::RouteReply(_)
+                    | RequestFault::Authentication
+            )
         )
     }
 
@@ -102,6 +114,9 @@ impl<'a> Failures<'a> {
         let fault = self.main_fault().map_or_else(|| "replicas do not answer".to_owned(), describe);
         match reached_maximum(&self.replicas).filter(|_| self.are_rejections()) {
             Some(max) => format!("{fault}, and the autoscaler is at its maximum of {max}"),
+            None if self.main_fault() == Some(RequestFault::Authentication) => {
+                self.with_authentication_servers(fault)
+            }
             None if self.is_partial() => {
                 format!("{fault}, on {} of {} replicas", self.tasks.len(), self.replicas.live().count())
             }
@@ -144,8 +159,15 @@ impl<'a> Failures<'a> {
             Some(RequestFault::NoReplica) => {
                 return "scale it up; if it is stopped on purpose, silence this problem".to_owned();
             }
-            Some(RequestFault::ClientError) => {
-                "check what the update has changed about its paths, files and credentials"
+            Some(RequestFault::Authentication) => {
+                return "check the log and the replicas of the authentication service".to_owned();
+            }
+            Some(RequestFault::RouteReply(_)) => {
+                return "check allow, deny, rate_limit and forward_auth of the route and its sets; if this is intended, \
+                        silence this problem".to_owned();
+            }
+            Some(RequestFault::ClientError(_)) => {
+                "roll back the last change, or check its effect on paths, route options, files and credentials"
             }
             Some(RequestFault::Closed) => {
                 "check whether its workers crash or reach --limit-pids, and that the target port serves HTTP without TLS"
@@ -158,6 +180,26 @@ impl<'a> Failures<'a> {
             }
         };
         format!("{step}; `drover service logs {}` has its whole log", self.replicas.name())
+    }
+
+    /// Returns `true` if all are refused connections.
+    pub fn are_refused_connections(&self) -> bool {
+        !self.is_unanswered() && matches!(self.faults[..], [(RequestFault::Refused, _)])
+    }
+
+    fn with_authentication_servers(&self, fault: String) -> String {
+        let mut names = BTreeSet::new();
+        for route in route_resolution::routes(self.replicas.view, &self.replicas.service.spec).iter() {
+            let bound = route.distinct_hosts().into_iter().map(|host| route.on_host(host));
+            for route in bound.chain([route.clone()]) {
+                names.extend(route.policy.auth_servers().map(server_name));
+            }
+        }
+        if names.is_empty() {
+            fault
+        } else {
+            format!("{fault} ({})", name_some(names.iter().map(ToString::to_string)))
+        }
     }
 
     /// Errors from before a server froze are not the cause.
@@ -193,10 +235,27 @@ fn are_streaks_an_outage(reports: &BTreeMap<NodeId, &FailingRequests>) -> bool {
     errors >= STREAK_ERRORS || unanswered >= UNANSWERED_STREAKS
 }
 
+/// Of a URL, only the host is shown, since the rest may have credentials.
+fn server_name(server: &AuthServer) -> String {
+    match server {
+        AuthServer::Service { name, .. } => name.clone(),
+        AuthServer::External { url } => {
+            let authority = url.split(['/', '?']).nth(2).unwrap_or_default();
+            authority.rsplit('@').next().unwrap_or_default().to_owned()
+        }
+    }
+}
+
 fn describe(fault: RequestFault) -> String {
     let text = match fault {
         RequestFault::Status(status) => return format!("the application answers with status {status}"),
-        RequestFault::ClientError => "the application answers only with 4xx, unlike its previous version",
+        RequestFault::ClientError(status) => {
+            return format!("the application answers only with 4xx ({status}) after a change");
+        }
+        RequestFault::RouteReply(status) => {
+            return format!("the route refuses requests with status {status} after a change");
+        }
+        RequestFault::Authentication => "the authentication service fails or does not answer",
         RequestFault::NoReplica => "it is scaled to 0 (503)",
         RequestFault::Grpc => "the application answers with a gRPC error",
         RequestFault::NotHttp => "the response is not valid HTTP (502)",

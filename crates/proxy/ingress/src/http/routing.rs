@@ -10,7 +10,7 @@ use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
 use super::affinity::Affinity;
-use super::versions;
+use super::{route_outcome, versions};
 use crate::port::Port;
 use crate::routes::{Routes, RoutesSnapshot, service_name};
 use crate::worker_state::WorkerState;
@@ -74,7 +74,7 @@ pub(super) async fn route(
     let log = state.routes.access_log.get().filter(|_| target.route.policy.logs_access());
     let mut entry =
         log.map(|log| log.begin(service_name(&target.upstream.snapshot().service), &head.request(client)));
-    let admitted = target.admit(head, client, state).await;
+    let admitted = route_outcome::admit(&target, head, client, state).await;
     if let (Some(entry), Err(reply)) = (&mut entry, &admitted) {
         entry.status = reply.status;
     }

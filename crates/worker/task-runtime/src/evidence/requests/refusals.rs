@@ -1,4 +1,4 @@
-//! Refused requests that are no errors of replicas: those without a replica, and 4xx of a new version; pure.
+//! Refused requests that are no errors of replicas: those without a replica, and 4xx after a change; pure.
 //!
 //! Scanners get only 4xx too. So these count only once they have lasted many times as long as any recent pause of the
 //! served requests. Times are numbers of readings.
@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
 
-use super::watch::{EXPIRY, readings};
+use super::watch::{EXPIRY, NAMED_MAX, readings};
 
 const READINGS_MIN: u64 = 8;
 /// The numbers of readings with served requests that are needed, and that are kept.
@@ -16,11 +16,14 @@ const HISTORY_MAX: usize = 16;
 const PAUSE_FACTOR: u64 = 8;
 /// Requests without a replica are not sustained after a longer pause.
 const PAUSE_MAX: u64 = readings(70);
+/// The time for which a changed route may still serve: requests in progress, and the burst of a rate limit.
+const CHANGE_TIME: u64 = readings(6);
 
 #[derive(Default)]
 pub(super) struct Refusals {
     /// The time and the oldest version of the last reading.
     last: (u64, Option<u32>),
+    route_changed_at: Option<u64>,
     served_at: u64,
     served_version: Option<u32>,
     /// The pauses before the latest readings with served requests, and whether these were the majority.
@@ -37,7 +40,6 @@ struct Series {
     first: u64,
     last: u64,
     readings: u64,
-    requests: u64,
 }
 
 impl Series {
@@ -49,10 +51,14 @@ impl Series {
     }
 
     fn add(&mut self, fault: RequestFault, count: u64, time: u64) {
+        self.readings += u64::from(self.last != time);
         self.last = time;
-        self.readings += 1;
-        self.requests += count;
-        self.report.faults = vec![(fault, self.requests)];
+        let faults = &mut self.report.faults;
+        match faults.iter().position(|it| it.0 == fault) {
+            Some(index) => faults[index].1 += count,
+            None if faults.len() < NAMED_MAX => faults.push((fault, count)),
+            None => {}
+        }
     }
 }
 
@@ -66,19 +72,33 @@ impl Refusals {
             let series = self.without_replica.get_or_insert_with(|| Series::new(outcomes, time, now));
             series.add(RequestFault::NoReplica, outcomes.without_replica, time);
         }
+        if outcomes.has_route_changed {
+            self.route_changed_at = Some(time);
+        }
         if outcomes.has_served {
-            self.history.push_front((time - self.served_at, 2 * outcomes.client_errors < outcomes.successes));
+            let of_replicas =
+                outcomes.refusals.iter().filter(|it| matches!(it.0, RequestFault::ClientError(_)));
+            let client_errors: u64 = of_replicas.map(|it| it.1).sum();
+            self.history.push_front((time - self.served_at, 2 * client_errors < outcomes.successes));
             self.history.truncate(HISTORY_MAX);
             // The version may have changed between the response and the reading.
             self.served_version = last_version.filter(|_| time - last_time == 1).or(version);
             (self.served_at, self.pause, self.client_errors) = (time, 0, None);
-        } else if self.served_version.is_none_or(|it| outcomes.versions.contains(&it)) {
+        } else if !self.has_changed(outcomes) {
             self.client_errors = None;
-        } else if outcomes.client_errors > 0 {
-            let series = self.client_errors.get_or_insert_with(|| Series::new(outcomes, time, now));
-            series.add(RequestFault::ClientError, outcomes.client_errors, time);
-            series.report.last_versions.clone_from(&outcomes.versions);
+        } else {
+            for &(fault, count) in outcomes.refusals.iter().filter(|it| is_client_error(it.0)) {
+                let series = self.client_errors.get_or_insert_with(|| Series::new(outcomes, time, now));
+                series.add(fault, count, time);
+                series.report.last_versions.clone_from(&outcomes.versions);
+            }
         }
+    }
+
+    /// Returns `true` if the tasks or a route have changed since the last served request.
+    fn has_changed(&self, outcomes: &RequestOutcomes) -> bool {
+        self.served_version.is_some_and(|it| !outcomes.versions.contains(&it))
+            || self.route_changed_at.is_some_and(|at| self.served_at <= at + CHANGE_TIME)
     }
 
     pub fn without_replica(&self, time: u64) -> Option<&FailingRequests> {
@@ -96,4 +116,9 @@ impl Refusals {
         (had_served && has_lasted && pause <= EXPIRY && time - series.last <= EXPIRY)
             .then_some(&series.report)
     }
+}
+
+/// Password prompts, redirects and fixed 5xx of a route are intended, and a closed route has its own problem.
+fn is_client_error(fault: RequestFault) -> bool {
+    matches!(fault, RequestFault::ClientError(_) | RequestFault::RouteReply(400 | 402..=499))
 }

@@ -178,7 +178,9 @@ fn ordinary_traffic_on_ten_nodes_has_too_few_streaks_for_the_leader() {
 
 fn answers(version: u32, served: u64, client_errors: u64) -> Option<RequestOutcomes> {
     let all = successes(served + client_errors);
-    Some(RequestOutcomes { has_served: served > 0, client_errors, versions: [version].into(), ..all })
+    let refusals =
+        Vec::from_iter((client_errors > 0).then_some((RequestFault::ClientError(404), client_errors)));
+    Some(RequestOutcomes { has_served: served > 0, refusals, versions: [version].into(), ..all })
 }
 
 #[test]
@@ -226,4 +228,40 @@ fn first_requests_of_a_version_are_no_outage_while_their_clients_wait() {
         assert_eq!(change(&mut watch, reading), None);
         assert!(watch.failing().unwrap().is_outage);
     }
+}
+
+#[test]
+fn changed_route_fails_only_if_it_refuses_everybody() {
+    use RequestFault::{ClientError, RouteReply};
+    // The answer, the reading with the change, the served requests per reading after it, and whether it fails.
+    let cases = [
+        (ClientError(404), 0, 0, true),
+        (RouteReply(403), 0, 0, true),
+        (RouteReply(429), 0, 0, true),
+        (RouteReply(403), 0, 1, false),
+        (RouteReply(403), HOUR, 0, false),
+        (RouteReply(401), 0, 0, false),
+        (RouteReply(302), 0, 0, false),
+    ];
+    for (seed, (fault, changed_at, served, expected)) in (0..70_u64).zip(cases.into_iter().cycle()) {
+        let (mut random, mut watch) = (StdRng::seed_from_u64(seed), Watch::default());
+        assert_eq!(change(&mut watch, |_| answers(1, random.random_range(3..9), 1)), None);
+
+        change(&mut watch, |index| {
+            let refusals = vec![(fault, random.random_range(1..50))];
+            let (has_arrivals, has_route_changed) = (served > 0, index == changed_at);
+            Some(RequestOutcomes { refusals, has_arrivals, has_route_changed, ..answers(1, served, 0)? })
+        });
+
+        assert_eq!(watch.failing().map(|it| it.faults[0].0), expected.then_some(fault), "seed {seed}");
+    }
+}
+
+#[test]
+fn failing_authentication_is_an_outage() {
+    let mut watch = Watch::default();
+    let reading = RequestOutcomes { has_arrivals: false, ..errors(RequestFault::Authentication, 2, 0) };
+
+    assert_eq!(change(&mut watch, |_| Some(reading.clone())), Some(12));
+    assert!(watch.failing().unwrap().is_outage);
 }

@@ -91,6 +91,13 @@ impl Watch {
         let time = self.time;
         self.used_at = time;
         self.refusals.add(&outcomes, time, now);
+        let has_forwarded = outcomes.has_arrivals
+            || outcomes.has_ignored
+            || outcomes.has_abandoned
+            || outcomes.successes + outcomes.long_requests + outcomes.errors() > 0;
+        if !has_forwarded && !outcomes.refusals.is_empty() {
+            return;
+        }
         let has_timeout = outcomes.faults.iter().any(|(fault, _)| !fault.is_answer());
         if outcomes.successes > 0 || outcomes.has_abandoned || has_timeout {
             self.tried_versions.clone_from(&outcomes.versions);

@@ -1,0 +1,84 @@
+//! Counts each request that ends in the options of its route. An admitted request is counted when it is forwarded.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use http::{HeaderMap, Method, Response};
+use load_balancer::{RequestFault, Upstream};
+use route::AuthServer;
+use router::{AdmittedRequest, AuthError, AuthTransport, Client, Reply, RequestHead, Target};
+
+use crate::port::Port;
+use crate::worker_state::WorkerState;
+
+/// A client that leaves earlier says nothing about the authentication server.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// Records its outcome when it is dropped, which includes a client that leaves.
+struct Admission<'a> {
+    upstream: &'a Upstream,
+    state: &'a WorkerState,
+    has_authentication_failed: AtomicBool,
+    reply_status: Option<u16>,
+}
+
+/// A request to an authentication server.
+struct Check<'a> {
+    has_failed: &'a AtomicBool,
+    started_at: Instant,
+}
+
+/// Applies the options of a route to a request.
+pub(super) async fn admit(
+    target: &Arc<Target<Port>>,
+    head: &mut impl RequestHead,
+    client: Client,
+    state: &WorkerState,
+) -> Result<AdmittedRequest<Port>, Reply> {
+    let upstream = &target.upstream.upstream;
+    if target.mark_used() {
+        upstream.record_route_change();
+    }
+    let mut admission =
+        Admission { upstream, state, has_authentication_failed: AtomicBool::new(false), reply_status: None };
+    let admitted = target.admit(head, client, &admission).await;
+    admission.reply_status = admitted.as_ref().err().map(|reply| reply.status);
+    drop(admission);
+    admitted
+}
+
+impl AuthTransport for Admission<'_> {
+    async fn send(
+        &self,
+        server: &AuthServer,
+        method: Method,
+        fields: HeaderMap,
+    ) -> Result<Response<Vec<u8>>, AuthError> {
+        let unanswered = Check { has_failed: &self.has_authentication_failed, started_at: Instant::now() };
+        let answer = AuthTransport::send(self.state, server, method, fields).await;
+        drop(unanswered);
+        // 501 and 505 answer the unknown methods and versions that scanners send.
+        let has_decided =
+            answer.as_ref().is_ok_and(|it| matches!(it.status().as_u16(), 200..=499 | 501 | 505));
+        self.has_authentication_failed.store(!has_decided, Relaxed);
+        answer
+    }
+}
+
+impl Drop for Check<'_> {
+    fn drop(&mut self) {
+        self.has_failed.store(self.started_at.elapsed() >= WAIT_MIN, Relaxed);
+    }
+}
+
+impl Drop for Admission<'_> {
+    fn drop(&mut self) {
+        if self.has_authentication_failed.load(Relaxed) {
+            self.upstream.record_local_reply(Some(RequestFault::Authentication));
+        } else if let Some(status) = self.reply_status {
+            self.upstream.record_route_reply(status);
+        }
+    }
+}
