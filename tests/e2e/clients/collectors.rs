@@ -55,7 +55,9 @@ fn rsyslog_reads_each_line_once_across_rotations() {
 fn collectors_find_names_labels_and_volumes_but_no_keys() {
     let lab = Lab::start("docker-files", 1, 0);
     let output = |args: &str| lab.drover("m1", args).success().trim().to_owned();
-    let flags = "--container-label team=shop --env PASSWORD=hidden --mount src=data,dst=/data drover/whoami";
+    let flags = "--container-label team=shop \
+        --container-label traefik.http.middlewares.a.basicauth.users=hidden \
+        --env PASSWORD=hidden --mount src=data,dst=/data drover/whoami";
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);
     let id = output("ps -q --no-trunc");
     let run = |program: &str, args: &str| {
@@ -68,6 +70,14 @@ fn collectors_find_names_labels_and_volumes_but_no_keys() {
     let description = run("cat", &format!("/docker/containers/{id}/config.v2.json"));
     assert!(description.contains(r#""Name":"/web.1."#) && description.contains(r#""team":"shop""#));
     assert!(!description.contains("hidden"));
+
+    let shell = format!("run --rm --user 0 {} --entrypoint /usr/bin/env", programs());
+    output(&format!("{shell} -v /var/lib/docker/volumes/new/_data:/new drover/whoami touch /new/file"));
+    output(&format!("{shell} -v new:/new drover/whoami ls /new/file"));
+    let reported = output("volume inspect -f {{.Mountpoint}} new");
+    output(&format!("{shell} -v /var/lib/docker:/var/lib/docker:ro drover/whoami ls {reported}/file"));
+    output("volume create -o type=none -o o=bind -o device=/var/lib/docker/containers logs");
+    output(&format!("{shell} -v logs:/logs:ro drover/whoami ls /logs/{id}"));
 
     output("service rm web");
     eventually(60, "the files of the container are deleted", || {

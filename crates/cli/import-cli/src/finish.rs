@@ -18,7 +18,8 @@ use crate::transfer::observation::ServiceState;
 use crate::transfer::report;
 use crate::{plan, record};
 
-const HANDOVER: [&str; 3] = [
+const HANDOVER: [&str; 4] = [
+    "Mounts of /var/lib/docker show Docker's old logs and volumes until daemon.json has \"docker-paths\": \"drover\".",
     "Until Drover serves Docker's socket, `docker build` stores images in dockerd, where deployments do not find them.",
     "Finally, hand over the socket on each host. This stops the standalone containers of Docker:",
     "  systemctl disable --now docker.socket docker.service && systemctl restart drover",

@@ -6,7 +6,7 @@
 //! * A [`LabHost`] has an address, a name, a data directory, and the socket and log of a daemon. The caller passes the
 //!   daemon's command as a [`DaemonCommand`].
 //! * Hosts can be killed, started, paused, resumed and partitioned, and their traffic can have a [`Delay`].
-//! * Hosts share the files of the machine, except for `/run` and [`LabSpec::private_dirs`].
+//! * Hosts share the files of the machine, except for `/run`, `/var/lib/docker` and [`LabSpec::private_dirs`].
 //! * Hosts reach only each other and the machine, unless the lab has a relay for egress ([`run_relay`]).
 //!
 //! Processes are tracked by cgroup: each process of a host starts in `drover-LAB-HOST/host` of the unified hierarchy,

@@ -245,6 +245,13 @@ fn configure_host(host: &LabHost) -> Result<()> {
         mount(Some(MOUNT_SOURCE), &docker.network_directory(), Some("tmpfs"), MsFlags::MS_RDONLY, none)
             .map_err(Error::system("hide the networks of the machine's dockerd"))?;
     }
+    // They would also take its files for those of their host, and give them to bind mounts.
+    let docker_root = Path::new("/var/lib/docker");
+    let is_used = host.private_dirs.iter().chain([&host.folder]).any(|dir| dir.starts_with(docker_root));
+    if docker_root.is_dir() && !docker_root.is_symlink() && !is_used {
+        mount(Some(MOUNT_SOURCE), docker_root, Some("tmpfs"), MsFlags::empty(), Some("mode=755"))
+            .map_err(Error::system("hide the files of the machine's dockerd"))?;
+    }
     for dir in &host.private_dirs {
         let source = host.backing_path(dir);
         mount(Some(&source), dir, none, MsFlags::MS_BIND, none).map_err(Error::system(format!(

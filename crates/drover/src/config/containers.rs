@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, anyhow, bail, ensure};
 use container::Seccomp;
 use container_config::spec::{LOG_DRIVERS, LogSettings};
-use container_config::{DaemonDefaults, SeccompProfile};
+use container_config::{DaemonDefaults, DockerPaths, SeccompProfile};
 use engine_json::container::LogConfig;
 use engine_json::{Labels, Ulimit};
 use serde::Deserialize;
@@ -37,6 +37,9 @@ pub struct ContainerArgs {
     /// The default seccomp profile: a file, builtin or unconfined [default: builtin].
     #[arg(long, value_name = "FILE")]
     seccomp_profile: Option<String>,
+    /// Whose files bind mounts of /var/lib/docker get: host or drover [default: decided at the first start].
+    #[arg(long, value_name = "OWNER")]
+    docker_paths: Option<String>,
 }
 
 /// An entry of `default-ulimits`. Docker accepts the names of its fields in any case.
@@ -59,6 +62,9 @@ pub fn read(args: ContainerArgs, file: &mut ConfigFile) -> anyhow::Result<Daemon
         init: file.switch("init", args.init)?,
         no_new_privileges: file.switch("no-new-privileges", args.no_new_privileges)?,
         seccomp_profile: file.parse("seccomp-profile", args.seccomp_profile, seccomp_profile)?.flatten(),
+        docker_paths: file.parse("docker-paths", args.docker_paths, |name: String| {
+            DockerPaths::from_name(&name).context("expected host or drover")
+        })?,
     })
 }
 
@@ -215,6 +221,7 @@ mod tests {
             ("default-ulimits", r#"{"files": {"Soft": 1, "Hard": 1}}"#, "invalid ulimit type: files"),
             ("default-ulimits", r#"{"nofile": {"Soft": 2, "Hard": 1}}"#, "less than or equal"),
             ("default-ulimits", r#"{"nofile": {"Soft": 2}}"#, "missing field `hard`"),
+            ("docker-paths", r#""both""#, "host or drover"),
             ("default-shm-size", r#""big""#, "such as 64m"),
             ("seccomp-profile", r#""/absent.json""#, "read /absent.json"),
         ] {

@@ -23,6 +23,32 @@ pub struct DaemonDefaults {
     pub no_new_privileges: bool,
     /// `None` selects the built-in profile.
     pub seccomp_profile: Option<SeccompProfile>,
+    /// `None` keeps the decision that the data root stores.
+    pub docker_paths: Option<DockerPaths>,
+}
+
+/// What the sources of bind mounts in `/var/lib/docker` mean on a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DockerPaths {
+    /// The paths of the host.
+    Host,
+    /// The logs and volumes in the data root.
+    Drover,
+}
+
+impl DockerPaths {
+    /// Returns the value of the setting.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Host => "host",
+            Self::Drover => "drover",
+        }
+    }
+
+    /// Parses a value of the setting.
+    pub fn from_name(name: &str) -> Option<Self> {
+        [Self::Host, Self::Drover].into_iter().find(|paths| paths.name() == name)
+    }
 }
 
 /// A default seccomp profile.
@@ -135,6 +161,7 @@ mod tests {
             ulimits: vec![ulimit("nofile", 100), ulimit("nproc", 200)],
             shm_bytes: Some(1 << 20),
             init: true,
+            docker_paths: None,
             no_new_privileges: true,
             seccomp_profile: Some(SeccompProfile { name: "/strict.json".into(), text: "{}".into() }),
         }

@@ -32,6 +32,6 @@ pub mod restart;
 pub mod spec;
 pub mod update;
 
-pub use daemon_defaults::{DaemonDefaults, SeccompProfile};
+pub use daemon_defaults::{DaemonDefaults, DockerPaths, SeccompProfile};
 pub use error::Error;
 pub use namespace_mode::{IpcMode, PidMode};

@@ -101,6 +101,7 @@ impl Engine {
                 self.publish_event(&entry, Action::Create, []);
                 let mut warnings = check::warnings(&record.host_config);
                 warnings.extend(self.link_warning(&record));
+                warnings.extend(self.docker_directory().warnings(&record.mounts));
                 warnings.extend(limit_warnings(&record.host_config.resources));
                 Ok(ContainerCreated { id: entry.id.to_string(), warnings })
             }

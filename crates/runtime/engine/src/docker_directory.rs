@@ -4,16 +4,19 @@
 //! log, and which hold environment variables and writable layers. Shims link the logs into it. All of it is derived, so
 //! that a failure to write it stops no container.
 
-pub(crate) mod bind_source;
+mod bind_source;
+mod decision;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::{Path, PathBuf};
 
+use container_config::DockerPaths;
 use container_config::mounts::Mount;
 use file_system::atomic::{self, SyncMode};
+use volume::Volumes;
 
 use crate::record::Record;
 
@@ -25,11 +28,14 @@ const EMPTY_LAYER: &str = "empty";
 #[derive(Clone)]
 pub(crate) struct DockerDirectory {
     data_root: Option<PathBuf>,
+    paths: DockerPaths,
 }
 
 impl DockerDirectory {
-    pub(crate) fn new(data_root: Option<PathBuf>) -> Self {
-        Self { data_root }
+    pub(crate) fn open(data_root: Option<PathBuf>, setting: Option<DockerPaths>) -> Self {
+        let decide = |root: &Path| decision::decide(setting, root, Path::new(bind_source::DOCKER_ROOT));
+        let paths = data_root.as_deref().map_or(DockerPaths::Host, decide);
+        Self { data_root, paths }
     }
 
     /// Creates the directory, with exactly these containers.
@@ -40,7 +46,7 @@ impl DockerDirectory {
         }
         let ids: BTreeSet<&str> = records.iter().map(|record| record.id.as_str()).collect();
         for entry in fs::read_dir(containers).into_iter().flatten().flatten() {
-            if !entry.file_name().to_str().is_some_and(|id| ids.contains(id)) {
+            if entry.file_name().to_str().is_some_and(|name| is_id(name) && !ids.contains(name)) {
                 delete(&entry.path());
             }
         }
@@ -67,19 +73,46 @@ impl DockerDirectory {
         open
     }
 
-    /// Replaces the sources of bind mounts in `/var/lib/docker`, unless a dockerd uses that directory.
+    /// Replaces the sources of bind mounts in `/var/lib/docker`, unless they mean the paths of the host.
     pub(crate) fn redirect(&self, mounts: Vec<Mount>) -> Vec<Mount> {
-        match &self.data_root {
-            Some(data_root) if mounts.iter().filter_map(bind_source::of).any(bind_source::is_served) => {
-                bind_source::redirect(&mounts, data_root, &|path| path.exists())
-            }
-            Some(_) | None => mounts,
+        for warning in self.warnings(&mounts) {
+            tracing::warn!("{warning}");
         }
+        let Some(data_root) = self.served_root() else { return mounts };
+        bind_source::redirect(&mounts, data_root)
+    }
+
+    /// Makes the devices of volumes mean the same as the sources of bind mounts.
+    pub(crate) fn redirect_devices(&self, volumes: &Volumes) {
+        if let Some(data_root) = self.served_root() {
+            volumes.redirect_devices(data_root.to_owned(), bind_source::resolve);
+        }
+    }
+
+    /// Returns the path that a bind mount of `path` gets.
+    pub(crate) fn source(&self, path: &Path) -> PathBuf {
+        self.served_root()
+            .and_then(|root| bind_source::resolve(path, root))
+            .unwrap_or_else(|| path.to_owned())
+    }
+
+    /// Returns a warning for each mount that gets a path of the host, where it may expect the data of Drover.
+    pub(crate) fn warnings(&self, mounts: &[Mount]) -> Vec<String> {
+        let (Some(data_root), DockerPaths::Host) = (&self.data_root, self.paths) else { return Vec::new() };
+        mounts.iter().filter_map(|mount| bind_source::warning(bind_source::of(mount)?, data_root)).collect()
+    }
+
+    fn served_root(&self) -> Option<&Path> {
+        self.data_root.as_deref().filter(|_| self.paths == DockerPaths::Drover)
     }
 
     fn containers(&self) -> Option<PathBuf> {
         Some(self.data_root.as_ref()?.join(DIRECTORY).join("containers"))
     }
+}
+
+fn is_id(name: &str) -> bool {
+    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 fn create_layout(data_root: &Path) -> io::Result<()> {
@@ -97,13 +130,15 @@ fn create_layout(data_root: &Path) -> io::Result<()> {
 
 fn write_container(dir: &Path, record: &Record) -> io::Result<()> {
     let (id, config) = (record.id.as_str(), &record.config);
+    let labels: BTreeMap<_, _> =
+        config.labels.iter().filter(|(name, _)| !model::is_confidential_label(name)).collect();
     let description = serde_json::json!({
         "ID": id,
         "Name": format!("/{}", record.name),
         "Created": record.created,
         "Image": record.image_id,
         "LogPath": format!("{}/containers/{id}/{id}-json.log", bind_source::DOCKER_ROOT),
-        "Config": {"Hostname": config.hostname, "Image": record.image, "Labels": config.labels},
+        "Config": {"Hostname": config.hostname, "Image": record.image, "Labels": labels},
     })
     .to_string();
     create_dir(dir)?;
@@ -126,5 +161,34 @@ fn delete(dir: &Path) {
         && let Err(error) = fs::remove_dir_all(dir)
     {
         tracing::warn!(%error, "cannot delete {}", dir.display());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directories_of_collectors_are_kept() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = DockerDirectory::open(Some(root.path().to_owned()), Some(DockerPaths::Drover));
+        let dirs =
+            ["state".to_owned(), "a".repeat(64)].map(|name| directory.containers().unwrap().join(name));
+        for dir in &dirs {
+            create_dir(dir).unwrap();
+        }
+
+        directory.reconcile(&[]);
+
+        assert_eq!(dirs.map(|dir| dir.exists()), [true, false]);
+    }
+
+    #[test]
+    fn paths_of_the_host_are_kept_with_a_warning() {
+        let directory = DockerDirectory { data_root: Some("/d".into()), paths: DockerPaths::Host };
+        let path = Path::new("/var/lib/docker/volumes/db");
+
+        assert_eq!(directory.source(path), path);
+        assert!(bind_source::warning(path, Path::new("/d")).unwrap().contains("/d/volumes/db"));
     }
 }

@@ -72,13 +72,11 @@ impl Engine {
     /// Returns an engine without containers.
     pub(crate) fn new(config: Config, dependencies: Dependencies) -> Engine {
         let (events, table) = (Events::default(), SharedTable::default());
+        let docker_directory = DockerDirectory::open(config.data_root.clone(), config.defaults.docker_paths);
+        docker_directory.redirect_devices(&dependencies.volumes);
         let inner = Inner {
             execs: ExecRegistry::default(),
-            records: RecordStore::new(
-                config.root.clone(),
-                DockerDirectory::new(config.data_root.clone()),
-                table.clone(),
-            ),
+            records: RecordStore::new(config.root.clone(), docker_directory, table.clone()),
             volume_service: VolumeService::new(dependencies.volumes.clone(), table.clone(), events.clone()),
             network_service: NetworkService::new(dependencies.clone(), table.clone(), events.clone()),
             config,

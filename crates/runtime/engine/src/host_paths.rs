@@ -1,6 +1,6 @@
 //! What bind mounts would find on this host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -9,16 +9,27 @@ use std::path::Path;
 use engine_json::{PathKind, PathStatus, PathStorage};
 use image::Digest;
 
-use crate::docker_directory::bind_source;
-use crate::engine::run_blocking;
+use crate::engine::{Engine, run_blocking};
 
 /// The limits of the content that gets a digest.
 const DIGEST_BYTES_MAX: u64 = 1 << 20;
 const DIGEST_ENTRIES_MAX: usize = 1000;
 
-/// Returns the status of each path.
-pub async fn inspect_host_paths(paths: Vec<String>) -> BTreeMap<String, PathStatus> {
-    run_blocking(move || paths.iter().map(|path| (path.clone(), status(Path::new(path)))).collect()).await
+impl Engine {
+    /// Returns the warnings about containers that mount the files of Docker.
+    pub fn mount_warnings(&self) -> BTreeSet<String> {
+        let entries = self.table().all();
+        entries.iter().flat_map(|entry| self.docker_directory().warnings(&entry.record().mounts)).collect()
+    }
+
+    /// Returns the status of each path.
+    pub async fn inspect_host_paths(&self, paths: Vec<String>) -> BTreeMap<String, PathStatus> {
+        let directory = self.docker_directory().clone();
+        run_blocking(move || {
+            paths.iter().map(|path| (path.clone(), status(&directory.source(Path::new(path))))).collect()
+        })
+        .await
+    }
 }
 
 fn status(path: &Path) -> PathStatus {
@@ -26,7 +37,6 @@ fn status(path: &Path) -> PathStatus {
         Ok(metadata) if metadata.is_dir() => PathKind::Directory,
         Ok(metadata) if metadata.is_file() => PathKind::File,
         Ok(_) => PathKind::Other,
-        Err(_) if bind_source::is_served(path) => bind_source::kind(path),
         Err(ErrorKind::NotFound | ErrorKind::NotADirectory) => PathKind::Missing,
         Err(_) => PathKind::Unknown,
     };

@@ -78,7 +78,6 @@ pub use error::{Error, ErrorKind};
 pub use events::{Action, EventReceiver, EventSubject, Events, PrunedObjects};
 pub use files::{ArchiveChunks, ExtractOptions};
 pub use framing::Framing;
-pub use host_paths::inspect_host_paths;
 pub use images::{descriptor_json, manifest_descriptor, platform_json};
 pub use inspect::{DiskUsageQuery, NETWORK_IDS};
 pub use links::NetworkLink;

@@ -1,7 +1,7 @@
 //! The users of volumes. The first one mounts a volume, and the last one unmounts it.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
 
 use model::{VolumeContent, VolumeId};
@@ -19,7 +19,26 @@ pub(crate) enum Access {
     Import,
 }
 
+/// Returns the replacement of a device, if it has one in the directory that is the second argument.
+pub(crate) type ResolveDevice = fn(&Path, &Path) -> Option<PathBuf>;
+
 impl Volumes {
+    /// Mounts `resolve(device, root)` instead of a device from now on. Only the first call has an effect.
+    pub fn redirect_devices(&self, root: PathBuf, resolve: ResolveDevice) {
+        self.device_redirect.get_or_init(|| (root, resolve));
+    }
+
+    fn mount_options(&self, stored: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let mut options = stored.clone();
+        if let Some((root, resolve)) = self.device_redirect.get()
+            && let Some(device) = options.get_mut("device")
+            && let Some(path) = resolve(Path::new(device.as_str()), root)
+        {
+            *device = path.display().to_string();
+        }
+        options
+    }
+
     /// Registers `user` as a user of a volume, mounts the volume if necessary, and returns its directory. Fails during
     /// an import.
     ///
@@ -124,7 +143,11 @@ impl Volumes {
         let _guard = lock(&mount_lock);
         let path = volume.mount_point;
         let mounted = options::is_mounted(&path).and_then(|is_mounted| {
-            if is_mounted { Ok(()) } else { options::mount_volume(&volume.options, &path) }
+            if is_mounted {
+                Ok(())
+            } else {
+                options::mount_volume(&self.mount_options(&volume.options), &path)
+            }
         });
         mounted.map(|()| path).inspect_err(|_| self.lock().remove_user(name, user))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use model::{NodeVolume, VolumeContent, VolumeInventory};
 use tokio::sync::watch;
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use crate::disk::{self, Disk, NewVolume};
 use crate::inventory::{Inventory, Priority};
 use crate::tombstones::Tombstones;
-use crate::usage::Access;
+use crate::usage::{Access, ResolveDevice};
 use crate::{
     ANONYMOUS_LABEL, CreateOptions, DRIVER, Error, RemovalCondition, Unreadable, Volume, VolumeState,
     identity, name, options,
@@ -21,6 +21,7 @@ use crate::{
 pub struct Volumes {
     pub(crate) disk: Arc<Disk>,
     state: Arc<Mutex<State>>,
+    pub(crate) device_redirect: Arc<OnceLock<(PathBuf, ResolveDevice)>>,
 }
 
 /// What is known about the volumes, under one lock.
@@ -104,7 +105,7 @@ impl Volumes {
         {
             state.inventory.admit(name, Priority::Required);
         }
-        let volumes = Volumes { disk, state: Arc::new(Mutex::new(state)) };
+        let volumes = Volumes { disk, state: Arc::new(Mutex::new(state)), device_redirect: Arc::default() };
         for error in trash.iter().filter_map(|dir| volumes.empty_trash(dir).err()) {
             tracing::warn!(%error, "failed to remove a temporary volume directory");
         }

@@ -1,5 +1,7 @@
 //! The daemon and its host, for the Engine API.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use container::RuntimeOptions;
 use container_config::DaemonDefaults;
@@ -63,7 +65,8 @@ impl System for Daemon {
         let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let cdi = self.engine.cdi_registry().await;
         let discovered = |id: &str| json::DiscoveredDevice { source: "cdi".into(), id: id.into() };
-        let warnings = self.current_warnings(cdi.problems());
+        let mut warnings = self.current_warnings(cdi.problems());
+        warnings.extend(self.engine.mount_warnings().iter().map(|text| format!("WARNING: {text}")));
         let runtime = self.engine.containers().options();
         json::Info {
             id: self.id.clone(),
@@ -120,6 +123,10 @@ impl System for Daemon {
             discovered_devices: cdi.names().map(discovered).collect(),
             ..super::registry_info::describe(self.images.registry_config())
         }
+    }
+
+    async fn host_paths(&self, paths: Vec<String>) -> BTreeMap<String, json::PathStatus> {
+        self.engine.inspect_host_paths(paths).await
     }
 
     async fn disk_usage(&self, request: DiskUsageRequest) -> Result<DiskUsage, ApiError> {

@@ -24,7 +24,10 @@ pub fn create(data_root: &Path, target: Option<&Path>, sockets: &[&Path]) -> Res
         return Err(Error::MissingTarget { path: data_root.to_owned(), target });
     }
     create_private_dirs(data_root, PRIVATE_DATA_DIRS)?;
-    set_mode(data_root, data_root_mode(data_root, sockets))
+    let mode = data_root_mode(data_root, sockets);
+    set_mode(data_root, mode)?;
+    // Docker's mode, for containers that mount the directory, if the data root excludes the users of the host.
+    if mode == 0o700 { set_mode(&data_root.join("volumes"), 0o701) } else { Ok(()) }
 }
 
 /// Creates the run directory. It may be shared with other programs, so that its own mode is not changed.
@@ -56,6 +59,18 @@ fn set_mode(path: &Path, mode: u32) -> Result<(), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn volumes_are_searchable_only_in_a_private_data_root() {
+        let root = tempfile::tempdir().unwrap();
+        let inner = root.path().join("api.sock");
+        for (socket, expected) in [(Path::new("/run/drover.sock"), 0o701), (inner.as_path(), 0o700)] {
+            create(root.path(), None, &[socket]).unwrap();
+
+            let mode = std::fs::metadata(root.path().join("volumes")).unwrap().permissions().mode();
+            assert_eq!(mode & 0o7777, expected);
+        }
+    }
 
     #[test]
     fn folders_of_earlier_versions_are_closed() {

@@ -1,5 +1,7 @@
 //! The daemon and its host.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use engine_json as json;
 use engine_json::container::DiskUsage;
@@ -14,6 +16,9 @@ pub trait System: Send + Sync + 'static {
 
     /// Returns the properties of this host, for `docker info`; the API adds those of the cluster.
     async fn info(&self) -> json::Info;
+
+    /// Returns what bind mounts of these paths would find.
+    async fn host_paths(&self, paths: Vec<String>) -> BTreeMap<String, json::PathStatus>;
 
     /// Measures the disk usage. Kinds that were not requested are `None`.
     async fn disk_usage(&self, request: DiskUsageRequest) -> Result<DiskUsage, ApiError>;

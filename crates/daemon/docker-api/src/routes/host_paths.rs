@@ -26,9 +26,9 @@ pub(super) fn routes() -> Routes {
     )
 }
 
-async fn of_node(Json(NodePathsRequest { paths }): Json<NodePathsRequest>) -> RouteResult {
+async fn of_node(app: App, Json(NodePathsRequest { paths }): Json<NodePathsRequest>) -> RouteResult {
     check_paths(&paths)?;
-    Ok(respond::ok(&engine::inspect_host_paths(paths).await))
+    Ok(respond::ok(&app.backend.host_paths(paths).await))
 }
 
 async fn of_cluster(app: App, Json(HostPathsRequest { queries }): Json<HostPathsRequest>) -> RouteResult {

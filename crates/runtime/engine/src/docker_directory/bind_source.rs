@@ -3,8 +3,6 @@
 use std::path::{Component, Path, PathBuf};
 
 use container_config::mounts::{Mount, MountSource};
-use docker_host::DockerHost;
-use engine_json::PathKind;
 
 use super::DIRECTORY;
 
@@ -15,16 +13,14 @@ pub(super) fn of(mount: &Mount) -> Option<&Path> {
     Some(Path::new(path))
 }
 
-/// Returns `true` if a path has a counterpart in the data root, and no dockerd uses it.
-pub(crate) fn is_served(path: &Path) -> bool {
-    counterpart(path).is_some()
-        && DockerHost::find().is_none_or(|docker| docker.data_root != Path::new(DOCKER_ROOT))
-}
-
-/// Returns what a served path is, as far as its name tells.
-pub(crate) fn kind(path: &Path) -> PathKind {
-    let is_fixed = counterpart(path).is_some_and(|(_, rest)| rest.as_os_str().is_empty());
-    if is_fixed { PathKind::Directory } else { PathKind::Unknown }
+/// Returns the warning for a path of the host that has a counterpart in the data root.
+pub(super) fn warning(path: &Path, data_root: &Path) -> Option<String> {
+    let own = resolve(path, data_root).filter(|own| own != path)?;
+    Some(format!(
+        "the mount of {} shows the files of Docker; for those of Drover, mount {}, or set \"docker-paths\": \"drover\" in daemon.json",
+        path.display(),
+        own.display()
+    ))
 }
 
 /// Returns the directory of the data root that corresponds to a path, and the rest of the path.
@@ -43,19 +39,18 @@ fn counterpart(path: &Path) -> Option<(PathBuf, &Path)> {
     Some((dir, parts.as_path()))
 }
 
-fn resolve(path: &Path, data_root: &Path, exists: &dyn Fn(&Path) -> bool) -> Option<PathBuf> {
+pub(super) fn resolve(path: &Path, data_root: &Path) -> Option<PathBuf> {
     let (dir, rest) = counterpart(path)?;
-    let dir = data_root.join(dir);
-    let Some(object) = rest.iter().next() else { return Some(dir) };
-    // A service may keep its data in a volume that Docker has left.
-    (!exists(path) && exists(&dir.join(object))).then(|| dir.join(rest))
+    let mut resolved = data_root.join(dir);
+    resolved.extend(rest);
+    Some(resolved)
 }
 
 /// Returns the mounts with their sources in the data root.
-pub(super) fn redirect(mounts: &[Mount], data_root: &Path, exists: &dyn Fn(&Path) -> bool) -> Vec<Mount> {
+pub(super) fn redirect(mounts: &[Mount], data_root: &Path) -> Vec<Mount> {
     let mut redirected = Vec::new();
     for mount in mounts {
-        let source = of(mount).and_then(|path| resolve(path, data_root, exists));
+        let source = of(mount).and_then(|path| resolve(path, data_root));
         redirected.push(source.map_or_else(|| mount.clone(), |source| with_source(mount, &source)));
         let target = format!("{}/volumes", mount.target);
         if of(mount) == Some(Path::new(DOCKER_ROOT)) && mounts.iter().all(|other| other.target != target) {
@@ -67,7 +62,18 @@ pub(super) fn redirect(mounts: &[Mount], data_root: &Path, exists: &dyn Fn(&Path
             });
         }
     }
+    let reported = at_reported_path(&redirected, &data_root.join("volumes"));
+    redirected.extend(reported);
     redirected
+}
+
+/// Returns a mount that makes each `Mountpoint` valid in a container that has the volumes at the path of Docker.
+fn at_reported_path(mounts: &[Mount], volumes: &Path) -> Option<Mount> {
+    let usual = format!("{DOCKER_ROOT}/volumes");
+    let mount = mounts.iter().find(|mount| mount.target == usual && of(mount) == Some(volumes))?;
+    let overlaps =
+        |other: &Mount| volumes.starts_with(&other.target) || Path::new(&other.target).starts_with(volumes);
+    (!mounts.iter().any(overlaps)).then(|| Mount { target: volumes.display().to_string(), ..mount.clone() })
 }
 
 fn with_source(mount: &Mount, source: &Path) -> Mount {
@@ -83,24 +89,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_logs_and_volumes_are_served_and_data_of_docker_stays() {
-        let existing = ["/d/volumes/new", "/d/volumes/old", "/var/lib/docker/volumes/old/_data", "/d/swarm"];
-        let exists = |path: &Path| existing.iter().any(|known| Path::new(known).starts_with(path));
+    fn only_logs_and_volumes_are_served() {
         for (suffix, expected) in [
             ("", Some("/d/docker")),
             ("/", Some("/d/docker")),
             ("/containers/", Some("/d/docker/containers")),
             ("/volumes", Some("/d/volumes")),
             ("/volumes/new/_data", Some("/d/volumes/new/_data")),
-            ("/volumes/old/_data", None),
-            ("/volumes/unknown", None),
             ("/volumes/new/../../swarm", None),
             ("/swarm", None),
             ("-other", None),
         ] {
             let path = format!("{DOCKER_ROOT}{suffix}");
 
-            let source = resolve(Path::new(&path), Path::new("/d"), &exists);
+            let source = resolve(Path::new(&path), Path::new("/d"));
 
             assert_eq!(source, expected.map(PathBuf::from), "{path}");
         }

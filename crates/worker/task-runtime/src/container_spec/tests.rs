@@ -109,6 +109,7 @@ fn tasks_get_the_defaults_of_the_daemon_that_inspect_shows() {
         ulimits: vec![limit("nofile"), limit("nproc")],
         shm_bytes: Some(4096),
         init: true,
+        docker_paths: None,
         no_new_privileges: true,
         seccomp_profile: Some(SeccompProfile { name: "a".into(), text: "{ }".into() }),
     };

@@ -1,5 +1,7 @@
 //! A fake daemon.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use docker_api::backend::{DiskUsageRequest, EventSource, EventStream, System};
 use docker_api::{ApiError, Status};
@@ -26,6 +28,10 @@ impl System for FakeEngine {
 
     async fn info(&self) -> json::Info {
         json::Info { name: "m1".into(), server_version: "0.1.0".into(), ..json::Info::default() }
+    }
+
+    async fn host_paths(&self, paths: Vec<String>) -> BTreeMap<String, json::PathStatus> {
+        paths.into_iter().map(|path| (path, json::PathStatus::default())).collect()
     }
 
     async fn disk_usage(&self, request: DiskUsageRequest) -> Result<DiskUsage, ApiError> {
