@@ -122,6 +122,7 @@ fn omissions(lab: &Lab) -> Vec<Failure<'_>> {
             .repair("deploy a correction", update(lab, "--env-add VERSION=3 billing")),
         routed("dependency scaled to 0", "dependency-stopped", "orders", &dependent)
             .prepare(&create_store("store", ""))
+            .wait_for("drover service history store | grep succeeded")
             .induce("drover service scale -d store=0")
             .says(&["depends on store, which is scaled to 0"])
             .remedy("store=1"),

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use model::{Risk, Service};
+use model::{RevisionState, Risk, Service};
 use problem::{Detected, Kind, ObjectKind, Problem};
 use store::View;
-
-use crate::replicas::has_writable_mount;
 
 /// The risks with which a new task may get other data, or admit other clients.
 const RISKS: [Risk; 9] = [
@@ -40,14 +38,12 @@ fn objection(view: &View, problem: &Problem, open: &BTreeSet<String>) -> Option<
     let mut service: &Service = view.service(problem.object.id.parse().ok()?)?;
     if problem.is(Kind::DependencyStopped) {
         service = crate::dependency::stopped(view, service)?;
-        let task = &service.spec.task;
         let last_run = view.revisions_of_service(service.id).rfind(|it| it.spec.replicas() > Some(0));
-        let has_same_data = last_run.is_some_and(|it| {
-            it.spec.task.container.mounts == task.container.mounts && it.spec.task.placement == task.placement
-        });
-        if has_writable_mount(service) && !has_same_data {
+        if !last_run
+            .is_some_and(|it| it.state == RevisionState::Succeeded && it.spec.task == service.spec.task)
+        {
             return Some(format!(
-                "{} may start on other data: finish the move or restore first",
+                "{} is not known to have run with its present settings and data: finish an upgrade, move or restore first",
                 service.spec.name
             ));
         }

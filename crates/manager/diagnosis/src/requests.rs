@@ -2,6 +2,7 @@
 
 mod failures;
 pub(crate) mod origin;
+pub(crate) mod stack_change;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 use crate::{Input, listener, rollback};
 use failures::Failures;
+use stack_change::StackChange;
 
 /// The time in which the leader reads the log. Nodes have already waited.
 const LOG_DELAY: Duration = Duration::from_secs(1);
@@ -77,6 +79,7 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
             detected.problem.evidence.push(of_verdict.cause);
         }
         let id = failures.replicas.service.id.to_string();
+        found.retain(|it| !(it.problem.is(Kind::RouteWithoutBackend) && it.problem.object.id == id));
         match found.iter_mut().find(|it| concerns(&it.problem, &id) && explains(&it.problem, &failures)) {
             Some(cause)
                 if cause.problem.is(Kind::NotListening)
@@ -127,12 +130,17 @@ fn explains(other: &Problem, failures: &Failures<'_>) -> bool {
 fn reported(failures: &Failures<'_>, traffic: &Traffic) -> Detected {
     let replicas = &failures.replicas;
     let revision = origin::revision(failures);
-    let since = revision.map(|it| format!(" since {}", origin::name(replicas, it))).unwrap_or_default();
+    let change =
+        StackChange::before(replicas, failures.since(), revision).filter(|_| !is_stopped(replicas.service));
+    let name =
+        change.as_ref().map(StackChange::name).or_else(|| revision.map(|it| origin::name(replicas, it)));
+    let since = name.map(|name| format!(" since {name}")).unwrap_or_default();
     let remedy =
         match origin::regression(replicas).filter(|_| revision.is_some() && !failures.are_rejections()) {
             Some(_) => rollback::remedy(replicas, "deploy a fix"),
             None => Remedy::advice(failures.advice()),
         };
+    let remedy = change.map_or(remedy, |it| it.remedy(&failures.advice()));
     let cause = format!("requests fail{since}: {}", failures.cause());
     let log = failures.example().and_then(|task| traffic.logs.get(&task.id));
     let mut lines = Vec::from_iter(log.into_iter().flatten());

@@ -1,17 +1,19 @@
 //! Automatic rollbacks, and the risks of a manual one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use control::RiskFacts;
 use model::{
-    Release, ReleaseKind, RevisionAction, RevisionState, STACK_LABEL, Service, ServiceSpec, Timestamp,
-    VerdictState,
+    Mount, MountKind, Release, ReleaseKind, RevisionAction, RevisionState, STACK_LABEL, Service, ServiceSpec,
+    Timestamp, VerdictState,
 };
-use problem::{Detected, Kind, Object, Problem, Remedy, Severity, milliseconds};
+use problem::{Detected, Kind, Object, Problem, Remedy, Severity, milliseconds, name_some};
 use store::View;
 
 use crate::replicas::{Replicas, has_writable_mount};
 use crate::requests::origin::{has_baseline_answered, regression};
+use crate::requests::stack_change::StackChange;
 
 const REPORT_PERIOD_MILLISECONDS: i64 = 24 * 3600 * 1000;
 /// The time in which the rollback of a stack follows that of its service.
@@ -111,11 +113,14 @@ fn target<'a>(replicas: &Replicas<'a>) -> Option<(&'a ServiceSpec, Option<u32>)>
     Some((&revision.spec, Some(revision.id.number)))
 }
 
-/// Returns advice, followed by the rollback to the [`target`]. That is a command only if it has no risk.
+/// Returns advice, followed by the rollback to the [`target`]. That is a command only without a [`risk`].
 pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
     let (service, name) = (replicas.service, replicas.name());
     let origin = regression(replicas);
     let verdict = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing);
+    if let Some(change) = origin.or(verdict).and_then(|it| StackChange::of_revision(replicas, it.revision)) {
+        return change.remedy(advice);
+    }
     let has_failed_before = origin.is_none() && verdict.is_some_and(|it| it.old.errors > 0);
     let Some((spec, number)) = target(replicas).filter(|_| !has_failed_before) else {
         return Remedy::advice(format!(
@@ -125,23 +130,44 @@ pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
     let to = number.map(|number| format!(" --to {number}")).unwrap_or_default();
     let is_unproven =
         origin.or(verdict).is_some_and(|it| it.state != VerdictState::Worse || !has_baseline_answered(it));
-    match risk(replicas, spec).or(is_unproven.then_some("the previous version may fail too")) {
+    let variables = changed_variables(&service.spec, spec);
+    match risk(replicas, spec).or_else(|| is_unproven.then(|| "the previous version may fail too".to_owned()))
+    {
         Some(risk) => {
+            let risk = Vec::from_iter([risk].into_iter().chain(variables)).join("; ");
             Remedy::new(format!("{advice}; `drover service rollback {name}{to}` undoes the update"), risk)
         }
-        None => Remedy::advice(format!("{advice}; a rollback undoes the update")).command(
-            ["drover", "service", "rollback", "--detach", name].into_iter().chain(to.split_whitespace()),
-        ),
+        None => {
+            Remedy { risk: variables, ..Remedy::advice(format!("{advice}; a rollback undoes the update")) }
+                .command(
+                    ["drover", "service", "rollback", "--detach", name]
+                        .into_iter()
+                        .chain(to.split_whitespace()),
+                )
+        }
     }
 }
 
 /// Returns what a rollback to this spec may do to the data of a service, or to its restrictions.
-fn risk(replicas: &Replicas<'_>, previous: &ServiceSpec) -> Option<&'static str> {
+fn risk(replicas: &Replicas<'_>, previous: &ServiceSpec) -> Option<String> {
     if may_have_changed_data(replicas) {
-        return Some("the previous version runs on the data that the new one has written");
+        return Some("the previous version runs on the data that the new one has written".to_owned());
+    }
+    let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
+    if let Some(open) = control::risks(replicas.view, previous, &facts).first() {
+        return Some(format!("the rollback has the risk {}", open.finding.risk));
     }
     (!has_same_settings(&replicas.service.spec, previous))
-        .then_some("a rollback also restores the previous labels, ports, networks and mounts")
+        .then(|| "a rollback also restores the previous labels, ports, networks and mounts".to_owned())
+}
+
+/// Names the variables that differ. Their values may be secret.
+fn changed_variables(present: &ServiceSpec, previous: &ServiceSpec) -> Option<String> {
+    let [present, previous] =
+        [present, previous].map(|it| it.task.container.env.iter().collect::<BTreeSet<&String>>());
+    let names: BTreeSet<&str> =
+        present.symmetric_difference(&previous).filter_map(|it| it.split('=').next()).collect();
+    (!names.is_empty()).then(|| format!("the rollback changes these variables: {}", name_some(names)))
 }
 
 /// Returns `true` if the service writes to a mount, or if a job of its stack or of its dependencies may be a migration.
@@ -158,8 +184,22 @@ fn may_have_changed_data(replicas: &Replicas<'_>) -> bool {
 /// Returns `true` if both admit the same clients to the same data. Docker's own labels name the image.
 fn has_same_settings(a: &ServiceSpec, b: &ServiceSpec) -> bool {
     let mut keys = a.labels.keys().chain(b.labels.keys()).filter(|key| !key.starts_with("com.docker."));
-    keys.all(|key| a.labels.get(key) == b.labels.get(key))
+    keys.all(|key| key == label::SILENCE.name || a.labels.get(key) == b.labels.get(key))
         && a.endpoint == b.endpoint
         && a.task.networks == b.task.networks
-        && a.task.container.mounts == b.task.container.mounts
+        && a.task.container.mounts.iter().map(without_image).eq(b
+            .task
+            .container
+            .mounts
+            .iter()
+            .map(without_image))
+}
+
+/// The files of an image, such as those of the project, are part of a version and no data.
+fn without_image(mount: &Mount) -> Mount {
+    let mut mount = mount.clone();
+    if matches!(mount.kind, MountKind::Image { .. }) {
+        mount.source.clear();
+    }
+    mount
 }

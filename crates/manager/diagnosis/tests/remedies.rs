@@ -313,3 +313,74 @@ fn rollback_returns_to_the_last_revision_that_has_answered() {
         );
     }
 }
+
+#[test]
+fn scale_starts_only_the_task_template_that_has_succeeded() {
+    for (variable, state, has_command) in [
+        (None, RevisionState::Succeeded, true),
+        (Some("DATA=/15"), RevisionState::Succeeded, false),
+        (None, RevisionState::Superseded, false),
+    ] {
+        let (mut view, mut db) = (parse("db x0 | web after=db"), service(&parse("db x3"), "db"));
+        db.spec.task.container.env.extend(variable.map(str::to_owned));
+        put(&mut view, Revision { state, ..revision(&db, 1, RevisionAction::Create) });
+
+        assert_eq!(find(&view, Kind::DependencyStopped).unwrap().remedy.command.is_some(), has_command);
+    }
+}
+
+#[test]
+fn rollback_names_its_variables_and_is_no_command_if_other_services_have_changed() {
+    for (stack_number, risk) in [(1, Some("the rollback changes these variables: AUTH")), (2, None)] {
+        let mut view = parse("node a | web v2 stack=shop | api stack=shop");
+        let (mut web, api) = (service(&view, "web"), service(&view, "api"));
+        put(&mut view, Revision { stack_number, ..revision(&api, 1, RevisionAction::Create) });
+        for number in 1..=2 {
+            web.spec.task.container.env = vec![format!("AUTH={number}")];
+            web.spec.labels.insert("drover.silence".to_owned(), format!("disk-low/{number}"));
+            put(
+                &mut view,
+                Revision { stack_number: number, ..revision(&web, number, RevisionAction::Update) },
+            );
+        }
+        web.request_check.record(Verdict {
+            revision: 2,
+            version: SpecVersion(2),
+            baseline: SpecVersion(1),
+            state: VerdictState::Worse,
+            old: RequestCounts { requests: 30, errors: 0 },
+            is_failing: true,
+            ..Verdict::default()
+        });
+        web.revisions.active = Some(2);
+        put(&mut view, web);
+
+        let remedy = find(&view, Kind::RequestsFailing).unwrap().remedy;
+
+        assert_eq!((remedy.command.is_some(), remedy.risk.as_deref()), (risk.is_some(), risk));
+        assert_eq!(remedy.text.contains("api: use `drover stack rollback shop`"), risk.is_none());
+    }
+}
+
+#[test]
+fn errors_are_attributed_to_the_latest_change_of_the_stack() {
+    for (seconds, is_named) in [(5_i64, true), (-5, false), (61, false)] {
+        let mut view = parse("node a | web v2 stack=shop : 1→a running | api stack=shop");
+        let (web, api) = (service(&view, "web"), service(&view, "api"));
+        put(&mut view, Revision { stack_number: 2, ..revision(&web, 1, RevisionAction::Update) });
+        put(&mut view, Revision { stack_number: 3, ..revision(&api, 1, RevisionAction::Update) });
+        let failing = FailingRequests {
+            since: problem::milliseconds(NOW) + seconds * 1000,
+            faults: vec![(RequestFault::Status(500), 9)],
+            is_outage: true,
+            last_versions: [0].into(),
+            ..FailingRequests::default()
+        };
+        let report = NodeReport { requests: [(web.id.to_string(), failing)].into(), ..NodeReport::default() };
+        let reports: Reports = view.nodes().map(|it| (it.id, report.clone())).collect();
+
+        let cause = find_at(&view, &reports, NOW, Kind::RequestsFailing).unwrap().cause;
+
+        assert_eq!(cause.contains("revision 3 of stack shop, which changed api"), is_named, "{cause}");
+    }
+}

@@ -29,6 +29,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns `true` if the daemon responded with 403 Forbidden.
+    pub fn is_forbidden(&self) -> bool {
+        matches!(self, Self::ErrorResponse { status: StatusCode::FORBIDDEN, .. })
+    }
+
     /// Returns `true` if the daemon responded with 404 Not Found.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::ErrorResponse { status: StatusCode::NOT_FOUND, .. })

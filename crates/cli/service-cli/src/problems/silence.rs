@@ -69,7 +69,13 @@ pub(super) async fn run(
             let comment = arguments.comment.as_deref().unwrap_or_default();
             let route = Route::new(PATH).with("id", id).with("for", duration).with("comment", comment);
             let route = route.with("severity", severity.unwrap_or_default());
-            let entry: SilenceEntry = serde_json::from_slice(&context.engine.post_empty(route).await?)?;
+            let body = match context.engine.post_empty(route).await {
+                Err(error) if error.is_forbidden() => {
+                    bail!("{error}; the role deploy can set `deploy.silence` in a stack file")
+                }
+                body => body?,
+            };
+            let entry: SilenceEntry = serde_json::from_slice(&body)?;
             wait_until_listed(&context.engine, &entry.id, Some(entry.until)).await;
             let limit =
                 if entry.severity == problem::Severity::Warning { ", unless it is critical" } else { "" };

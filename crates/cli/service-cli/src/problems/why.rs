@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
-use client::{Context, EngineClient, ExitError};
-use engine_json::Time;
+use client::{Context, EngineClient, ExitError, Route, percent_encode_path};
+use engine_json::{Explanation, Time};
 use format::Listing;
 use problem::{Problem, ProblemList, Severity};
 use serde_json::{Value, json};
@@ -68,11 +68,24 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
         }
         None => text::page(&list, hidden),
     })?;
+    if arguments.format.is_none()
+        && let Some(name) = &arguments.service
+        && let Some(note) = unobserved(&context.engine, name).await
+    {
+        context.console.write_error_line(&format::escape::line(&note));
+    }
     match list.incomplete.as_str() {
         _ if list.is_healthy() => Ok(()),
         "" => Err(ExitError::silent(1).into()),
         reason => Err(ExitError { code: 1, message: incomplete_note(reason) }.into()),
     }
+}
+
+/// Returns the note on the TCP ports of a service. The request fails for the name of a stack or node.
+async fn unobserved(engine: &EngineClient, name: &str) -> Option<String> {
+    let route = Route::new(format!("/drover/services/{}/why", percent_encode_path(name)));
+    let explanation: Explanation = engine.get(route).await.ok()?;
+    Some(explanation.unobserved).filter(|note| !note.is_empty())
 }
 
 fn row(problem: &Problem) -> Value {

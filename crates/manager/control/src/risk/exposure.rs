@@ -30,6 +30,9 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
     let service = view.service_by_name(&spec.name);
     let (present, comparison, remedy) = match facts.is_rollback {
         true => (service.map(|it| &it.spec), Comparison::Values, rollback::REMEDY),
+        false if service.is_some_and(|it| it.spec.routes().is_empty()) => {
+            (service.map(|it| it.requested_spec()), Comparison::Options, "add it again")
+        }
         false => (service.map(|it| it.requested_spec()), Comparison::Options, RESTORE),
     };
     if present.is_some_and(|it| has_same_entry_points(it, &spec)) {
@@ -89,7 +92,7 @@ impl Control {
             return Ok(());
         }
         let text = format!(
-            "{}. Risks are refused: accept them with `drover route options set --accept-risk NAME`, or that flag of `swarm update`",
+            "{}. Risks are refused: accept them with `--accept-risk NAME` of `drover swarm update`, or of `route options set` for an option set",
             refused.join("; ")
         );
         Err(Error::new(ErrorKind::FailedPrecondition, text))

@@ -64,7 +64,7 @@ fn route_problem(
         }
         RouteFault::Closed => {
             let remedy = Remedy::new(
-                "create the missing option set, middleware or authentication service; the route then opens by itself",
+                "create the missing option set or middleware, or make the authentication service available; the route then opens by itself",
                 "a replacement may admit more clients",
             );
             Detected::new(Kind::RouteClosed, Severity::Critical, route, text, remedy)

@@ -8,7 +8,7 @@ use super::failures::Failures;
 use crate::replicas::Replicas;
 
 /// The time after a revision or its update in which a first failure is attributed to it.
-const ATTRIBUTION_TIME: Duration = Duration::from_secs(60);
+pub(super) const ATTRIBUTION_TIME: Duration = Duration::from_secs(60);
 
 /// Returns the number of the revision with which the failures began.
 pub(super) fn revision(failures: &Failures<'_>) -> Option<u32> {
