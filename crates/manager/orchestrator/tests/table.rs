@@ -632,6 +632,7 @@ mod updating {
             &[
                 ("", "web updating | +web.1 running v2"),
                 ("web.1 @b failed", "web.1→b to-shutdown | +web.1 ready v2 | +web.2 running v2"),
+                ("pass 5s", "web.1 to-running"),
                 ("web.1 @c failed", "web.1→c to-shutdown | +web.1 ready v2"),
             ],
         );

@@ -61,6 +61,14 @@ fn host() -> HostProperties {
     }
 }
 
+/// Adds the effective limit of memory plus swap, which inspect shows for a task that sets none.
+fn with_default_swap(mut settings: HostSettings) -> HostSettings {
+    let limits = &mut settings.resources;
+    assert_eq!(limits.memory_swap_bytes, None);
+    limits.memory_swap_bytes = limits.memory_bytes.and_then(|bytes| i64::try_from(2 * bytes).ok());
+    settings
+}
+
 #[test]
 fn inspect_shows_the_settings_of_the_container() {
     for task in [EVERYTHING, UNCONFINED, r#"{"ContainerSpec": {"Image": "alpine"}}"#] {
@@ -70,7 +78,7 @@ fn inspect_shows_the_settings_of_the_container() {
 
         let shown: HostConfig = inspect::host_config(&assignment, &settings);
 
-        assert_eq!(HostSettings::parse(&shown).unwrap(), settings, "{task}");
+        assert_eq!(HostSettings::parse(&shown).unwrap(), with_default_swap(settings), "{task}");
         let own = mounts::resolve_for_task(&config, mounts(&assignment).unwrap()).unwrap();
         assert_eq!(mounts::resolve(&config, &shown, &[]).unwrap(), own, "{task}");
     }
@@ -126,6 +134,7 @@ fn tasks_get_the_defaults_of_the_daemon_that_inspect_shows() {
         let shown = defaults.apply(inspect::host_config(&assignment, &settings));
 
         assert_eq!(shown.log_config.kind, driver);
-        assert_eq!(HostSettings::parse(&shown).unwrap(), defaults.apply_to_task(settings), "{task}");
+        let expected = with_default_swap(defaults.apply_to_task(settings));
+        assert_eq!(HostSettings::parse(&shown).unwrap(), expected, "{task}");
     }
 }
