@@ -187,7 +187,7 @@ impl PlannedCluster {
 
 /// Creates or updates a service of a stack.
 pub async fn write(control: &Control, words: &str) {
-    let spec = spec(&format!("{words} stack=shop"));
+    let spec = spec(&format!("{words} stack=shop")).with_host_ips();
     match control.view().service_by_name(&spec.name) {
         Some(service) => control.update_service(service.id, service.meta.version, spec).await.unwrap(),
         None => drop(control.create_service(spec).await.unwrap()),
