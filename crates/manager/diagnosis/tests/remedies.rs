@@ -384,3 +384,36 @@ fn errors_are_attributed_to_the_latest_change_of_the_stack() {
         assert_eq!(cause.contains("revision 3 of stack shop, which changed api"), is_named, "{cause}");
     }
 }
+
+#[test]
+fn rollback_to_a_replaced_secret_is_no_command() {
+    let mount = |name: &str| model::SecretMount {
+        kind: model::SecretKind::Secret,
+        id: model::SecretId::from_bits(testkit::notation::id_bits(name)),
+        name: name.to_owned(),
+        target: "key".to_owned(),
+        uid: 0,
+        gid: 0,
+        mode: 0o444,
+    };
+    for (earlier, has_command) in [("key2", true), ("key1", false)] {
+        let mut view = parse("node a | web v3 previous=v1");
+        let mut web = service(&view, "web");
+        web.spec.task.container.secrets.push(mount("key2"));
+        web.previous.as_mut().unwrap().0.task.container.secrets.push(mount(earlier));
+        web.request_check.verdicts.push(Verdict {
+            version: web.spec_version,
+            baseline: SpecVersion(1),
+            state: VerdictState::Worse,
+            is_failing: true,
+            old: RequestCounts { requests: 100, errors: 0 },
+            ..Verdict::default()
+        });
+        put(&mut view, web);
+
+        let remedy = find(&view, Kind::RequestsFailing).unwrap().remedy;
+
+        assert_eq!(remedy.command.is_some(), has_command, "{earlier}");
+        assert_eq!(remedy.risk.is_some_and(|it| it.contains("replaced-secret")), !has_command, "{earlier}");
+    }
+}

@@ -258,3 +258,36 @@ async fn only_the_drover_client_removes_a_setting_by_omission() {
         assert_eq!(after["Spec"]["Labels"]["drover.webhook.url"].is_string(), is_kept, "{agent}");
     }
 }
+
+#[tokio::test]
+async fn omitted_setting_that_is_kept_gets_a_warning() {
+    let host = Host::manager().await;
+    let patch = json!({"WebhookUrl": "https://a.test/hook"});
+    assert_eq!(host.post("/drover/swarm/settings", &patch).await.status, 200);
+
+    for is_omitted in [false, true] {
+        let mut swarm = host.get("/swarm").await.json();
+        if is_omitted {
+            swarm["Spec"]["Labels"] = json!({});
+        }
+        let path = format!("/swarm/update?version={}", swarm["Version"]["Index"]);
+
+        let response = host.post(&path, &swarm["Spec"]).await;
+
+        assert_eq!(response.status, 200);
+        assert_eq!(response.header("warning").contains("omitted settings are kept"), is_omitted);
+        assert!(host.get("/swarm").await.json()["Spec"]["Labels"]["drover.webhook.url"].is_string());
+    }
+}
+
+#[tokio::test]
+async fn duration_of_a_silence_is_bounded() {
+    let host = Host::manager().await;
+
+    // Only a valid duration leads to the search for the problem.
+    for (duration, status) in [("999ms", 400), ("1s", 404), ("365d", 404), ("366d", 400)] {
+        let path = format!("/drover/problems/silences?id=missing&for={duration}");
+
+        assert_eq!(host.post(&path, &json!({})).await.status, status, "{duration}");
+    }
+}

@@ -178,3 +178,18 @@ async fn rollback_between_random_specs_keeps_only_added_restrictions_and_names_w
         assert_eq!(found.is_refused, refuses && widens, "{seed}");
     }
 }
+
+#[tokio::test]
+async fn rollback_names_at_most_ten_openings() {
+    let cluster = PlannedCluster::with(&["web"]).await;
+    for (count, end) in [(10, " returns"), (12, ", and 2 more")] {
+        let ports = Vec::from_iter((9000..9000 + count).map(|port| format!("publish={port}:{port}")));
+        let earlier = crate::support::spec(&format!("web {}", ports.join(" ")));
+        let specs = [("web".to_owned(), Some(earlier))].into();
+
+        let note = orchestrator::AutomaticRollback::decide(&cluster.manager.view(), specs).note;
+
+        assert_eq!(note.matches(" returns").count(), 10, "{note}");
+        assert!(note.ends_with(end), "{note}");
+    }
+}

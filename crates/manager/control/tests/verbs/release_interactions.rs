@@ -361,3 +361,54 @@ async fn automatic_rollback_names_a_removal_that_opens_a_path() {
         assert_eq!(reason.contains("removed-restriction: http://a.test/admin"), is_named, "{reason}");
     }
 }
+
+#[tokio::test]
+async fn automatic_rollback_drops_and_names_the_option_of_a_removed_authentication_service() {
+    let web = "web image=v1 drover.route=http://a.test";
+    let login = "login image=v1 drover.route=http://login.test drover.route.port=80";
+    let option = "drover.route.forward_auth";
+    for (earlier, is_kept) in [(web.to_owned(), false), (format!("{web} | {login}"), true)] {
+        let mut cluster = deployed(&format!("{earlier} | db image=v1")).await;
+
+        let failing = format!("{login} | {web} {option}=http://login:80/ | db after=login image=bad");
+        let id = release_with_rollback(&cluster, &failing).await;
+        cluster.run(90).await;
+
+        let view = cluster.manager.view();
+        let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
+        assert_eq!(["db", "web"].map(|name| cluster.running(name)), ["v1"; 2], "{reason}");
+        assert_eq!(view.service_by_name("login").is_some(), is_kept, "{reason}");
+        assert_eq!(cluster.manager.service("web").spec.labels.contains_key(option), is_kept, "{reason}");
+        assert_eq!(reason.contains("loses its option forward_auth"), !is_kept, "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn automatic_rollback_that_removes_a_restriction_is_a_pause_if_the_cluster_refuses_risks() {
+    let web = "web drover.route=http://a.test drover.route.allow=10.0.0.0";
+    for (writer, refuses) in [("release", true), ("release", false), ("update", true), ("update", false)] {
+        let mut cluster = deployed(&format!("{web}/8 image=v1")).await;
+        let mut settings = model::Cluster::clone(cluster.manager.view().cluster().unwrap());
+        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
+        cluster.manager.put(vec![store::Change::Put(settings.into())]).await;
+
+        let message = if writer == "release" {
+            let id = release_with_rollback(&cluster, &format!("{web}/16 image=bad")).await;
+            cluster.run(60).await;
+            let view = cluster.manager.view();
+            let failed = view.release(id).unwrap();
+            assert_eq!((failed.state, failed.rollback.is_none()), (Failed, refuses));
+            failed.failure.as_ref().unwrap().reason.clone()
+        } else {
+            cluster.update(&format!("{web}/16 image=bad on-failure=rollback")).await;
+            cluster.run(60).await;
+            assert_eq!(cluster.status("web").starts_with("update paused"), refuses);
+            cluster.status("web")
+        };
+
+        let service = cluster.manager.service("web");
+        let allowed = service.spec.labels.get("drover.route.allow").unwrap();
+        assert_eq!(allowed.ends_with("/16"), refuses, "{writer}: {message}");
+        assert_eq!(message.contains("the cluster refuses a rollback"), refuses, "{writer}: {message}");
+    }
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
+use load_balancer::RequestFault;
 
 use crate::http2::{echo_request, serve};
 use crate::routes::{EdgeProxy, PROTOCOLS, read_head};
@@ -159,4 +160,32 @@ fn response_timeout_counts_no_pauses_in_bodies() {
 
     upload.read_to_string(&mut response).unwrap();
     assert!(response.ends_with("done"), "{response}");
+}
+
+#[test]
+fn replies_of_route_options_and_failures_of_authentication_are_counted() {
+    let web = [echo_request(false, "web")];
+    let failing =
+        serve(false, |_| async { Response::builder().status(500).body(Full::from(String::new())).unwrap() })
+            .0;
+
+    for (option, status, is_fault) in [
+        (format!("forward_auth=http://{}", backend(drop)), 500, true),
+        (format!("forward_auth=http://{failing}"), 500, true),
+        (format!("forward_auth=http://{}", auth_server()), 302, false),
+        ("allow=127.0.0.2".to_owned(), 403, false),
+    ] {
+        let edge = EdgeProxy::start(&[("shop.test", &option, &web)]);
+
+        for protocol in PROTOCOLS {
+            edge.expect(&format!("{protocol} https://shop.test/"), &[&format!(" {status}")]);
+        }
+
+        let outcomes = edge.ingress.take_outcomes().remove("0").unwrap();
+        let expected = match is_fault {
+            true => (vec![(RequestFault::Authentication, 2)], vec![]),
+            false => (vec![], vec![(RequestFault::RouteReply(status), 2)]),
+        };
+        assert_eq!((outcomes.faults, outcomes.refusals), expected, "{option}");
+    }
 }
