@@ -137,15 +137,6 @@ fn sends_all_labels(headers: &HeaderMap) -> bool {
     headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Drover-Client/"))
 }
 
-/// Returns the one setting that a request omits, if it has read the spec: it repeats all others, and at least one.
-fn removed_setting(current: &json::Labels, sent: &json::Labels) -> Option<String> {
-    let settings = current.keys().filter(|name| label::is_setting(name));
-    let (repeated, others): (Vec<&String>, Vec<&String>) =
-        settings.partition(|name| sent.get(*name) == current.get(*name));
-    let &[name] = others.as_slice() else { return None };
-    (!repeated.is_empty() && !sent.contains_key(name)).then(|| name.clone())
-}
-
 async fn update(
     app: App,
     query: Query,
@@ -166,8 +157,6 @@ async fn update(
     let mut response = respond::empty();
     if sends_all_labels(&headers) {
         base.labels = LabelUpdate::Complete(std::mem::take(&mut spec.labels)).apply(&base.labels).into();
-    } else if let Some(name) = removed_setting(&base.labels.to_map(), &spec.labels) {
-        base.labels.edit(|labels| labels.remove(&name));
     } else if base.labels.keys().any(|name| label::is_setting(name) && !spec.labels.contains_key(name)) {
         respond::add_warning(&mut response, "omitted settings are kept: an empty value removes a label");
     }
@@ -194,27 +183,4 @@ async fn unlock_key(app: App) -> RouteResult {
 async fn unlock(app: App, Json(request): Json<json::UnlockKey>) -> RouteResult {
     run_to_completion(async move { app.backend.swarm_unlock(&request.unlock_key).await }).await?;
     Ok(respond::empty())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn settings(text: &str) -> json::Labels {
-        let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
-        pairs.map(|(name, value)| (format!("drover.{name}"), value.to_owned())).collect()
-    }
-
-    #[test]
-    fn omission_is_a_removal_only_beside_all_other_settings() {
-        for (current, sent, expected) in [
-            ("a=1 b=1", "a=1", Some("drover.b")),
-            ("a=1 b=1", "a=2", None),
-            ("a=1 b=1", "a=1 b=2", None),
-            ("a=1 b=1 c=1", "a=1", None),
-            ("a=1", "", None),
-        ] {
-            assert_eq!(removed_setting(&settings(current), &settings(sent)).as_deref(), expected, "{sent}");
-        }
-    }
 }
