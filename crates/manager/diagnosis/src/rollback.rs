@@ -130,21 +130,20 @@ pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
     let to = number.map(|number| format!(" --to {number}")).unwrap_or_default();
     let is_unproven =
         origin.or(verdict).is_some_and(|it| it.state != VerdictState::Worse || !has_baseline_answered(it));
-    let variables = changed_variables(&service.spec, spec);
+    let changes = changed_variables(&service.spec, spec)
+        .into_iter()
+        .chain(changed_files(&service.spec, spec))
+        .reduce(|a, b| format!("{a}; {b}"));
     match risk(replicas, spec).or_else(|| is_unproven.then(|| "the previous version may fail too".to_owned()))
     {
         Some(risk) => {
-            let risk = Vec::from_iter([risk].into_iter().chain(variables)).join("; ");
+            let risk = Vec::from_iter([risk].into_iter().chain(changes)).join("; ");
             Remedy::new(format!("{advice}; `drover service rollback {name}{to}` undoes the update"), risk)
         }
-        None => {
-            Remedy { risk: variables, ..Remedy::advice(format!("{advice}; a rollback undoes the update")) }
-                .command(
-                    ["drover", "service", "rollback", "--detach", name]
-                        .into_iter()
-                        .chain(to.split_whitespace()),
-                )
-        }
+        None => Remedy { risk: changes, ..Remedy::advice(format!("{advice}; a rollback undoes the update")) }
+            .command(
+                ["drover", "service", "rollback", "--detach", name].into_iter().chain(to.split_whitespace()),
+            ),
     }
 }
 
@@ -168,6 +167,19 @@ fn changed_variables(present: &ServiceSpec, previous: &ServiceSpec) -> Option<St
     let names: BTreeSet<&str> =
         present.symmetric_difference(&previous).filter_map(|it| it.split('=').next()).collect();
     (!names.is_empty()).then(|| format!("the rollback changes these variables: {}", name_some(names)))
+}
+
+/// Names the targets of the configs and image mounts that differ.
+fn changed_files(present: &ServiceSpec, previous: &ServiceSpec) -> Option<String> {
+    let (present, previous) = (&present.task.container, &previous.task.container);
+    let mut targets = BTreeSet::new();
+    for (a, b) in [(present, previous), (previous, present)] {
+        let configs = a.secrets.iter().filter(|it| it.kind == model::SecretKind::Config);
+        targets.extend(configs.filter(|it| !b.secrets.contains(it)).map(|it| it.target.as_str()));
+        let images = a.mounts.iter().filter(|it| matches!(it.kind, MountKind::Image { .. }));
+        targets.extend(images.filter(|it| !b.mounts.contains(it)).map(|it| it.target.as_str()));
+    }
+    (!targets.is_empty()).then(|| format!("the rollback changes these files: {}", name_some(targets)))
 }
 
 /// Returns `true` if the service writes to a mount, or if a job of its stack or of its dependencies may be a migration.
@@ -202,4 +214,34 @@ fn without_image(mount: &Mount) -> Mount {
         mount.source.clear();
     }
     mount
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_configs_and_project_files_are_named() {
+        let old = testkit::notation::parse("web").services().next().unwrap().spec.clone();
+        let mut new = old.clone();
+        new.task.container.secrets.push(model::SecretMount {
+            kind: model::SecretKind::Config,
+            id: model::SecretId::from_bits(1),
+            name: "a".into(),
+            target: "/a".into(),
+            uid: 0,
+            gid: 0,
+            mode: 0o444,
+        });
+        new.task.container.mounts.push(Mount {
+            kind: MountKind::Image { subpath: String::new() },
+            source: "b".into(),
+            target: "/b".into(),
+            read_only: true,
+            consistency: String::new(),
+        });
+
+        assert_eq!(changed_files(&new, &old).unwrap(), "the rollback changes these files: /a, /b");
+        assert_eq!(changed_files(&new, &new), None);
+    }
 }

@@ -358,7 +358,7 @@ fn rollback_names_its_variables_and_is_no_command_if_other_services_have_changed
         let remedy = find(&view, Kind::RequestsFailing).unwrap().remedy;
 
         assert_eq!((remedy.command.is_some(), remedy.risk.as_deref()), (risk.is_some(), risk));
-        assert_eq!(remedy.text.contains("api: use `drover stack rollback shop`"), risk.is_none());
+        assert_eq!(remedy.text.contains("api: use `drover stack rollback shop --to 1`"), risk.is_none());
     }
 }
 
@@ -415,5 +415,35 @@ fn rollback_to_a_replaced_secret_is_no_command() {
 
         assert_eq!(remedy.command.is_some(), has_command, "{earlier}");
         assert_eq!(remedy.risk.is_some_and(|it| it.contains("replaced-secret")), !has_command, "{earlier}");
+    }
+}
+
+#[test]
+fn successful_rollbacks_and_labels_without_effect_are_no_cause() {
+    for (action, force_update, is_cause) in [
+        (RevisionAction::Update, 1, true),
+        (RevisionAction::Update, 0, false),
+        (RevisionAction::Rollback, 1, false),
+    ] {
+        let mut view = parse("node a | web stack=shop : 1→a running | api x0 stack=shop");
+        let (web, mut api) = (service(&view, "web"), service(&view, "api"));
+        put(&mut view, Revision { stack_number: 1, ..revision(&api, 1, RevisionAction::Create) });
+        api.spec.labels.insert("owner".to_owned(), "me".to_owned());
+        api.spec.task.force_update += force_update;
+        put(&mut view, Revision { stack_number: 2, ..revision(&api, 2, action) });
+        let failing = FailingRequests {
+            since: problem::milliseconds(NOW) + 5000,
+            faults: vec![(RequestFault::Status(500), 9)],
+            is_outage: true,
+            last_versions: [0].into(),
+            ..FailingRequests::default()
+        };
+        let report = NodeReport { requests: [(web.id.to_string(), failing)].into(), ..NodeReport::default() };
+        let reports: Reports = view.nodes().map(|it| (it.id, report.clone())).collect();
+
+        let text = find_at(&view, &reports, NOW, Kind::RequestsFailing).unwrap().remedy.text;
+
+        assert_eq!(text.contains("stack rollback shop --to 1"), is_cause, "{text}");
+        assert!(text.contains("scaled to 0 in its stack: api"), "{text}");
     }
 }

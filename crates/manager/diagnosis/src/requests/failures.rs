@@ -11,6 +11,7 @@ use route::AuthServer;
 use store::View;
 
 use super::reached_maximum;
+use super::stack_change::is_rollback;
 use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 
@@ -49,9 +50,15 @@ impl<'a> Failures<'a> {
     /// Returns `None` if the versions that have failed run no more, or if there are only a few streaks.
     fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
         let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
+        // An update may repeat the errors of the versions that it has replaced, but a rollback ends them.
+        let awaits_update = replicas.service.is_updating()
+            && !replicas
+                .view
+                .latest_revision(replicas.service.id)
+                .is_some_and(|it| is_rollback(it) && !it.state.is_failure());
         reports.retain(|_, it| {
             let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == RequestFault::NoReplica);
-            let is_current = replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions);
+            let is_current = awaits_update || !it.last_versions.is_disjoint(&versions);
             if is_stopped(replicas.service) { lacks_replicas } else { is_current && !lacks_replicas }
         });
         if !are_streaks_an_outage(&reports) {
@@ -166,20 +173,44 @@ impl<'a> Failures<'a> {
                 return "check allow, deny, rate_limit and forward_auth of the route and its sets; if this is intended, \
                         silence this problem".to_owned();
             }
-            Some(RequestFault::ClientError(_)) => {
-                "roll back the last change, or check its effect on paths, route options, files and credentials"
-            }
+            Some(RequestFault::ClientError(_)) => &format!(
+                "{}, or check its effect on paths, route options, files and credentials",
+                self.undo_change()
+            ),
             Some(RequestFault::Closed) => {
                 "check whether its workers crash or reach --limit-pids, and that the target port serves HTTP without TLS"
             }
             Some(RequestFault::TimedOut) | None => {
                 "check whether it waits for another service; a health check replaces a replica that hangs"
             }
-            Some(RequestFault::Status(_) | RequestFault::Grpc) => {
-                "the errors come from the program, or from a service that it calls"
-            }
+            Some(RequestFault::Status(_) | RequestFault::Grpc) => &format!(
+                "the errors come from the program, or from a service that it calls{}",
+                self.stopped_services().unwrap_or_default()
+            ),
         };
         format!("{step}; `drover service logs {}` has its whole log", self.replicas.name())
+    }
+
+    /// Advises the revision before the one under which the failures began.
+    fn undo_change(&self) -> String {
+        let revisions = self.replicas.view.revisions_of_service(self.replicas.service.id);
+        let mut earlier = revisions.rev().filter(|it| it.at <= self.since()).skip(1);
+        let name = self.replicas.name();
+        match earlier.find(|it| it.state == model::RevisionState::Succeeded) {
+            Some(it) => {
+                format!("undo the change with `drover service rollback {name} --to {}`", it.id.number)
+            }
+            None => "roll back the change".to_owned(),
+        }
+    }
+
+    /// Names the services of its stack that are scaled to 0, which makes no revision.
+    fn stopped_services(&self) -> Option<String> {
+        let stack = self.replicas.service.spec.stack()?;
+        let stopped =
+            self.replicas.view.services().filter(|it| it.spec.stack() == Some(stack) && is_stopped(it));
+        let names: BTreeSet<&str> = stopped.map(|it| it.spec.name.as_str()).collect();
+        (!names.is_empty()).then(|| format!(" (scaled to 0 in its stack: {})", name_some(names)))
     }
 
     /// Returns `true` if all are refused connections.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use model::{RevisionId, Timestamp};
+use model::{Revision, RevisionAction, RevisionId, RevisionState, Timestamp};
 use problem::{Remedy, name_some};
+use store::View;
 
 use super::origin::ATTRIBUTION_TIME;
 use crate::replicas::Replicas;
@@ -11,6 +12,8 @@ use crate::replicas::Replicas;
 pub(crate) struct StackChange {
     stack: String,
     number: u32,
+    /// The last earlier revision of the stack whose changes have all succeeded.
+    target: Option<u32>,
     /// The names of the other services.
     others: String,
 }
@@ -25,7 +28,7 @@ impl StackChange {
     pub fn before(replicas: &Replicas<'_>, since: Timestamp, suspected: Option<u32>) -> Option<Self> {
         let (view, stack) = (replicas.view, replicas.service.spec.stack()?);
         let earlier = view.revisions().filter(|it| it.at <= since && it.spec.stack() == Some(stack));
-        let recent = earlier.filter(|revision| {
+        let recent = earlier.filter(|it| has_effect(view, it)).filter(|revision| {
             let service = view
                 .service(revision.id.service)
                 .filter(|it| it.revisions.active == Some(revision.id.number));
@@ -45,10 +48,25 @@ impl StackChange {
             .revisions()
             .filter(|it| it.stack_number == number && it.spec.stack() == Some(stack));
         let others: BTreeSet<&str> = changed
-            .filter(|it| it.id.service != replicas.service.id)
+            .filter(|it| it.id.service != replicas.service.id && has_effect(replicas.view, it))
+            .filter(|it| !(is_rollback(it) && it.state == RevisionState::Succeeded))
             .map(|it| it.spec.name.as_str())
             .collect();
-        (!others.is_empty()).then(|| Self { stack: stack.to_owned(), number, others: name_some(others) })
+        let earlier = || {
+            replicas
+                .view
+                .revisions()
+                .filter(|it| (1..number).contains(&it.stack_number) && it.spec.stack() == Some(stack))
+        };
+        let unproven: BTreeSet<u32> =
+            earlier().filter(|it| it.state != RevisionState::Succeeded).map(|it| it.stack_number).collect();
+        let target = earlier().map(|it| it.stack_number).filter(|it| !unproven.contains(it)).max();
+        (!others.is_empty()).then(|| Self {
+            stack: stack.to_owned(),
+            number,
+            target,
+            others: name_some(others),
+        })
     }
 
     pub fn name(&self) -> String {
@@ -57,14 +75,32 @@ impl StackChange {
 
     /// It has no command, since the cause may be in any of the services.
     pub fn remedy(&self, advice: &str) -> Remedy {
-        let Self { stack, number, others } = self;
+        let Self { stack, number, target, others } = self;
+        let to = target.map_or_else(|| "REVISION".to_owned(), |it| it.to_string());
         Remedy::advice(format!(
-            "{advice}; the cause may be the change of {others}: use `drover stack rollback {stack}` to return to a \
-             revision before {number}, which `drover stack history {stack}` lists"
+            "{advice}; the cause may be the change of {others}: use `drover stack rollback {stack} --to {to}` to \
+             return to a revision before {number}, which `drover stack history {stack}` lists"
         ))
     }
 }
 
 fn stack_number(replicas: &Replicas<'_>, number: u32) -> Option<u32> {
     Some(replicas.view.revision(RevisionId { service: replicas.service.id, number })?.stack_number)
+}
+
+pub(super) fn is_rollback(revision: &Revision) -> bool {
+    matches!(revision.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback)
+}
+
+/// Returns `false` for an update that changes only labels which do not affect requests.
+fn has_effect(view: &View, revision: &Revision) -> bool {
+    let previous =
+        view.revisions_of_service(revision.id.service).rfind(|it| it.id.number < revision.id.number);
+    let Some(previous) = previous.filter(|_| revision.action == RevisionAction::Update) else { return true };
+    let (a, b) = (&previous.spec, &revision.spec);
+    let mut changed =
+        a.labels.keys().chain(b.labels.keys()).filter(|key| a.labels.get(key) != b.labels.get(key));
+    changed
+        .any(|key| key != label::SILENCE.name && (key.starts_with("drover.") || key.starts_with("traefik.")))
+        || *a != model::ServiceSpec { labels: a.labels.clone(), ..b.clone() }
 }
