@@ -1,10 +1,10 @@
-//! What the automatic rollback of a service or a stack restores, and what that opens.
+//! What the automatic rollback of a service or a stack opens.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{FormatVersion, PredefinedNetwork, Risk, Service, ServiceSpec, SpecPart, Tuning};
-use route::{AuthServer, Middleware};
-use route_resolution::{Comparison, EntryPoint, Exposure, Gap, Write, restriction_name};
+use model::{FormatVersion, PredefinedNetwork, Risk, Service, ServiceSpec};
+use route::Middleware;
+use route_resolution::{Address, Comparison, EntryPoint, Exposure, Gap, Write, restriction_name};
 use store::{Draft, Key, View};
 
 /// The limit of the openings that a message names.
@@ -13,7 +13,7 @@ const NAMED_MAX: usize = 10;
 /// Specs by the names of their services; `None` for a removal.
 type Specs = BTreeMap<String, Option<ServiceSpec>>;
 
-/// The earlier specs with the restrictions that the failed versions have added, and with nothing else of those.
+/// The decision on a return to earlier specs, which keeps nothing of the failed versions.
 #[derive(Debug)]
 pub struct AutomaticRollback {
     pub specs: Specs,
@@ -25,15 +25,9 @@ pub struct AutomaticRollback {
 
 impl AutomaticRollback {
     /// Decides on the return from the services of a view to earlier specs.
-    pub fn decide(view: &View, mut specs: Specs) -> Self {
+    pub fn decide(view: &View, specs: Specs) -> Self {
         if view.format() < FormatVersion::V5 {
             return Self { specs, is_refused: false, note: String::new() };
-        }
-        let restored = view_with(view, &specs);
-        for spec in specs.values_mut().flatten() {
-            if let Some(failed) = view.service_by_name(&spec.name) {
-                *spec = with_added_restrictions([view, &restored], &failed.spec, spec);
-            }
         }
         let after = view_with(view, &specs);
         let mut opened = Vec::from_iter(removed_restrictions([view, &after], &specs));
@@ -72,82 +66,24 @@ fn view_with(view: &View, specs: &Specs) -> View {
     draft.view().clone()
 }
 
-/// Returns the same text for labels of routes that are valid only together.
-fn group_of(name: &str) -> Option<&str> {
-    if name.starts_with("traefik.") {
-        return Some("traefik");
-    }
-    label::split_route(name).map(|_| name.trim_end_matches("_headers").trim_end_matches("_cookies"))
-}
-
-fn with_added_restrictions(
-    [before, after]: [&View; 2],
-    failed: &ServiceSpec,
-    earlier: &ServiceSpec,
-) -> ServiceSpec {
-    let in_effect = Exposure::of(before, failed).entry_points;
-    let is_list = |name: &str| matches!(name.rsplit('.').next(), Some("use" | "middlewares"));
-    let is_added = |name: &str| !earlier.labels.contains_key(name) || is_list(name);
-    let added = || failed.labels.keys().map(String::as_str).filter(|name| is_added(name));
-    let mut spec = earlier.clone();
-    for group in added().filter_map(group_of).collect::<BTreeSet<_>>() {
-        let mut tuning = Tuning::between(earlier, failed);
-        tuning.retain_labels(|name| is_added(name) && group_of(name) == Some(group));
-        let mut next = ServiceSpec { mode: earlier.mode.clone(), ..tuning.apply(&spec) };
-        if next.middlewares() != spec.middlewares() {
-            // Other stacks get only definitions that were shared with them in their own spec.
-            let is_present = failed.shared_middlewares() == Some((next.stack(), next.middlewares()));
-            next.endpoint.shares_middlewares =
-                is_present || (earlier.endpoint.shares_middlewares && failed.endpoint.shares_middlewares);
-        }
-        if next != spec && next.validate().is_ok() && only_restricts(after, [&spec, &next], &in_effect) {
-            spec = next;
-        }
-    }
-    for name in added().filter(|name| matches!(label::split_port(name), Some((_, "host_ip")))) {
-        let mut next = spec.clone();
-        SpecPart::Label(name.to_owned()).copy(failed, &mut next);
-        let next = next.with_host_ips();
-        if next.validate().is_ok() && next.endpoint.ports != spec.endpoint.ports {
-            spec = next;
-        }
-    }
-    spec
-}
-
-/// Returns `true` if the second spec adds restrictions that work in a view, and that replaced none of the first spec.
-fn only_restricts(view: &View, specs: [&ServiceSpec; 2], in_effect: &[EntryPoint]) -> bool {
-    let [old, new] = specs.map(|spec| Exposure::of(view, spec).entry_points);
-    let is_replaced = |it: &Middleware| !in_effect.iter().any(|entry| entry.restrictions.contains(it));
-    let target = |it: &EntryPoint| (it.is_closed(), it.target_path(it.host(), it.path()));
-    old.len() == new.len()
-        && old.iter().zip(&new).any(|(old, new)| old.restrictions != new.restrictions)
-        && old.iter().zip(&new).all(|(old, new)| {
-            let own = &old.restrictions;
-            target(old) == target(new)
-                && own.iter().all(|it| new.restrictions.contains(it))
-                && new.restrictions.iter().filter(|it| !own.contains(it)).all(|added| {
-                    !lacks_server(view, added)
-                        && !own
-                            .iter()
-                            .any(|it| restriction_name(it) == restriction_name(added) && is_replaced(it))
-                })
-        })
-}
-
-fn lacks_server(view: &View, restriction: &Middleware) -> bool {
-    let Middleware::ForwardAuth(auth) = restriction else { return false };
-    let AuthServer::Service { name, port, .. } = &auth.server else { return false };
-    view.service_by_name(name).is_none_or(|it| it.spec.routes().iter().all(|route| route.port != *port))
-}
-
 /// Describes what the restored services lose, and those that use their middlewares.
 fn removed_restrictions(views @ [before, _]: [&View; 2], specs: &Specs) -> BTreeSet<String> {
-    let describe = |url: String, option: &str| format!("{url} loses its option {option}");
+    let loses = |url: String, option: &str| format!("{url} loses its option {option}");
+    let describe = |open: &EntryPoint, restricted: &EntryPoint, option: &str| {
+        if open
+            .restrictions
+            .iter()
+            .any(|it| restriction_name(it) == Some(option) && !restricted.restrictions.contains(it))
+        {
+            format!("{restricted} gets the earlier value of its option {option}")
+        } else {
+            loses(restricted.to_string(), option)
+        }
+    };
     let write =
         Write { view: before, specs: specs.iter().map(|(name, it)| (name.as_str(), it.as_ref())).collect() };
     let mut found: BTreeSet<String> =
-        write.transfers(Comparison::Options).into_iter().map(|it| describe(it.url, it.option)).collect();
+        write.transfers(Comparison::Options).into_iter().map(|it| loses(it.url, it.option)).collect();
     let mut affected = BTreeSet::new();
     for service in specs.keys().filter_map(|name| before.service_by_name(name)) {
         affected.insert(service.id);
@@ -160,7 +96,7 @@ fn removed_restrictions(views @ [before, _]: [&View; 2], specs: &Specs) -> BTree
             continue;
         };
         for gap in new.removed_restrictions(&old, Comparison::Options) {
-            found.insert(describe(gap.restricted.to_string(), gap.option));
+            found.insert(describe(gap.open, gap.restricted, gap.option));
         }
         // An earlier password or server may admit other users.
         for Gap { open, restricted, .. } in new.removed_restrictions(&old, Comparison::Values) {
@@ -168,7 +104,7 @@ fn removed_restrictions(views @ [before, _]: [&View; 2], specs: &Specs) -> BTree
                 matches!(it, Middleware::BasicAuth(_) | Middleware::ForwardAuth(_))
                     && !open.restrictions.contains(it)
             });
-            found.extend(changed.filter_map(restriction_name).map(|it| describe(restricted.to_string(), it)));
+            found.extend(changed.filter_map(restriction_name).map(|it| describe(open, restricted, it)));
         }
     }
     found
@@ -179,12 +115,25 @@ fn returning([before, after]: [&View; 2], spec: &ServiceSpec) -> Vec<String> {
     let failed = before.service_by_name(&spec.name).map(|it| &it.spec);
     let old = failed.map(|it| Exposure::of(before, it));
     let mut entries = Exposure::of(after, spec).entry_points;
-    entries.retain(|it| !it.is_closed() && old.as_ref().is_none_or(|old| !old.has_address_of(it)));
+    entries.retain(|it| {
+        !it.is_closed()
+            && old.as_ref().is_none_or(|old| !old.has_address_of(it) && !has_published_port_of(old, it))
+    });
     let mut found: Vec<String> = entries.iter().map(|it| format!("{it} returns")).collect();
     if uses_host_network(spec) && !failed.is_some_and(uses_host_network) {
         found.push(format!("{} returns to the host network", spec.name));
     }
     found
+}
+
+/// Returns `true` if a fixed port is published in the same way, whatever its target.
+fn has_published_port_of(exposure: &Exposure<'_>, entry: &EntryPoint) -> bool {
+    exposure.entry_points.iter().any(|it| {
+        let (Address::Port(old), Address::Port(new)) = (&it.address, &entry.address) else { return false };
+        new.published != 0
+            && (old.published, old.protocol, old.mode) == (new.published, new.protocol, new.mode)
+            && old.host_ips == new.host_ips
+    })
 }
 
 fn uses_host_network(spec: &ServiceSpec) -> bool {

@@ -94,7 +94,7 @@ async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
 }
 
 #[tokio::test]
-async fn rollback_of_a_failed_update_keeps_its_restrictions_from_format_5_on() {
+async fn rollback_of_a_failed_update_names_its_removed_restrictions_from_format_5_on() {
     for (format, other, name) in [
         (FormatVersion::V5, "drover.route.port=81", "drover.route.allow"),
         (FormatVersion::V4, "drover.route.port=81", "drover.route.allow"),
@@ -107,7 +107,9 @@ async fn rollback_of_a_failed_update_keeps_its_restrictions_from_format_5_on() {
 
         let service = cluster.manager.service("web");
         assert_eq!(cluster.running("web"), "v1", "{name}");
-        assert_eq!(service.spec.labels.contains_key(name), format == FormatVersion::V5, "{name}");
+        assert!(!service.spec.labels.contains_key(name));
+        let status = cluster.status("web");
+        assert_eq!(status.contains("loses its option allow"), format == FormatVersion::V5, "{status}");
         assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
     }
 }
@@ -128,7 +130,7 @@ async fn rollback_of_a_failed_update_restores_its_entry_points() {
 }
 
 #[tokio::test]
-async fn rollback_of_a_failed_update_keeps_a_host_address() {
+async fn rollback_of_a_failed_update_drops_and_names_a_host_address() {
     let mut cluster = PlannedCluster::with(&["web image=v1 publish=9000:80"]).await;
 
     cluster
@@ -138,7 +140,9 @@ async fn rollback_of_a_failed_update_keeps_a_host_address() {
 
     let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
     assert_eq!(cluster.running("web"), "v1");
-    assert_eq!(entry_points[0].restrictions, ["host_ip=127.0.0.1"]);
+    assert!(entry_points[0].restrictions.is_empty());
+    let status = cluster.status("web");
+    assert!(status.contains("removed-restriction"), "{status}");
 }
 
 /// Returns a service with a target port, a list of addresses (none, wide, narrow) and a published port (none, two others).
@@ -149,7 +153,7 @@ fn exposed([target, allow, published]: [usize; 3]) -> String {
 }
 
 #[tokio::test]
-async fn rollback_between_random_specs_keeps_only_added_restrictions_and_names_what_it_opens() {
+async fn rollback_between_random_specs_names_what_it_opens() {
     for seed in 0..100 {
         let mut rng = rand::rngs::StdRng::seed_from_u64(seed);
         let [earlier, failed]: [[usize; 3]; 2] = [(); 2].map(|()| [(); 3].map(|()| rng.random_range(0..3)));
@@ -167,15 +171,13 @@ async fn rollback_between_random_specs_keeps_only_added_restrictions_and_names_w
 
         let found = orchestrator::AutomaticRollback::decide(draft.view(), specs(earlier));
 
-        let [target, allow, published] = earlier;
-        let (widens, returns) = ((allow, failed[1]) == (1, 2), published != 0 && published != failed[2]);
-        assert_eq!(
-            found.specs,
-            specs([target, if allow == 0 { failed[1] } else { allow }, published]),
-            "{seed}"
-        );
-        assert_eq!(["loses", "returns"].map(|it| found.note.contains(it)), [widens, returns], "{seed}");
-        assert_eq!(found.is_refused, refuses && widens, "{seed}");
+        let [_, allow, published] = earlier;
+        let (loses, widens) = (allow == 0 && failed[1] != 0, (allow, failed[1]) == (1, 2));
+        let returns = published != 0 && failed[2] == 0;
+        let named = ["loses", "earlier value", "returns"].map(|it| found.note.contains(it));
+        assert_eq!(found.specs, specs(earlier), "{seed}");
+        assert_eq!(named, [loses, widens, returns], "{seed}");
+        assert_eq!(found.is_refused, refuses && (loses || widens), "{seed}");
     }
 }
 

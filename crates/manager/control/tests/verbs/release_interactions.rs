@@ -302,7 +302,7 @@ async fn automatic_rollback_keeps_the_later_edits_of_every_writer() {
 }
 
 #[tokio::test]
-async fn automatic_rollback_keeps_an_added_restriction() {
+async fn automatic_rollback_drops_and_names_an_added_restriction() {
     let web = |words: &str| format!("{words} drover.route=http://a.test");
     for (migrate, image, name) in
         [("bad restart=none", "v2", "drover.route.allow"), ("v1", "bad", "drover.route.allow")]
@@ -314,7 +314,10 @@ async fn automatic_rollback_keeps_an_added_restriction() {
 
         let rollback = cluster.manager.view().release(id).unwrap().rollback.unwrap();
         assert_eq!((states(&cluster, [rollback]), &*cluster.running("web")), ([Succeeded], "v1"), "{image}");
-        assert!(cluster.manager.service("web").spec.labels.contains_key(name), "{image}");
+        assert!(!cluster.manager.service("web").spec.labels.contains_key(name), "{image}");
+        let view = cluster.manager.view();
+        let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
+        assert!(reason.contains("loses its option allow"), "{reason}");
     }
 }
 
@@ -378,8 +381,8 @@ async fn automatic_rollback_drops_and_names_the_option_of_a_removed_authenticati
         let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
         assert_eq!(["db", "web"].map(|name| cluster.running(name)), ["v1"; 2], "{reason}");
         assert_eq!(view.service_by_name("login").is_some(), is_kept, "{reason}");
-        assert_eq!(cluster.manager.service("web").spec.labels.contains_key(option), is_kept, "{reason}");
-        assert_eq!(reason.contains("loses its option forward_auth"), !is_kept, "{reason}");
+        assert!(!cluster.manager.service("web").spec.labels.contains_key(option), "{reason}");
+        assert!(reason.contains("loses its option forward_auth"), "{reason}");
     }
 }
 
