@@ -447,3 +447,27 @@ fn successful_rollbacks_and_labels_without_effect_are_no_cause() {
         assert!(text.contains("scaled to 0 in its stack: api"), "{text}");
     }
 }
+
+#[test]
+fn errors_of_a_replaced_version_outlast_an_update_but_no_rollback() {
+    for (action, expected) in [(RevisionAction::Update, Some(true)), (RevisionAction::Rollback, None)] {
+        let mut view = parse("node a | web v3 status=updating : 1→a running");
+        let web = service(&view, "web");
+        put(&mut view, revision(&web, 1, RevisionAction::Create));
+        put(&mut view, revision(&web, 2, RevisionAction::Update));
+        put(&mut view, Revision { at: NOW.plus(DAY), ..revision(&web, 3, action) });
+        let failing = FailingRequests {
+            since: problem::milliseconds(NOW) + 5000,
+            faults: vec![(RequestFault::ClientError(404), 9)],
+            is_outage: true,
+            last_versions: [2].into(),
+            ..FailingRequests::default()
+        };
+        let report = NodeReport { requests: [(web.id.to_string(), failing)].into(), ..NodeReport::default() };
+        let reports: Reports = view.nodes().map(|it| (it.id, report.clone())).collect();
+
+        let found = find_at(&view, &reports, NOW.plus(DAY), Kind::RequestsFailing);
+
+        assert_eq!(found.map(|it| it.remedy.text.contains("service rollback web --to 1")), expected);
+    }
+}
