@@ -108,8 +108,8 @@ async fn rollback_of_a_failed_update_names_its_removed_restrictions_from_format_
         let service = cluster.manager.service("web");
         assert_eq!(cluster.running("web"), "v1", "{name}");
         assert!(!service.spec.labels.contains_key(name));
-        let status = cluster.status("web");
-        assert_eq!(status.contains("loses its option allow"), format == FormatVersion::V5, "{status}");
+        let states = revision_states(&cluster);
+        assert_eq!(states.contains("loses its option allow"), format == FormatVersion::V5, "{states}");
         assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
     }
 }
@@ -141,8 +141,15 @@ async fn rollback_of_a_failed_update_drops_and_names_a_host_address() {
     let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
     assert_eq!(cluster.running("web"), "v1");
     assert!(entry_points[0].restrictions.is_empty());
-    let status = cluster.status("web");
-    assert!(status.contains("removed-restriction"), "{status}");
+    let states = revision_states(&cluster);
+    assert!(states.contains("removed-restriction"), "{states}");
+}
+
+/// Returns the states of the revisions of `web`, with the reasons of their failures.
+fn revision_states(cluster: &PlannedCluster) -> String {
+    let (view, id) = (cluster.manager.view(), cluster.manager.service("web").id);
+    let states: Vec<_> = view.revisions_of_service(id).map(|it| &it.state).collect();
+    format!("{states:?}")
 }
 
 /// Returns a service with a target port, a list of addresses (none, wide, narrow) and a published port (none, two others).
