@@ -450,12 +450,12 @@ fn successful_rollbacks_and_labels_without_effect_are_no_cause() {
 
 #[test]
 fn errors_of_a_replaced_version_outlast_an_update_but_no_rollback() {
-    for (action, expected) in [(RevisionAction::Update, Some(true)), (RevisionAction::Rollback, None)] {
-        let mut view = parse("node a | web v3 status=updating : 1→a running");
+    for (status, expected) in [("updating", Some(true)), ("rollback_started", None)] {
+        let mut view = parse(&format!("node a | web v3 status={status} : 1→a running"));
         let web = service(&view, "web");
         put(&mut view, revision(&web, 1, RevisionAction::Create));
         put(&mut view, revision(&web, 2, RevisionAction::Update));
-        put(&mut view, Revision { at: NOW.plus(DAY), ..revision(&web, 3, action) });
+        put(&mut view, Revision { at: NOW.plus(DAY), ..revision(&web, 3, RevisionAction::Update) });
         let failing = FailingRequests {
             since: problem::milliseconds(NOW) + 5000,
             faults: vec![(RequestFault::ClientError(404), 9)],

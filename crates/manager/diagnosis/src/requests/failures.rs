@@ -11,7 +11,6 @@ use route::AuthServer;
 use store::View;
 
 use super::reached_maximum;
-use super::stack_change::is_rollback;
 use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 
@@ -50,15 +49,9 @@ impl<'a> Failures<'a> {
     /// Returns `None` if the versions that have failed run no more, or if there are only a few streaks.
     fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
         let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
-        // An update may repeat the errors of the versions that it has replaced, but a rollback ends them.
-        let awaits_update = replicas.service.is_updating()
-            && !replicas
-                .view
-                .latest_revision(replicas.service.id)
-                .is_some_and(|it| is_rollback(it) && !it.state.is_failure());
         reports.retain(|_, it| {
             let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == RequestFault::NoReplica);
-            let is_current = awaits_update || !it.last_versions.is_disjoint(&versions);
+            let is_current = replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions);
             if is_stopped(replicas.service) { lacks_replicas } else { is_current && !lacks_replicas }
         });
         if !are_streaks_an_outage(&reports) {

@@ -88,7 +88,7 @@ fn stack_number(replicas: &Replicas<'_>, number: u32) -> Option<u32> {
     Some(replicas.view.revision(RevisionId { service: replicas.service.id, number })?.stack_number)
 }
 
-pub(super) fn is_rollback(revision: &Revision) -> bool {
+fn is_rollback(revision: &Revision) -> bool {
     matches!(revision.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback)
 }
 
