@@ -8,7 +8,7 @@ use model::{FormatVersion, Release, Revision, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
 use store::{Change, View};
 
-use crate::trial_order::{apply_trial, order_by_trial, written_services};
+use crate::step_order::{apply_dry_run, order_by_dry_run, written_services};
 use crate::{Control, Error, ErrorKind, find, registry_auth, version_check};
 
 /// The time for the leader to release a port that moves to another service.
@@ -143,13 +143,13 @@ impl Control {
                 Error::new(kind, format!("{subject}{reason}"))
             })
         };
-        order_by_trial(steps, |_, _| false, attempt)
+        order_by_dry_run(steps, |_, _| false, attempt)
     }
 
     fn try_step(&self, view: &mut View, action: &Action) -> Result<(), Error> {
         let changes = self.step_changes(view, action)?;
         self.proposer.authorize_changes(view, &changes)?;
-        apply_trial(view, self.proposer.now(), changes)
+        apply_dry_run(view, self.proposer.now(), changes)
     }
 
     fn step_changes(&self, view: &View, action: &Action) -> Result<Vec<Change>, Error> {

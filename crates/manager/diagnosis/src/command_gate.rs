@@ -28,13 +28,13 @@ pub(crate) fn apply(view: &View, found: &mut [Detected]) {
         let starts_tasks = problem.remedy.command.is_some()
             && problem.object.kind == ObjectKind::Service
             && !problem.is(Kind::ContainerPaused);
-        if starts_tasks && let Some(reason) = objection(view, problem, &open) {
+        if starts_tasks && let Some(reason) = reason_to_omit_command(view, problem, &open) {
             (problem.remedy.command, problem.remedy.risk) = (None, Some(reason));
         }
     }
 }
 
-fn objection(view: &View, problem: &Problem, open: &BTreeSet<String>) -> Option<String> {
+fn reason_to_omit_command(view: &View, problem: &Problem, open: &BTreeSet<String>) -> Option<String> {
     let mut service: &Service = view.service(problem.object.id.parse().ok()?)?;
     if problem.is(Kind::DependencyStopped) {
         service = crate::dependency::stopped(view, service)?;

@@ -21,7 +21,7 @@ const DELAY: Duration = Duration::from_secs(2);
 const INTERNAL_DELAY: Duration = Duration::from_secs(30);
 
 /// A running task whose sockets are known.
-struct Observed<'a> {
+struct TaskPorts<'a> {
     task: &'a Task,
     /// The ports that its status lists, which includes those that it has closed since.
     opened: &'a PortSet,
@@ -29,7 +29,7 @@ struct Observed<'a> {
     reported: Option<&'a Sockets>,
 }
 
-impl Observed<'_> {
+impl TaskPorts<'_> {
     fn accepts(&self, port: u16) -> bool {
         self.reported.map_or_else(|| contains(self.opened, port), |sockets| sockets.open.contains(&port))
     }
@@ -55,9 +55,9 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
         return internal_problem(replicas, reports);
     }
     let running = replicas.live().filter(|task| task.status.state == TaskState::Running);
-    let observed: Vec<Observed<'_>> = running.filter_map(|task| observe(task, reports)).collect();
+    let observed: Vec<TaskPorts<'_>> = running.filter_map(|task| observe(task, reports)).collect();
     targets.iter().take(PortSet::LEN_MAX).find_map(|&port| {
-        let mut refusing: Vec<&Observed<'_>> = observed.iter().filter(|it| !it.accepts(port)).collect();
+        let mut refusing: Vec<&TaskPorts<'_>> = observed.iter().filter(|it| !it.accepts(port)).collect();
         let is_served = refusing.len() < observed.len();
         let is_proven = is_proven(replicas, port);
         refusing.retain(|it| {
@@ -102,7 +102,7 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
 /// Returns the problem of replicas that listen on the port of their image, but not in their networks.
 fn internal_problem(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
     let attached = replicas.live().filter(|_| !replicas.service.spec.task.networks.is_empty());
-    let refusing: Vec<(u16, Observed<'_>)> = attached
+    let refusing: Vec<(u16, TaskPorts<'_>)> = attached
         .filter_map(|task| observe(task, reports))
         .filter_map(|it| Some((it.reported?.unreachable_exposed_port?, it)))
         .collect();
@@ -156,11 +156,11 @@ pub(crate) fn has_opened_target_ports(replicas: &Replicas<'_>) -> bool {
     })
 }
 
-fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<Observed<'a>> {
+fn observe<'a>(task: &'a Task, reports: &'a Reports) -> Option<TaskPorts<'a>> {
     let opened = &task.status.listeners.as_ref()?.open;
     let sockets = reports.get(&task.node?).map(|report| &report.tasks.sockets).filter(|all| !all.is_empty());
     let reported = sockets.and_then(|all| all.get(&task.id.to_string()));
-    Some(Observed { task, opened, reported })
+    Some(TaskPorts { task, opened, reported })
 }
 
 /// Returns `false` for a task that an update is about to replace, and for a standby replica, which gets no traffic.
@@ -173,7 +173,7 @@ fn is_expected_to_listen(replicas: &Replicas<'_>, task: &Task, is_served: bool) 
 }
 
 /// Returns what a task listens on instead, and the remedy.
-fn explain(replicas: &Replicas<'_>, task: &Observed<'_>, port: u16) -> (String, Remedy) {
+fn explain(replicas: &Replicas<'_>, task: &TaskPorts<'_>, port: u16) -> (String, Remedy) {
     let open = task.open();
     if task.is_bound_elsewhere(port)
         || open.is_empty() && !contains(task.opened, port) && task.unreachable().next().is_some()
@@ -221,7 +221,7 @@ fn is_proven(replicas: &Replicas<'_>, port: u16) -> bool {
     replicas.tasks.iter().filter_map(|task| task.status.listeners.as_ref()).any(|it| contains(&it.open, port))
 }
 
-fn explain_address(task: &Observed<'_>, port: u16) -> (String, Remedy) {
+fn explain_address(task: &TaskPorts<'_>, port: u16) -> (String, Remedy) {
     let addresses = name_some(task.unreachable().map(ToString::to_string));
     (
         format!("they listen on {addresses}, which clients cannot reach"),

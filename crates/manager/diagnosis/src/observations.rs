@@ -19,11 +19,11 @@ const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 /// The time for which clients may wait for a server that seems to be starting.
 const SERVER_START_DELAY: Duration = Duration::from_secs(120);
 
-type Reported<'a> = (&'a Task, &'a Faults);
+type TaskFaults<'a> = (&'a Task, &'a Faults);
 
 pub(crate) fn problems(input: &Input<'_>) -> Vec<Detected> {
     let (view, mut found) = (input.view, Vec::new());
-    let mut by_service: BTreeMap<ServiceId, Vec<Reported<'_>>> = BTreeMap::new();
+    let mut by_service: BTreeMap<ServiceId, Vec<TaskFaults<'_>>> = BTreeMap::new();
     for (id, report) in input.reports {
         let Some(node) = view.node(*id) else { continue };
         found.extend(report.containers.crash_loops.iter().map(|(name, it)| crash_loop(node, name, it)));
@@ -42,10 +42,10 @@ pub(crate) fn problems(input: &Input<'_>) -> Vec<Detected> {
             !task.desired_state.is_stop()
                 || (task.status.state == TaskState::Failed && task.spec_version == service.spec_version)
         });
-        let observed = Observed { view, service, reported };
-        found.extend(observed.cpu_limit().into_iter().chain(observed.pids_limit()));
-        found.extend(observed.full_mounts());
-        found.extend(observed.refusals(input.reports, &owners));
+        let faults = ServiceFaults { view, service, reported };
+        found.extend(faults.cpu_limit().into_iter().chain(faults.pids_limit()));
+        found.extend(faults.full_mounts());
+        found.extend(faults.refused_connections(input.reports, &owners));
     }
     found
 }
@@ -78,13 +78,13 @@ fn address_owners(view: &View) -> AddressOwners {
 }
 
 /// A service with the faults of its current tasks.
-struct Observed<'a> {
+struct ServiceFaults<'a> {
     view: &'a View,
     service: &'a Service,
-    reported: Vec<Reported<'a>>,
+    reported: Vec<TaskFaults<'a>>,
 }
 
-impl<'a> Observed<'a> {
+impl<'a> ServiceFaults<'a> {
     /// Jobs are meant to use what they get, and an autoscaler responds to load itself.
     fn cpu_limit(&self) -> Option<Detected> {
         let tasks =
@@ -124,7 +124,7 @@ impl<'a> Observed<'a> {
     }
 
     /// Leaves out connections among the replicas of a service, of which only an elected one may listen.
-    fn refusals(&self, reports: &Reports, owners: &AddressOwners) -> Vec<Detected> {
+    fn refused_connections(&self, reports: &Reports, owners: &AddressOwners) -> Vec<Detected> {
         let mut clients: BTreeMap<(ServiceId, u16), Vec<&Task>> = BTreeMap::new();
         for &(task, faults) in &self.reported {
             for address in &faults.refused_by {
@@ -135,13 +135,19 @@ impl<'a> Observed<'a> {
             }
         }
         let problem = |((server, port), tasks): ((ServiceId, u16), Vec<&Task>)| {
-            self.refusal(reports, self.view.service(server)?, port, &tasks)
+            self.refused_connection(reports, self.view.service(server)?, port, &tasks)
         };
         clients.into_iter().filter_map(problem).collect()
     }
 
     /// A server without replicas, or with a closed target port, has a problem of its own.
-    fn refusal(&self, reports: &Reports, server: &Service, port: u16, clients: &[&Task]) -> Option<Detected> {
+    fn refused_connection(
+        &self,
+        reports: &Reports,
+        server: &Service,
+        port: u16,
+        clients: &[&Task],
+    ) -> Option<Detected> {
         let replicas: Vec<&Task> = self
             .view
             .tasks_of_service(server.id)

@@ -160,7 +160,7 @@ fn explain(
     }
     let (template, slot) =
         task.map_or((replicas.service.template_id(), 0), |task| (task.template_id(), task.slot));
-    let mut refusals = refusals(replicas, task, now);
+    let mut refusals = node_refusals(replicas, task, now);
     refusals.retain(|refusal| task.and_then(|task| task.node).is_none_or(|node| node == refusal.node));
     let mut refusals: Vec<(&Node, NodeRefusal)> =
         refusals.into_iter().filter_map(|it| Some((&**view.node(it.node)?, it))).collect();
@@ -201,7 +201,7 @@ fn explain(
 }
 
 /// Returns the reason and the advice of each node for a task, or else for the current version.
-fn refusals(replicas: &Replicas<'_>, task: Option<&Task>, now: Timestamp) -> Vec<NodeRefusal> {
+fn node_refusals(replicas: &Replicas<'_>, task: Option<&Task>, now: Timestamp) -> Vec<NodeRefusal> {
     let (template, slot) =
         task.map_or((replicas.service.template_id(), 0), |task| (task.template_id(), task.slot));
     let mut refusals = scheduler::refusals(replicas.view, template, slot, now);
@@ -227,7 +227,7 @@ fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
             (PendingReason::Node, error) => error,
         };
         let (spec, slot) = (task.template_id(), if service.spec.binds_volumes() { task.slot } else { 0 });
-        let all = cache.entry((spec, slot)).or_insert_with(|| refusals(replicas, Some(task), now));
+        let all = cache.entry((spec, slot)).or_insert_with(|| node_refusals(replicas, Some(task), now));
         // A task of a global service can only run on its own node.
         let own = all.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node));
         let nodes = own.map(|refusal| node_finding(view, refusal)).collect();
@@ -264,7 +264,7 @@ fn lacks_eligible_node(replicas: &Replicas<'_>) -> bool {
 
 fn no_eligible_node(replicas: &Replicas<'_>, now: Timestamp) -> Finding {
     let reason = "no node is available and fulfils its constraints; tasks start as soon as one does";
-    let nodes = refusals(replicas, None, now).iter().map(|it| node_finding(replicas.view, it)).collect();
+    let nodes = node_refusals(replicas, None, now).iter().map(|it| node_finding(replicas.view, it)).collect();
     Finding { nodes, ..finding("no eligible node", replicas.service.meta.updated_at, reason, "") }
 }
 

@@ -8,7 +8,7 @@ use store::{Change, View};
 use super::queue::{dependencies, is_unscheduled_job};
 use super::step::{self, Refusal};
 use super::transaction::Transaction;
-use crate::trial_order::order_by_trial;
+use crate::step_order::order_by_dry_run;
 
 impl Transaction {
     /// Returns the steps in an order in which each is accepted.
@@ -80,7 +80,7 @@ impl Transaction {
             });
         let awaited: BTreeSet<&str> =
             remaining.iter().copied().filter(|_| has_updates).map(|step| step.name.as_str()).collect();
-        let ordered = order_by_trial(
+        let ordered = order_by_dry_run(
             remaining,
             |step, accepted| {
                 let mut names = step.spec().into_iter().flat_map(dependencies);

@@ -11,7 +11,7 @@ use store::{Change, View};
 
 use super::adjusted_releases;
 use super::transaction::Transaction;
-use crate::trial_order::{apply_trial, written_services};
+use crate::step_order::{apply_dry_run, written_services};
 use crate::{Control, Error};
 
 /// The refusal of a release.
@@ -113,7 +113,7 @@ impl Transaction {
             // A dry run accepts missing certificates.
             control.check_routes(view, &service.spec, view.service(service.id).map(Arc::as_ref))?;
         }
-        apply_trial(view, self.now, changes)
+        apply_dry_run(view, self.now, changes)
     }
 
     fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {

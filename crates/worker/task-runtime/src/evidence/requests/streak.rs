@@ -5,7 +5,7 @@
 
 use problem::node_report::requests::{FailingRequests, RequestOutcomes};
 
-use super::watch::{EXPIRY, NAMED_MAX, UNANSWERED_TIME, readings};
+use super::failure_detector::{EXPIRY, NAMED_MAX, UNANSWERED_TIME, readings};
 
 /// The time between the first and the last reported error, so that a burst is not reported.
 const ERROR_TIME: u64 = readings(8);
@@ -14,7 +14,7 @@ const SIGNIFICANCE: f64 = 0.004;
 
 /// Times are numbers of readings.
 #[derive(Default)]
-pub(super) struct Streak {
+pub(super) struct FailureStreak {
     report: FailingRequests,
     started_at: u64,
     continued_at: u64,
@@ -24,7 +24,7 @@ pub(super) struct Streak {
     arrivals: i32,
 }
 
-impl Streak {
+impl FailureStreak {
     /// Returns the streak after a reading.
     pub fn after(before: Option<Self>, outcomes: &RequestOutcomes, time: u64, now: i64) -> Option<Self> {
         if outcomes.successes > 0 || (outcomes.has_ignored && outcomes.faults.is_empty()) {

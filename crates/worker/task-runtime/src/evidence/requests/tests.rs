@@ -4,7 +4,7 @@ use problem::node_report::requests::{RequestFault, RequestOutcomes};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::watch::Watch;
+use super::failure_detector::FailureDetector;
 
 /// The readings of an hour.
 const HOUR: usize = 1800;
@@ -18,11 +18,14 @@ fn errors(fault: RequestFault, count: u64, others: u64) -> RequestOutcomes {
 }
 
 /// Returns the seconds until the state changes, within an hour.
-fn change(watch: &mut Watch, mut reading: impl FnMut(usize) -> Option<RequestOutcomes>) -> Option<usize> {
-    let was_failing = watch.failing().is_some();
+fn change(
+    detector: &mut FailureDetector,
+    mut reading: impl FnMut(usize) -> Option<RequestOutcomes>,
+) -> Option<usize> {
+    let was_failing = detector.failing().is_some();
     let index = (0..HOUR).find(|index| {
-        watch.advance(reading(*index), 0);
-        watch.failing().is_some() != was_failing
+        detector.advance(reading(*index), 0);
+        detector.failing().is_some() != was_failing
     });
     index.map(|index| 2 * (index + 1))
 }
@@ -64,7 +67,7 @@ fn an_hour_of_ordinary_traffic_is_no_failure() {
             let mut readings = ordinary_traffic(per_second, seed).into_iter();
 
             assert_eq!(
-                change(&mut Watch::default(), |_| readings.next()),
+                change(&mut FailureDetector::default(), |_| readings.next()),
                 None,
                 "{per_second}/s, seed {seed}"
             );
@@ -82,22 +85,22 @@ fn failures_begin_within_16_seconds_and_end_with_successes() {
         (errors(RequestFault::QueueFull, 4, 1), false),
         (successes(0), true),
     ] {
-        let mut watch = Watch::default();
-        assert_eq!(change(&mut watch, |_| Some(successes(2))), None);
+        let mut detector = FailureDetector::default();
+        assert_eq!(change(&mut detector, |_| Some(successes(2))), None);
 
-        assert!(change(&mut watch, |_| Some(reading.clone())).unwrap() <= 16, "{reading:?}");
+        assert!(change(&mut detector, |_| Some(reading.clone())).unwrap() <= 16, "{reading:?}");
 
-        let report = watch.failing().unwrap();
+        let report = detector.failing().unwrap();
         assert_eq!((report.is_outage, report.is_unanswered), (true, is_unanswered));
         assert_eq!(report.faults.first().map(|it| it.0), reading.faults.first().map(|it| it.0));
-        assert_eq!(change(&mut watch, |_| Some(reading.clone())), None);
-        assert_eq!(change(&mut watch, |_| Some(successes(2))), Some(6));
+        assert_eq!(change(&mut detector, |_| Some(reading.clone())), None);
+        assert_eq!(change(&mut detector, |_| Some(successes(2))), Some(6));
     }
 }
 
 #[test]
 fn ejected_replica_fails_until_it_answers() {
-    let (mut watch, mut failures) = (Watch::default(), 0);
+    let (mut detector, mut failures) = (FailureDetector::default(), 0);
     let mut reading = |index: usize| {
         let is_asked = failures < 6 || index.is_multiple_of(15);
         failures += u32::from(is_asked);
@@ -105,19 +108,22 @@ fn ejected_replica_fails_until_it_answers() {
         Some(RequestOutcomes { consecutive_failures: [("a".to_owned(), failures)].into(), ..outcomes })
     };
 
-    assert_eq!(change(&mut watch, &mut reading), Some(12));
-    assert_eq!(change(&mut watch, &mut reading), None);
-    assert!(watch.failing().is_some_and(|report| report.tasks.contains("a") && !report.is_outage));
-    assert_eq!(change(&mut watch, |_| Some(successes(2))), Some(2));
+    assert_eq!(change(&mut detector, &mut reading), Some(12));
+    assert_eq!(change(&mut detector, &mut reading), None);
+    assert!(detector.failing().is_some_and(|report| report.tasks.contains("a") && !report.is_outage));
+    assert_eq!(change(&mut detector, |_| Some(successes(2))), Some(2));
 }
 
 #[test]
 fn outage_with_one_request_a_minute_is_noticed_and_outlasts_its_visitors() {
     for reading in [errors(RequestFault::Status(500), 1, 0), successes(0)] {
-        let mut watch = Watch::default();
+        let mut detector = FailureDetector::default();
 
-        assert_eq!(change(&mut watch, |index| index.is_multiple_of(30).then(|| reading.clone())), Some(302));
-        assert_eq!(change(&mut watch, |_| None), Some(302));
+        assert_eq!(
+            change(&mut detector, |index| index.is_multiple_of(30).then(|| reading.clone())),
+            Some(302)
+        );
+        assert_eq!(change(&mut detector, |_| None), Some(302));
     }
 }
 
@@ -126,19 +132,19 @@ fn service_that_is_known_for_long_polling_may_hold_all_requests() {
     let answers = RequestOutcomes { long_requests: 60, ..successes(60) };
     let reading = |index: usize| Some(if index.is_multiple_of(30) { answers.clone() } else { successes(0) });
 
-    assert_eq!(change(&mut Watch::default(), reading), None);
+    assert_eq!(change(&mut FailureDetector::default(), reading), None);
 }
 
 #[test]
 fn report_is_bounded() {
-    let watches = (0..101).map(|service: u32| {
-        let mut watch = Watch::default();
+    let detectors = (0..101).map(|service: u32| {
+        let mut detector = FailureDetector::default();
         let faults = Vec::from_iter((510..530).map(|status| (RequestFault::Status(status), 1)));
-        change(&mut watch, |_| Some(RequestOutcomes { faults: faults.clone(), ..successes(0) })).unwrap();
-        (service.to_string(), watch)
+        change(&mut detector, |_| Some(RequestOutcomes { faults: faults.clone(), ..successes(0) })).unwrap();
+        (service.to_string(), detector)
     });
 
-    let section = super::section(&watches.collect());
+    let section = super::section(&detectors.collect());
 
     assert_eq!((section.len(), section["0"].faults.len()), (100, 8));
 }
@@ -147,17 +153,17 @@ fn report_is_bounded() {
 fn node_with_a_part_of_the_requests_reports_its_streak_within_16_seconds() {
     for reading in [errors(RequestFault::Status(500), 1, 0), successes(0)] {
         for period in 2..=5_usize {
-            let mut watch = Watch::default();
+            let mut detector = FailureDetector::default();
 
             for index in 0..8_usize {
-                watch.advance(index.is_multiple_of(period).then(|| reading.clone()), 0);
+                detector.advance(index.is_multiple_of(period).then(|| reading.clone()), 0);
             }
 
-            let report = watch.streak().unwrap();
+            let report = detector.streak().unwrap();
             assert_eq!((report.successes, report.is_outage, report.is_unanswered), (0, false, false));
             assert_eq!(report.faults.len(), reading.faults.len());
-            watch.advance(Some(successes(1)), 0);
-            assert_eq!(watch.streak(), None);
+            detector.advance(Some(successes(1)), 0);
+            assert_eq!(detector.streak(), None);
         }
     }
 }
@@ -166,10 +172,10 @@ fn node_with_a_part_of_the_requests_reports_its_streak_within_16_seconds() {
 fn ordinary_traffic_on_ten_nodes_has_too_few_streaks_for_the_leader() {
     let mut streaks = [0; HOUR];
     for node in 0..10 {
-        let mut watch = Watch::default();
+        let mut detector = FailureDetector::default();
         for (count, reading) in streaks.iter_mut().zip(ordinary_traffic(0.1, node)) {
-            watch.advance(Some(reading).filter(|it| *it != RequestOutcomes::default()), 0);
-            *count += u32::from(watch.streak().is_some());
+            detector.advance(Some(reading).filter(|it| *it != RequestOutcomes::default()), 0);
+            *count += u32::from(detector.streak().is_some());
         }
     }
 
@@ -186,10 +192,10 @@ fn answers(version: u32, served: u64, client_errors: u64) -> Option<RequestOutco
 #[test]
 fn only_4xx_is_a_failure_of_a_new_version_whose_predecessor_has_served() {
     for (served, version, expected) in [(9, 2, Some(18)), (9, 1, None), (1, 2, None)] {
-        let mut watch = Watch::default();
-        assert_eq!(change(&mut watch, |_| answers(1, served, 2)), None);
+        let mut detector = FailureDetector::default();
+        assert_eq!(change(&mut detector, |_| answers(1, served, 2)), None);
 
-        assert_eq!(change(&mut watch, |_| answers(version, 0, 2)), expected);
+        assert_eq!(change(&mut detector, |_| answers(version, 0, 2)), expected);
     }
 }
 
@@ -203,7 +209,7 @@ fn scanner_after_the_update_of_a_quiet_site_is_no_failure() {
             answers(1 + u32::from(index >= 900), served, scans).filter(|it| it.successes > 0)
         };
 
-        assert_eq!(change(&mut Watch::default(), reading), None, "seed {seed}");
+        assert_eq!(change(&mut FailureDetector::default(), reading), None, "seed {seed}");
     }
 }
 
@@ -213,20 +219,20 @@ fn requests_without_a_replica_fail_if_they_are_sustained() {
     for (period, expected) in [(1, Some(16)), (100, None)] {
         let reading = |index: usize| index.is_multiple_of(period).then(|| refused.clone());
 
-        assert_eq!(change(&mut Watch::default(), reading), expected);
+        assert_eq!(change(&mut FailureDetector::default(), reading), expected);
     }
 }
 
 #[test]
 fn first_requests_of_a_version_are_no_outage_while_their_clients_wait() {
     for has_abandoned in [false, true] {
-        let mut watch = Watch::default();
+        let mut detector = FailureDetector::default();
         let reading = |_: usize| answers(1, 0, 0).map(|it| RequestOutcomes { has_abandoned, ..it });
 
-        change(&mut watch, reading).unwrap();
-        assert_eq!(watch.failing().unwrap().is_outage, has_abandoned);
-        assert_eq!(change(&mut watch, reading), None);
-        assert!(watch.failing().unwrap().is_outage);
+        change(&mut detector, reading).unwrap();
+        assert_eq!(detector.failing().unwrap().is_outage, has_abandoned);
+        assert_eq!(change(&mut detector, reading), None);
+        assert!(detector.failing().unwrap().is_outage);
     }
 }
 
@@ -244,24 +250,24 @@ fn changed_route_fails_only_if_it_refuses_everybody() {
         (RouteReply(302), 0, 0, false),
     ];
     for (seed, (fault, changed_at, served, expected)) in (0..70_u64).zip(cases.into_iter().cycle()) {
-        let (mut random, mut watch) = (StdRng::seed_from_u64(seed), Watch::default());
-        assert_eq!(change(&mut watch, |_| answers(1, random.random_range(3..9), 1)), None);
+        let (mut random, mut detector) = (StdRng::seed_from_u64(seed), FailureDetector::default());
+        assert_eq!(change(&mut detector, |_| answers(1, random.random_range(3..9), 1)), None);
 
-        change(&mut watch, |index| {
+        change(&mut detector, |index| {
             let refusals = vec![(fault, random.random_range(1..50))];
             let (has_arrivals, has_route_changed) = (served > 0, index == changed_at);
             Some(RequestOutcomes { refusals, has_arrivals, has_route_changed, ..answers(1, served, 0)? })
         });
 
-        assert_eq!(watch.failing().map(|it| it.faults[0].0), expected.then_some(fault), "seed {seed}");
+        assert_eq!(detector.failing().map(|it| it.faults[0].0), expected.then_some(fault), "seed {seed}");
     }
 }
 
 #[test]
 fn failing_authentication_is_an_outage() {
-    let mut watch = Watch::default();
+    let mut detector = FailureDetector::default();
     let reading = RequestOutcomes { has_arrivals: false, ..errors(RequestFault::Authentication, 2, 0) };
 
-    assert_eq!(change(&mut watch, |_| Some(reading.clone())), Some(12));
-    assert!(watch.failing().unwrap().is_outage);
+    assert_eq!(change(&mut detector, |_| Some(reading.clone())), Some(12));
+    assert!(detector.failing().unwrap().is_outage);
 }

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
 
 use super::INTERVAL;
-use super::refusals::Refusals;
-use super::streak::Streak;
+use super::refused_requests::RefusedRequests;
+use super::streak::FailureStreak;
 
 /// The successes that outweigh an error, so that the score rises above about 5 % of errors. It is also the most that one
 /// reading changes the score, so that a short burst of any size is no failure.
@@ -39,14 +39,14 @@ pub(super) const fn readings(seconds: u64) -> u64 {
 
 /// The recent requests to one service.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(super) struct FailureDetector {
     time: u64,
     used_at: u64,
     successes: u64,
     long_requests: u64,
-    episode: Option<Episode>,
-    streak: Option<Streak>,
-    refusals: Refusals,
+    period: Option<FailurePeriod>,
+    streak: Option<FailureStreak>,
+    refusals: RefusedRequests,
     /// The versions at the last request that has succeeded, timed out or lost its client.
     tried_versions: BTreeSet<u32>,
     /// The time since which the replicas have been of versions whose clients all still wait.
@@ -55,14 +55,14 @@ pub(super) struct Watch {
 
 /// The time from a first sign of failure to the recovery.
 #[derive(Default)]
-struct Episode {
+struct FailurePeriod {
     report: FailingRequests,
     is_failing: bool,
     last_sign_at: u64,
     score: u64,
     /// The successes and faults of the latest readings.
     counts: VecDeque<(u64, Vec<(RequestFault, u64)>)>,
-    replicas: BTreeMap<String, Series>,
+    replicas: BTreeMap<String, ReplicaFailures>,
     /// The first reading with arrivals since the last answer, and the number of such readings.
     unanswered: Option<(u64, i32)>,
     /// The successes since the last sign, and the time of the first.
@@ -71,12 +71,12 @@ struct Episode {
 
 /// The consecutive failures of a replica, and the number of readings that had any.
 #[derive(Clone, Copy, Default)]
-struct Series {
+struct ReplicaFailures {
     failures: u32,
     readings: u32,
 }
 
-impl Watch {
+impl FailureDetector {
     /// Adds a reading, which is absent without traffic. `now` is in milliseconds since 1970-01-01 UTC.
     pub fn advance(&mut self, outcomes: Option<RequestOutcomes>, now: i64) {
         self.time += 1;
@@ -84,7 +84,7 @@ impl Watch {
         if let Some(outcomes) = outcomes {
             self.add(outcomes, now);
         }
-        self.episode.take_if(|episode| time - episode.last_sign_at > EXPIRY || episode.has_ended(time));
+        self.period.take_if(|period| time - period.last_sign_at > EXPIRY || period.has_ended(time));
     }
 
     fn add(&mut self, outcomes: RequestOutcomes, now: i64) {
@@ -106,15 +106,15 @@ impl Watch {
         self.untried_since = is_untried.then_some(self.untried_since.unwrap_or(time));
         let may_be_polling = self.may_be_polling();
         let long_share = self.update_long_share(&outcomes);
-        self.streak = Streak::after(self.streak.take(), &outcomes, time, now);
-        let episode = self.episode.get_or_insert_with(|| {
+        self.streak = FailureStreak::after(self.streak.take(), &outcomes, time, now);
+        let period = self.period.get_or_insert_with(|| {
             let first_versions = outcomes.versions.clone();
             let report = FailingRequests { since: now, first_versions, ..FailingRequests::default() };
-            Episode { report, last_sign_at: time, ..Episode::default() }
+            FailurePeriod { report, last_sign_at: time, ..FailurePeriod::default() }
         });
-        episode.add(outcomes, time, long_share);
-        if may_be_polling && episode.report.is_unanswered {
-            episode.report.is_outage = false;
+        period.add(outcomes, time, long_share);
+        if may_be_polling && period.report.is_unanswered {
+            period.report.is_outage = false;
         }
     }
 
@@ -123,8 +123,7 @@ impl Watch {
     }
 
     pub fn failing(&self) -> Option<&FailingRequests> {
-        let errors =
-            self.episode.as_ref().filter(|episode| episode.is_failing).map(|episode| &episode.report);
+        let errors = self.period.as_ref().filter(|period| period.is_failing).map(|period| &period.report);
         self.refusals.without_replica(self.time).or(errors).or(self.refusals.client_errors(self.time))
     }
 
@@ -156,7 +155,7 @@ impl Watch {
     }
 }
 
-impl Episode {
+impl FailurePeriod {
     fn add(&mut self, outcomes: RequestOutcomes, time: u64, long_share: f64) {
         let (weight, successes) = (outcomes.errors() * ERROR_WEIGHT, outcomes.successes);
         self.score = (self.score + weight)
@@ -188,9 +187,9 @@ impl Episode {
         for (task, &failures) in &outcomes.consecutive_failures {
             let before = previous.get(task).copied().filter(|it| it.failures <= failures).unwrap_or_default();
             let has_grown = failures > before.failures;
-            let series = Series { failures, readings: before.readings + u32::from(has_grown) };
-            has_failed |= has_grown && series.is_failing();
-            self.replicas.insert(task.clone(), series);
+            let replica = ReplicaFailures { failures, readings: before.readings + u32::from(has_grown) };
+            has_failed |= has_grown && replica.is_failing();
+            self.replicas.insert(task.clone(), replica);
         }
         has_failed
     }
@@ -227,7 +226,7 @@ impl Episode {
     }
 
     fn failing_tasks(&self) -> BTreeSet<String> {
-        let failing = self.replicas.iter().filter(|(_, series)| series.is_failing());
+        let failing = self.replicas.iter().filter(|(_, replica)| replica.is_failing());
         failing.map(|(task, _)| task.clone()).take(NAMED_MAX).collect()
     }
 
@@ -245,7 +244,7 @@ impl Episode {
     }
 }
 
-impl Series {
+impl ReplicaFailures {
     fn is_failing(self) -> bool {
         self.failures >= REPLICA_FAILURES && self.readings >= REPLICA_READINGS
     }

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutcomes};
 
-use super::watch::{EXPIRY, NAMED_MAX, readings};
+use super::failure_detector::{EXPIRY, NAMED_MAX, readings};
 
 const READINGS_MIN: u64 = 8;
 /// The numbers of readings with served requests that are needed, and that are kept.
@@ -20,7 +20,7 @@ const PAUSE_MAX: u64 = readings(70);
 const CHANGE_TIME: u64 = readings(6);
 
 #[derive(Default)]
-pub(super) struct Refusals {
+pub(super) struct RefusedRequests {
     /// The time and the oldest version of the last reading.
     last: (u64, Option<u32>),
     route_changed_at: Option<u64>,
@@ -30,19 +30,19 @@ pub(super) struct Refusals {
     history: VecDeque<(u64, bool)>,
     /// The longest time without any request since then.
     pause: u64,
-    client_errors: Option<Series>,
-    without_replica: Option<Series>,
+    client_errors: Option<RefusalPeriod>,
+    without_replica: Option<RefusalPeriod>,
 }
 
 #[derive(Default)]
-struct Series {
+struct RefusalPeriod {
     report: FailingRequests,
     first: u64,
     last: u64,
     readings: u64,
 }
 
-impl Series {
+impl RefusalPeriod {
     fn new(outcomes: &RequestOutcomes, time: u64, now: i64) -> Self {
         let first_versions = outcomes.versions.clone();
         let report =
@@ -62,15 +62,15 @@ impl Series {
     }
 }
 
-impl Refusals {
+impl RefusedRequests {
     pub fn add(&mut self, outcomes: &RequestOutcomes, time: u64, now: i64) {
         let version = outcomes.versions.first().copied();
         let (last_time, last_version) = std::mem::replace(&mut self.last, (time, version));
         self.pause = self.pause.max(time - last_time);
         self.without_replica.take_if(|it| version.is_some() || time - it.last > PAUSE_MAX);
         if outcomes.without_replica > 0 {
-            let series = self.without_replica.get_or_insert_with(|| Series::new(outcomes, time, now));
-            series.add(RequestFault::NoReplica, outcomes.without_replica, time);
+            let period = self.without_replica.get_or_insert_with(|| RefusalPeriod::new(outcomes, time, now));
+            period.add(RequestFault::NoReplica, outcomes.without_replica, time);
         }
         if outcomes.has_route_changed {
             self.route_changed_at = Some(time);
@@ -88,9 +88,10 @@ impl Refusals {
             self.client_errors = None;
         } else {
             for &(fault, count) in outcomes.refusals.iter().filter(|it| is_client_error(it.0)) {
-                let series = self.client_errors.get_or_insert_with(|| Series::new(outcomes, time, now));
-                series.add(fault, count, time);
-                series.report.last_versions.clone_from(&outcomes.versions);
+                let period =
+                    self.client_errors.get_or_insert_with(|| RefusalPeriod::new(outcomes, time, now));
+                period.add(fault, count, time);
+                period.report.last_versions.clone_from(&outcomes.versions);
             }
         }
     }
@@ -102,19 +103,19 @@ impl Refusals {
     }
 
     pub fn without_replica(&self, time: u64) -> Option<&FailingRequests> {
-        let series = self.without_replica.as_ref()?;
-        (series.readings >= READINGS_MIN && time - series.last <= PAUSE_MAX).then_some(&series.report)
+        let period = self.without_replica.as_ref()?;
+        (period.readings >= READINGS_MIN && time - period.last <= PAUSE_MAX).then_some(&period.report)
     }
 
     pub fn client_errors(&self, time: u64) -> Option<&FailingRequests> {
-        let series = self.client_errors.as_ref()?;
+        let period = self.client_errors.as_ref()?;
         let served = self.history.iter().filter(|it| it.1).count();
         let pause = self.history.iter().map(|it| it.0).fold(self.pause, u64::max);
         let had_served = served >= HISTORY_MIN && 2 * served > self.history.len();
         let has_lasted =
-            series.readings >= READINGS_MIN && series.last - series.first >= PAUSE_FACTOR * pause;
-        (had_served && has_lasted && pause <= EXPIRY && time - series.last <= EXPIRY)
-            .then_some(&series.report)
+            period.readings >= READINGS_MIN && period.last - period.first >= PAUSE_FACTOR * pause;
+        (had_served && has_lasted && pause <= EXPIRY && time - period.last <= EXPIRY)
+            .then_some(&period.report)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::Error;
 
 /// Returns the steps in the order in which they are accepted. A refused one is tried again after the others, which may
 /// release its port or route. `waits` gets the accepted steps, and is ignored when no step could continue.
-pub(crate) fn order_by_trial<T, E>(
+pub(crate) fn order_by_dry_run<T, E>(
     mut remaining: Vec<T>,
     waits: impl Fn(&T, &[T]) -> bool,
     mut attempt: impl FnMut(&T) -> Result<(), E>,
@@ -37,7 +37,7 @@ pub(crate) fn order_by_trial<T, E>(
 }
 
 /// Applies the changes of a step, and releases the ports of the former specs as the leader would.
-pub(crate) fn apply_trial(view: &mut View, now: Timestamp, mut changes: Vec<Change>) -> Result<(), Error> {
+pub(crate) fn apply_dry_run(view: &mut View, now: Timestamp, mut changes: Vec<Change>) -> Result<(), Error> {
     written_services(&mut changes).for_each(|service| service.endpoint.ports.clear());
     Ok(view.apply(view.index() + 1, now, changes)?)
 }
