@@ -3,10 +3,11 @@
 use control::Rotation;
 use encryption::{Progress, State};
 use engine_json as json;
-use http::{Extensions, HeaderMap, header};
+use http::{Extensions, HeaderMap};
 use model::{LabelUpdate, UserRole};
 
 use super::route_table::Routes;
+use super::service_overrides::is_own_client;
 use super::{ClientRole, cluster_settings};
 use crate::ApiError;
 use crate::audit_details::RevealedToken;
@@ -131,12 +132,6 @@ pub(super) async fn run_to_completion<T: Send + 'static>(
     result.map_err(|error| ApiError::internal(format!("the daemon failed: {error}; see its log")))?
 }
 
-/// Returns `true` for the client `drover`, which sends back all labels that it has read. Up to format version 4, it
-/// removes a setting by omitting its label.
-fn sends_all_labels(headers: &HeaderMap) -> bool {
-    headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Drover-Client/"))
-}
-
 async fn update(
     app: App,
     query: Query,
@@ -155,7 +150,8 @@ async fn update(
     let root_ca = spec.ca_config.take_root()?;
     let mut base = cluster.spec.clone();
     let mut response = respond::empty();
-    if sends_all_labels(&headers) {
+    // Up to format version 4, that client sends back all labels, and removes a setting by omitting its label.
+    if is_own_client(&headers) {
         base.labels = LabelUpdate::Complete(std::mem::take(&mut spec.labels)).apply(&base.labels).into();
     } else if base.labels.keys().any(|name| label::is_setting(name) && !spec.labels.contains_key(name)) {
         respond::add_warning(&mut response, "omitted settings are kept: an empty value removes a label");
