@@ -99,7 +99,7 @@ fn has_effect(view: &View, revision: &Revision) -> bool {
     let Some(previous) = previous.filter(|_| revision.action == RevisionAction::Update) else { return true };
     let (a, b) = (&previous.spec, &revision.spec);
     let mut changed =
-        a.labels.keys().chain(b.labels.keys()).filter(|key| a.labels.get(key) != b.labels.get(key));
+        a.labels.keys().chain(b.labels.keys()).filter(|&key| a.labels.get(key) != b.labels.get(key));
     changed.any(|key| key != label::SILENCE.name && (label::is_setting(key) || key.starts_with("traefik.")))
         || *a != model::ServiceSpec { labels: a.labels.clone(), ..b.clone() }
 }
