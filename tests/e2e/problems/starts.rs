@@ -16,7 +16,7 @@ fn failed_starts_are_named_and_remedied_and_false_alarms_are_silenced() {
     let _registry = start_registry(lab);
     let table = Table::open(lab);
 
-    table.check_timed(&Vec::from_iter([exits(lab), programs(lab), surroundings(lab)].into_iter().flatten()));
+    table.check_timed(&Vec::from_iter([exits(lab), programs(lab), host_failures(lab)].into_iter().flatten()));
 
     false_alarms::check(lab, &table);
 }
@@ -110,7 +110,7 @@ fn programs(lab: &Lab) -> Vec<Failure<'_>> {
     ]
 }
 
-fn surroundings(lab: &Lab) -> Vec<Failure<'_>> {
+fn host_failures(lab: &Lab) -> Vec<Failure<'_>> {
     let syslog =
         |protocol: &str| format!("--log-driver syslog --log-opt syslog-address={protocol}://127.0.0.1:5514");
     let file = format!("{ON_MANAGER} --mount type=bind,source=/run/group,target=/etc/group,readonly");

@@ -6,10 +6,10 @@ use serde_json::json;
 use super::*;
 
 mod copies;
+mod environment;
 mod identity;
 mod nodes;
 mod risks;
-mod surroundings;
 
 #[derive(Default)]
 struct Sides {
