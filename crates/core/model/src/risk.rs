@@ -81,6 +81,8 @@ risks! {
     RemovedRestriction = "removed-restriction",
     /// An entry point lacks the protection that another one has for the same port and path.
     OpenEntryPoint = "open-entry-point",
+    /// A service gets a new image, while its migration keeps the one that they have shared.
+    SkippedMigration = "skipped-migration",
 }
 
 impl Risk {

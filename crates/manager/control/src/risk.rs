@@ -136,6 +136,12 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
             .filter(|it| applies(it, spec) && !written_path::has_ended(view, spec, &it.finding))
             .map(|recorded| recorded.finding.clone()),
     );
+    if let Some(service) = view.service_by_name(&spec.name) {
+        found.retain(|it| {
+            it.risk != Risk::SkippedMigration
+                || !orchestrator::has_migration_with_image(view, service.id, spec)
+        });
+    }
     found.sort_by(|a, b| (a.risk, &a.text).cmp(&(b.risk, &b.text)));
     found.dedup();
     found
@@ -179,6 +185,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
             parts = ports.map(|it| format!("{} {:?}", it.target, it.host_ips)).collect();
             parts.push(spec.route_labels_hash());
         }
+        Risk::SkippedMigration => parts = vec![spec.task.container.image.clone()],
         Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],
         Risk::AbandonedData | Risk::MissingDirectory => {
             let binds = directory::binds(spec).filter(|it| !it.read_only || risk == Risk::MissingDirectory);

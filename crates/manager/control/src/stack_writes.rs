@@ -87,7 +87,19 @@ impl Control {
     ) -> Option<Box<DeploymentHold>> {
         let author = &self.proposer.author;
         let Some(writes) = &self.stack_writes else {
-            return service.hold.clone().filter(|hold| !author.is_deployment && hold.until.is_some());
+            if author.is_deployment || view.format() < FormatVersion::V5 {
+                return None;
+            }
+            // Only a deployment changes this label. A proxy may have sent its other requests on other connections.
+            let [old, new] =
+                [service.requested_spec(), spec].map(|it| it.labels.get(revision::STACK_IMAGE_LABEL));
+            let unrecognized = (new.is_some() && old != new).then(|| {
+                Box::new(DeploymentHold { deployment: format!("write at {}", view.index()), until: None })
+            });
+            return service.hold.clone().or(unrecognized).filter(|hold| {
+                hold.until.is_some()
+                    || orchestrator::skipped_migration(view, service, spec, &hold.deployment).is_some()
+            });
         };
         let deadline = self.proposer.now().plus(StackWrites::TIMEOUT);
         let until = writes.lacks_dependency(view, service.id, spec).then_some(deadline);

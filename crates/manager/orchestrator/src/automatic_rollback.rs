@@ -16,7 +16,6 @@ type Specs = BTreeMap<String, Option<ServiceSpec>>;
 /// The decision on a return to earlier specs, which keeps nothing of the failed versions.
 #[derive(Debug)]
 pub struct AutomaticRollback {
-    pub specs: Specs,
     /// It must not run, since it removes a restriction in a cluster that refuses risks.
     pub is_refused: bool,
     /// The end of the message about the failure, which names what it opens; empty if it opens nothing.
@@ -25,12 +24,12 @@ pub struct AutomaticRollback {
 
 impl AutomaticRollback {
     /// Decides on the return from the services of a view to earlier specs.
-    pub fn decide(view: &View, specs: Specs) -> Self {
+    pub fn decide(view: &View, specs: &Specs) -> Self {
         if view.format() < FormatVersion::V5 {
-            return Self { specs, is_refused: false, note: String::new() };
+            return Self { is_refused: false, note: String::new() };
         }
-        let after = view_with(view, &specs);
-        let mut opened = Vec::from_iter(removed_restrictions([view, &after], &specs));
+        let after = view_with(view, specs);
+        let mut opened = Vec::from_iter(removed_restrictions([view, &after], specs));
         let is_refused =
             !opened.is_empty() && view.cluster().is_some_and(|it| it.spec.labels.extensions().refuses_risks);
         opened.extend(specs.values().flatten().flat_map(|spec| returning([view, &after], spec)));
@@ -44,7 +43,7 @@ impl AutomaticRollback {
             (false, true) => format!("; the cluster refuses a rollback with the risk {risk}: {list}"),
             (false, false) => format!("; the rollback has the risk {risk}: {list}"),
         };
-        Self { specs, is_refused, note }
+        Self { is_refused, note }
     }
 }
 

@@ -7,6 +7,7 @@
 mod awaited;
 mod graph;
 mod hold;
+mod skipped_migration;
 mod state;
 
 use std::collections::BTreeSet;
@@ -23,10 +24,12 @@ use crate::{revision, rollout};
 use graph::Edge;
 pub(crate) use graph::depends_on;
 pub use hold::{dependencies_in_stack, hold_blockers};
+pub use skipped_migration::{has_migration_with_image, skipped_migration};
 pub(crate) use state::{has_failed, is_given_up};
 
 /// The time for which a first start waits for a dependency that does not exist. The services of a stack are created one
 /// after the other. A dependency that was removed will never appear, and whoever removed it does not need it.
+/// The exception is a [lost migration](awaited::lost_migration).
 const MISSING_SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lets a waiting service or update start if its dependencies are ready.
@@ -43,7 +46,9 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
         }
         Arc::make_mut(&mut service).is_awaiting_dependencies = false;
         draft.put(service);
-    } else if blockers.iter().any(|blocker| blocker.reason == BlockReason::Missing) {
+    } else if now < missing_service_deadline(&service)
+        && blockers.iter().any(|blocker| blocker.reason == BlockReason::Missing)
+    {
         draft.wake_at(missing_service_deadline(&service), Touched::for_service(id, ServiceExtent::Whole));
     }
 }
@@ -79,7 +84,7 @@ pub(crate) fn pending_blockers(view: &View, service: &Service, pending: &Pending
     if service.hold.is_some() {
         return pending.blockers.clone();
     }
-    let mut present = blockers(view, service.id, &pending.spec, Some(pending), |edge, _| {
+    let mut present = blockers(view, service.id, &pending.spec, Some(pending), &[], |edge, _| {
         listed(pending, edge).is_some() || has_changed_since(view, edge, pending.since)
     });
     let is_same = |a: &Blocker, b: &Blocker| a.service.eq_ignore_ascii_case(&b.service);
@@ -145,11 +150,24 @@ pub fn start_blockers(view: &View, service: &Service, now: Timestamp) -> Vec<Blo
     }
     let mut blockers = hold_blockers(view, service, &service.spec);
     if blockers.is_empty() {
-        blockers = self::blockers(view, service.id, &service.spec, None, |edge, reason| match reason {
-            BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
-            BlockReason::RolledBack => has_changed_since(view, edge, state::changed_at(view, service)),
-            reason => edge.is_direct || is_unfinished(edge, reason),
-        });
+        let revisions = view.revisions_of_service(service.id);
+        let of_version = revisions.filter(|it| it.spec.task.container == service.spec.task.container);
+        let deployments: Vec<&str> = of_version.map(|it| it.deployment.as_str()).collect();
+        blockers =
+            self::blockers(
+                view,
+                service.id,
+                &service.spec,
+                None,
+                &deployments,
+                |edge, reason| match reason {
+                    BlockReason::Missing => edge.is_direct && now < missing_service_deadline(service),
+                    BlockReason::RolledBack => {
+                        has_changed_since(view, edge, state::changed_at(view, service))
+                    }
+                    reason => edge.is_direct || is_unfinished(edge, reason),
+                },
+            );
     }
     let is_cancelled =
         view.latest_revision(service.id).is_some_and(|it| it.state == RevisionState::Cancelled);
@@ -173,7 +191,7 @@ pub fn update_blockers(
 ) -> Vec<Blocker> {
     let known = &service.spec.labels.extensions().dependencies;
     let edited = service.pending.as_deref().filter(|_| deployment.is_none());
-    blockers(view, service.id, spec, edited, |edge, reason| {
+    blockers(view, service.id, spec, edited, deployment.as_slice(), |edge, reason| {
         let is_added = edge.is_direct && !known.iter().any(|known| edge.has_name(&known.service));
         let is_awaited = match deployment {
             Some(deployment) => is_unfinished(edge, reason) || is_written_by(view, edge, deployment),
@@ -188,11 +206,13 @@ pub fn update_blockers(
 }
 
 /// Returns the dependencies that are not ready for a reason which `counts`. `pending` is the update that has waited so far.
+/// A lost migration of the `deployments` that have written the spec always counts.
 fn blockers(
     view: &View,
     id: ServiceId,
     spec: &ServiceSpec,
     pending: Option<&PendingUpdate>,
+    deployments: &[&str],
     counts: impl Fn(&Edge<'_>, BlockReason) -> bool,
 ) -> Vec<Blocker> {
     let edges = graph::edges(view, id, spec);
@@ -205,7 +225,9 @@ fn blockers(
     let mut named = BTreeSet::new();
     let blockers = edges.iter().filter_map(|edge| {
         let counts = |reason: &BlockReason| counts(edge, *reason);
+        let lost = awaited::lost_migration(view, spec, edge, deployments);
         let reason = match edge.target {
+            _ if lost.is_some() => lost,
             None => Some(BlockReason::Missing).filter(counts),
             // The next run of a scheduled job may be days away.
             Some(target) if target.requested_spec().schedule().is_some() => None,
@@ -254,6 +276,7 @@ fn is_written_by(view: &View, edge: &Edge<'_>, deployment: &str) -> bool {
     })
 }
 
-fn missing_service_deadline(service: &Service) -> Timestamp {
+/// Returns the time after which a first start waits for no missing service except a lost migration.
+pub(crate) fn missing_service_deadline(service: &Service) -> Timestamp {
     service.meta.created_at.plus(MISSING_SERVICE_TIMEOUT)
 }

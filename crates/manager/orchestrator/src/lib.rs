@@ -51,7 +51,8 @@ use store::{Draft, Env, Touched, View};
 pub use crate::automatic_rollback::AutomaticRollback;
 pub use crate::delayed_start::{DelayedStart, delayed_starts};
 pub use crate::dependencies::{
-    dependencies_in_stack, hold_blockers, interrupted_dependency, start_blockers, update_blockers,
+    dependencies_in_stack, has_migration_with_image, hold_blockers, interrupted_dependency,
+    skipped_migration, start_blockers, update_blockers,
 };
 pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;

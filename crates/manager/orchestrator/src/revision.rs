@@ -25,7 +25,7 @@ pub use history::{is_same_revision, latest, of_service, of_stack};
 pub use recording::{Author, discard, record};
 pub(crate) use recording::{apply, record_automatic_rollback};
 pub use references::{numbers, refer_to, requested};
-pub use restored_spec::{replaced_mounts, replaced_secrets};
+pub use restored_spec::{STACK_IMAGE_LABEL, replaced_mounts, replaced_secrets};
 pub use retention::{KeptNumbers, stack_numbers};
 pub use rollback::{
     Action, Rollback, RollbackError, Step, is_abandoned, target_after_scaling, worse_verdict,

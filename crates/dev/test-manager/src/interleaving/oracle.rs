@@ -48,7 +48,6 @@ pub struct Oracle {
     /// The last command that has asked for a version of each service.
     last_writers: BTreeMap<Name, u128>,
     last_rollbacks: BTreeMap<Name, u128>,
-    last_migration_removal: u128,
     files: BTreeMap<u128, StackFile>,
     /// The versions of the migration, in the order of their commands.
     migrations: Vec<u128>,
@@ -84,7 +83,6 @@ impl Oracle {
             Operation::Rollback(name) => {
                 self.last_rollbacks.insert(*name, *number);
             }
-            Operation::Remove(MIGRATION) => self.last_migration_removal = *number,
             Operation::Update(name, Edit::Force) => {
                 let forced = requested_version(&self.view, name);
                 let status = self.view.service_by_name(name).and_then(|it| it.reported_update_status());
@@ -175,12 +173,7 @@ impl Oracle {
         if !self.started.insert((name, version)) || may_be_restored {
             return;
         }
-        // Only a release remembers a dependency that the user has removed.
-        let is_waived = self.last_migration_removal > version && state(&self.view, version).is_none();
-        if name != MIGRATION
-            && !is_waived
-            && self.files.get(&version).is_some_and(|it| it.services.contains(&MIGRATION))
-        {
+        if name != MIGRATION && self.files.get(&version).is_some_and(|it| it.services.contains(&MIGRATION)) {
             // A later version of the migration replaces it.
             let mut sufficient = self.migrations.iter().skip_while(|it| **it != version);
             assert!(

@@ -31,7 +31,7 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
         }
     }
     let mut specs = BTreeMap::new();
-    rollback.steps.retain(|step| {
+    rollback.steps.retain_mut(|step| {
         let Some(release) = last_writers.get(step.name.as_str()) else { return false };
         let spec = match &step.action {
             Action::Create { target } => Some(target.spec.clone()),
@@ -39,18 +39,14 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
             Action::Remove { .. } => None,
             Action::Cancel { .. } | Action::Keep | Action::Skip => return true,
         };
-        specs.insert(step.name.clone(), spec.map(|it| crate::risk::with_format(view, &it).into_owned()));
-        true
-    });
-    let decision = AutomaticRollback::decide(view, specs);
-    for step in &mut rollback.steps {
-        if let (Action::Update { target, .. }, Some(Some(spec))) =
-            (&mut step.action, decision.specs.get(&step.name))
-        {
+        let spec = spec.map(|it| crate::risk::with_format(view, &it).into_owned());
+        if let (Action::Update { target, .. }, Some(spec)) = (&mut step.action, &spec) {
             Arc::make_mut(target).spec.clone_from(spec);
         }
-    }
-    decision
+        specs.insert(step.name.clone(), spec);
+        true
+    });
+    AutomaticRollback::decide(view, &specs)
 }
 
 /// Returns a restored spec with the later edits that are valid for it.

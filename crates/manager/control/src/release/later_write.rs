@@ -126,6 +126,8 @@ fn decide(view: &View, release: &Release, write: &LaterWrite<'_>) -> Effect {
     let has_ended = release.state.has_ended();
     if matches!(write.kind, WriteKind::StackRemoval) && !has_ended {
         Effect::End(Takeover::Removed)
+    } else if !has_ended && removes_changed_migration(view, release, write) {
+        Effect::TakeOver(Takeover::MigrationRemoved)
     } else if release.takeovers.contains_key(write.name) || mutant::is_active("later-write-undone") {
         Effect::None
     } else if let Some(step) = release.steps.iter().find(|it| it.name == write.name) {
@@ -137,6 +139,15 @@ fn decide(view: &View, release: &Release, write: &LaterWrite<'_>) -> Effect {
     } else {
         Effect::None
     }
+}
+
+/// Returns `true` for the removal of an unfinished migration that was taken over. The release still needs its success.
+fn removes_changed_migration(view: &View, release: &Release, write: &LaterWrite<'_>) -> bool {
+    matches!(write.kind, WriteKind::Removal)
+        && release.takeovers.get(write.name) == Some(&Takeover::MigrationChanged)
+        && view
+            .service_by_name(write.name)
+            .is_some_and(|job| !write.has_succeeded(view, revision::requested(view, job)))
 }
 
 fn decide_for_step(view: &View, release: &Release, step: &ReleaseStep, write: &LaterWrite<'_>) -> Effect {
@@ -182,8 +193,7 @@ fn decide_for_result(view: &View, release: &Release, result: &StepResult, write:
         WriteKind::Edit(_) | WriteKind::Deployment(_) | WriteKind::Replacement => Takeover::Changed,
         WriteKind::Removal | WriteKind::StackRemoval => Takeover::Removed,
     };
-    let has_succeeded =
-        write.revision(id).into_iter().chain(stored).any(|it| it.state == RevisionState::Succeeded);
+    let has_succeeded = write.has_succeeded(view, id);
     Effect::TakeOver(if has_succeeded || matches!(result.action, StepAction::Remove | StepAction::Cancel) {
         Takeover::Lossless
     } else if queue::needs_completion(view, release, write.name) {
@@ -198,6 +208,11 @@ fn of_migration(loss: Takeover) -> Takeover {
 }
 
 impl LaterWrite<'_> {
+    fn has_succeeded(&self, view: &View, id: RevisionId) -> bool {
+        let stored = view.revision(id).map(|it| &**it);
+        self.revision(id).into_iter().chain(stored).any(|it| it.state == RevisionState::Succeeded)
+    }
+
     fn revision(&self, id: RevisionId) -> Option<&Revision> {
         self.changes.iter().find_map(|change| {
             let Change::Put(Object::Revision(revision)) = change else { return None };

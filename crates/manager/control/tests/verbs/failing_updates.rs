@@ -176,13 +176,12 @@ async fn rollback_between_random_specs_names_what_it_opens() {
             std::collections::BTreeMap::from([("web".to_owned(), Some(spec))])
         };
 
-        let found = orchestrator::AutomaticRollback::decide(draft.view(), specs(earlier));
+        let found = orchestrator::AutomaticRollback::decide(draft.view(), &specs(earlier));
 
         let [_, allow, published] = earlier;
         let (loses, widens) = (allow == 0 && failed[1] != 0, (allow, failed[1]) == (1, 2));
         let returns = published != 0 && failed[2] == 0;
         let named = ["loses", "earlier value", "returns"].map(|it| found.note.contains(it));
-        assert_eq!(found.specs, specs(earlier), "{seed}");
         assert_eq!(named, [loses, widens, returns], "{seed}");
         assert_eq!(found.is_refused, refuses && (loses || widens), "{seed}");
     }
@@ -196,7 +195,7 @@ async fn rollback_names_at_most_ten_openings() {
         let earlier = crate::support::spec(&format!("web {}", ports.join(" ")));
         let specs = [("web".to_owned(), Some(earlier))].into();
 
-        let note = orchestrator::AutomaticRollback::decide(&cluster.manager.view(), specs).note;
+        let note = orchestrator::AutomaticRollback::decide(&cluster.manager.view(), &specs).note;
 
         assert_eq!(note.matches(" returns").count(), 10, "{note}");
         assert!(note.ends_with(end), "{note}");

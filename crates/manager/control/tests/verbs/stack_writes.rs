@@ -1,6 +1,9 @@
 //! The writes of `docker stack deploy`, which come in any order.
 
-use control::{StackWrites, WriteProgress};
+use control::{RiskFacts, StackWrites, WriteProgress};
+use model::Risk;
+use orchestrator::revision::STACK_IMAGE_LABEL;
+use store::Change;
 
 use crate::planned_cluster::{PlannedCluster, write};
 use crate::support::spec;
@@ -15,7 +18,10 @@ fn web(image: &str) -> String {
 
 /// Writes services, with a second after each.
 async fn deploy(cluster: &mut PlannedCluster, services: &[&str]) -> StackWrites {
-    let mut writes = StackWrites::new("shop".into());
+    resume(cluster, StackWrites::new("shop".into()), services).await
+}
+
+async fn resume(cluster: &mut PlannedCluster, mut writes: StackWrites, services: &[&str]) -> StackWrites {
     for words in services {
         let control = writes.add(&cluster.manager.control, &spec(&format!("{words} stack=shop"))).unwrap();
         write(&control, words).await;
@@ -98,4 +104,84 @@ async fn service_update_stops_a_migration_that_does_not_end() {
     cluster.run(20).await;
 
     assert_eq!(cluster.running("web"), "v2");
+}
+
+#[tokio::test]
+async fn nothing_starts_after_the_removal_or_rollback_of_its_unfinished_migration() {
+    for is_removed in [true, false] {
+        let mut cluster = PlannedCluster::with(&[&migrate("v1"), &web("v1")]).await;
+        let [early, late] = ["early", "late"].map(|name| web("v2").replace("web", name));
+        let writes = deploy(&mut cluster, &[&early, &migrate("v2")]).await;
+
+        if is_removed {
+            cluster.manager.control.remove_service("migrate").await.unwrap();
+        } else {
+            cluster.roll_back("migrate").await;
+            // The rollback is then no longer the latest revision.
+            write_labeled(&cluster.manager.control, &migrate("v1")).await;
+        }
+        resume(&mut cluster, writes, &[&web("v2"), &late]).await;
+        cluster.run(100).await;
+        assert_eq!(
+            ["web", "early", "late"].map(|name| cluster.running(name)),
+            ["v1", "", ""],
+            "{is_removed}"
+        );
+
+        deploy(&mut cluster, &[&migrate("v2"), &web("v2"), &early, &late]).await;
+        cluster.run(20).await;
+        assert_eq!(["web", "early", "late"].map(|name| cluster.running(name)), ["v2"; 3], "{is_removed}");
+    }
+}
+
+/// Writes a service with the label of `docker stack deploy`.
+async fn write_labeled(control: &control::Control, words: &str) {
+    let mut spec = spec(&format!("{words} stack=shop"));
+    spec.labels.insert(STACK_IMAGE_LABEL.into(), spec.task.container.image.clone());
+    match control.view().service_by_name(&spec.name) {
+        Some(service) => control.update_service(service.id, service.meta.version, spec).await.unwrap(),
+        None => drop(control.create_service(spec).await.unwrap()),
+    }
+}
+
+fn has_skipped_migration(cluster: &PlannedCluster) -> bool {
+    let web = cluster.manager.service("web");
+    let risks = control::risks(&cluster.manager.view(), web.requested_spec(), &RiskFacts::default());
+    risks.iter().any(|it| it.finding.risk == Risk::SkippedMigration)
+}
+
+#[tokio::test]
+async fn new_image_waits_for_the_write_of_its_migration_on_any_connection_and_then_has_a_risk() {
+    for (is_recognized, refuses, migration, expected) in [
+        (false, true, Some("v2"), "v2"),
+        (false, false, Some("bad"), "v1"),
+        (false, false, None, "v2"),
+        (true, false, None, "v2"),
+        (true, true, None, "v1"),
+    ] {
+        let mut cluster = PlannedCluster::with(&[]).await;
+        let control = cluster.manager.control.clone();
+        let mut settings = model::Cluster::clone(control.view().cluster().unwrap());
+        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
+        cluster.manager.put(vec![Change::Put(settings.into())]).await;
+        write_labeled(&control, &migrate("v1")).await;
+        write_labeled(&control, &web("v1")).await;
+        cluster.run(20).await;
+
+        let mut writes = StackWrites::new("shop".into());
+        let recognized = writes.add(&control, &spec("web stack=shop")).filter(|_| is_recognized);
+        write_labeled(recognized.as_ref().unwrap_or(&control), &web("v2")).await;
+        control.end_holds(&writes, WriteProgress::Ended).await.unwrap();
+        cluster.run(50).await;
+        assert_eq!(cluster.status("web"), "update waits for migrate to be deployed");
+        if let Some(image) = migration {
+            write_labeled(&control, &migrate(image)).await;
+        }
+        cluster.run(30).await;
+
+        assert_eq!(cluster.running("web"), expected, "{is_recognized} {refuses} {migration:?}");
+        assert_eq!(has_skipped_migration(&cluster), migration.is_none());
+        write_labeled(&control, &migrate("v2")).await;
+        assert!(!has_skipped_migration(&cluster));
+    }
 }

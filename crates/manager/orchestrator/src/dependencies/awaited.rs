@@ -1,13 +1,15 @@
-//! Dependencies that a pending update already waits for.
+//! Dependencies that an update or a first start already waits for.
 //!
 //! Scaling or editing a service clears its update status, and removes failed tasks. The absence of a failure therefore
 //! starts no update: the revisions of the dependency have to show that a new version has succeeded.
 
 use model::{
-    BlockReason, Blocker, Condition, RevisionAction, RevisionState, Service, ServiceSpec, TaskSpec, Timestamp,
+    BlockReason, Blocker, Condition, FormatVersion, RevisionAction, RevisionState, Service, ServiceSpec,
+    TaskSpec, Timestamp,
 };
 use store::View;
 
+use super::graph::Edge;
 use super::state;
 
 /// Returns the reason why a dependency, which is the `listed` blocker of an update, has not succeeded yet. The update
@@ -43,6 +45,39 @@ pub(super) fn missing_success(
         && matches!(last_reason, NotUpdated | Paused | RolledBack | Failed)
         && revision.is_some_and(|it| it.state != RevisionState::Succeeded);
     is_monitored.then(|| if state::has_failed(view, service, condition) { Failed } else { NotUpdated })
+}
+
+/// Returns what has happened to a migration that one of the `deployments` of a spec has written, if it was removed or
+/// rolled back before it succeeded.
+pub(super) fn lost_migration(
+    view: &View,
+    spec: &ServiceSpec,
+    edge: &Edge<'_>,
+    deployments: &[&str],
+) -> Option<BlockReason> {
+    if edge.dependency.condition != Condition::Completed
+        || deployments.is_empty()
+        || view.format() < FormatVersion::V5
+    {
+        return None;
+    }
+    let (reason, lost_by) = match edge.target {
+        Some(job) => (BlockReason::RolledBack, restored_by(view, job)?),
+        None => (BlockReason::Missing, u32::MAX),
+    };
+    let is_write = |action: RevisionAction| matches!(action, RevisionAction::Create | RevisionAction::Update);
+    let written = view.revisions_of_stack(spec.stack()?, 0..=u32::MAX).rfind(|it| {
+        edge.has_name(&it.spec.name)
+            && edge.target.is_none_or(|job| job.id == it.id.service)
+            && is_write(it.action)
+            && !it.deployment.is_empty()
+            && deployments.contains(&it.deployment.as_str())
+    })?;
+    let numbers = written.id.number..lost_by;
+    let since = view.revisions_of_service(written.id.service).filter(|it| numbers.contains(&it.id.number));
+    let has_succeeded =
+        since.take_while(|it| is_write(it.action)).any(|it| it.state == RevisionState::Succeeded);
+    (!numbers.is_empty() && !has_succeeded && written.spec.schedule().is_none()).then_some(reason)
 }
 
 /// Returns the revision by which a service has returned to the tasks that it has, by a rollback or by an update to those of

@@ -30,7 +30,12 @@ pub fn dependencies_in_stack<'a>(view: &'a View, id: ServiceId, spec: &'a Servic
 pub fn hold_blockers(view: &View, service: &Service, spec: &ServiceSpec) -> Vec<Blocker> {
     let Some(hold) = &service.hold else { return Vec::new() };
     let blocker = |name: &str, reason| Blocker { service: name.to_owned(), reason, revision: None };
-    let awaited = hold.until.map(|_| dependencies_in_stack(view, service.id, spec)).unwrap_or_default();
+    let awaited = match hold.until {
+        Some(_) => dependencies_in_stack(view, service.id, spec),
+        None => BTreeSet::from_iter(
+            super::skipped_migration(view, service, spec, &hold.deployment).map(|job| job.spec.name.as_str()),
+        ),
+    };
     let run = is_running_migration(view, service).then(|| blocker(&spec.name, BlockReason::StillRunning));
     awaited.into_iter().map(|name| blocker(name, BlockReason::NotDeployed)).chain(run).collect()
 }
@@ -66,6 +71,7 @@ fn cancel_expired(draft: &mut Draft, id: ServiceId, now: Timestamp) {
 /// Ends the hold of a service if it has expired, was cancelled, or has nothing to wait for.
 pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
     cancel_expired(draft, id, now);
+    let migration_deadline = super::skipped_migration::plan(draft, id, now);
     let view = draft.view();
     let Some(service) = view.service(id) else { return };
     let Some(DeploymentHold { deployment, until }) = service.hold.as_deref() else { return };
@@ -74,6 +80,7 @@ pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
     let mut next = Service::clone(service);
     next.hold = Some(Box::new(DeploymentHold { deployment: deployment.clone(), until }));
     let mut blockers = hold_blockers(view, &next, next.requested_spec());
+    blockers.retain(|it| it.reason != BlockReason::NotDeployed || until.or(migration_deadline).is_some());
     if blockers.is_empty() {
         next.hold = None;
         blockers = super::update_blockers(view, service, service.requested_spec(), Some(deployment.as_str()));

@@ -51,7 +51,9 @@ pub(super) fn of_dependencies(view: &View, service: &Service, now: Timestamp) ->
     }
     let mut blockers = dependencies::start_blockers(view, service, now);
     // A first start stops waiting for these.
-    blockers.retain(|blocker| blocker.reason != BlockReason::Missing);
+    if now < dependencies::missing_service_deadline(service) {
+        blockers.retain(|blocker| blocker.reason != BlockReason::Missing);
+    }
     of_blockers(&blockers)
 }
 

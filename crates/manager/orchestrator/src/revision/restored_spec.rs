@@ -12,7 +12,7 @@ use store::View;
 use crate::revision::history::is_same_revision;
 
 /// The label in which deployments record the image as their files name it.
-const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
+pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 
 /// Returns `true` if a revision only tunes its predecessor. After a failure, it is a new attempt.
 pub(crate) fn is_tuning(view: &View, revision: &Revision) -> bool {

@@ -97,10 +97,10 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
         && service_plan.service.previous.is_some()
         && let Some((earlier, version)) = service_plan.service.automatic_rollback_target()
     {
-        let AutomaticRollback { specs, is_refused, note } =
-            AutomaticRollback::decide(service_plan.view(), [(earlier.name.clone(), Some(earlier))].into());
-        if !is_refused && let Some(spec) = specs.into_values().flatten().next() {
-            roll_back(service_plan, (spec, version), format!("update rolled back {due_to}{note}"));
+        let specs = [(earlier.name.clone(), Some(earlier.clone()))].into();
+        let AutomaticRollback { is_refused, note } = AutomaticRollback::decide(service_plan.view(), &specs);
+        if !is_refused {
+            roll_back(service_plan, (earlier, version), format!("update rolled back {due_to}{note}"));
         } else {
             let message = format!("update paused {due_to}{note}");
             set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
