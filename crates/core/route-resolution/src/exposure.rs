@@ -1,10 +1,10 @@
 //! Who can reach which port and path of a service from outside of the cluster.
 
+mod change_set;
+mod comparison;
 mod entry_point;
-mod gap;
+mod history;
 mod selection;
-mod succession;
-mod write;
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -14,10 +14,10 @@ use model::ServiceSpec;
 use route::{AddressRange, Host, Middleware, Route};
 use store::View;
 
+pub use change_set::{ChangeSet, ReroutedUrl};
+pub use comparison::{Bypass, Comparison, missing_in_share};
 pub use entry_point::{Address, EntryPoint, restriction_name};
-pub use gap::{Comparison, Gap, missing_in_share};
-pub use succession::Loss;
-pub use write::{Transfer, Write};
+pub use history::MissingRestriction;
 
 /// The entry points of a service.
 pub struct Exposure<'v> {
@@ -41,7 +41,7 @@ impl<'v> Exposure<'v> {
     /// Returns the entry points whose address lists have no effect, since all clients are trusted proxies.
     pub fn with_ineffective_lists(&self) -> Vec<&EntryPoint> {
         let proxies = self.view.cluster().map(|it| &it.spec.labels.extensions().trusted_proxies);
-        if !proxies.is_some_and(|it| AddressRange::are_all(&it.ranges)) {
+        if !proxies.is_some_and(|it| AddressRange::covers_address_family(&it.ranges)) {
             return Vec::new();
         }
         let is_list = |it: &Middleware| matches!(it, Middleware::Allow(_) | Middleware::Deny(_));

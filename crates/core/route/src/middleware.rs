@@ -121,7 +121,7 @@ impl Middleware {
 
     /// Returns `true` for a list of allowed addresses that has all of IPv4 or of IPv6.
     pub fn allows_everyone(&self) -> bool {
-        matches!(self, Self::Allow(ranges) if AddressRange::are_all(ranges))
+        matches!(self, Self::Allow(ranges) if AddressRange::covers_address_family(ranges))
     }
 
     /// Returns the memory that it takes.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{FormatVersion, PredefinedNetwork, Risk, Service, ServiceSpec};
 use route::Middleware;
-use route_resolution::{Address, Comparison, EntryPoint, Exposure, Gap, Write, restriction_name};
+use route_resolution::{Address, Bypass, ChangeSet, Comparison, EntryPoint, Exposure, restriction_name};
 use store::{Draft, Key, View};
 
 /// The limit of the openings that a message names.
@@ -79,10 +79,12 @@ fn removed_restrictions(views @ [before, _]: [&View; 2], specs: &Specs) -> BTree
             loses(restricted.to_string(), option)
         }
     };
-    let write =
-        Write { view: before, specs: specs.iter().map(|(name, it)| (name.as_str(), it.as_ref())).collect() };
+    let changes = ChangeSet {
+        view: before,
+        specs: specs.iter().map(|(name, it)| (name.as_str(), it.as_ref())).collect(),
+    };
     let mut found: BTreeSet<String> =
-        write.transfers(Comparison::Options).into_iter().map(|it| loses(it.url, it.option)).collect();
+        changes.rerouted_urls(Comparison::Options).into_iter().map(|it| loses(it.url, it.option)).collect();
     let mut affected = BTreeSet::new();
     for service in specs.keys().filter_map(|name| before.service_by_name(name)) {
         affected.insert(service.id);
@@ -94,11 +96,11 @@ fn removed_restrictions(views @ [before, _]: [&View; 2], specs: &Specs) -> BTree
         else {
             continue;
         };
-        for gap in new.removed_restrictions(&old, Comparison::Options) {
-            found.insert(describe(gap.open, gap.restricted, gap.option));
+        for bypass in new.removed_restrictions(&old, Comparison::Options) {
+            found.insert(describe(bypass.open, bypass.restricted, bypass.option));
         }
         // An earlier password or server may admit other users.
-        for Gap { open, restricted, .. } in new.removed_restrictions(&old, Comparison::Values) {
+        for Bypass { open, restricted, .. } in new.removed_restrictions(&old, Comparison::Values) {
             let changed = restricted.restrictions.iter().filter(|it| {
                 matches!(it, Middleware::BasicAuth(_) | Middleware::ForwardAuth(_))
                     && !open.restrictions.contains(it)

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
 use route::{AuthServer, Route, Scheme};
-use route_resolution::{Comparison, Exposure, Gap, Resolution, Write, assigned_routes};
+use route_resolution::{Bypass, ChangeSet, Comparison, Exposure, Resolution, assigned_routes};
 use router::{AuthError, AuthTransport, Client, RequestHead, Router};
 use store::{Draft, View};
 use testkit::encryption::change_cluster;
@@ -50,8 +50,8 @@ fn cluster(hosts: &[&str], services: Vec<Service>) -> View {
     draft.view().clone()
 }
 
-fn open(gaps: &[Gap<'_>]) -> String {
-    gaps.iter().map(|gap| gap.open.to_string()).collect()
+fn open(bypasses: &[Bypass<'_>]) -> String {
+    bypasses.iter().map(|bypass| bypass.open.to_string()).collect()
 }
 
 #[test]
@@ -129,10 +129,10 @@ fn protected_requests_are_followed_through_a_whole_write() {
             service
         });
         let view = cluster(&[], vec![web, old]);
-        let mut write = Write::of(&view, &new.spec);
-        write.specs.extend(is_removed.then_some(("admin", None)));
+        let mut changes = ChangeSet::of(&view, &new.spec);
+        changes.specs.extend(is_removed.then_some(("admin", None)));
 
-        let found: String = write.transfers(Comparison::Options).into_iter().map(|it| it.to).collect();
+        let found: String = changes.rerouted_urls(Comparison::Options).into_iter().map(|it| it.to).collect();
 
         assert_eq!(found, expected, "{admin}, {added}");
     }
@@ -188,7 +188,7 @@ fn returning_url_is_searched_in_a_limited_number_of_revisions() {
             view.apply_unchecked(&store::Change::Put(revision.into()));
         }
 
-        assert_eq!(Exposure::of(&view, &open.spec).losses_of_added_urls(&open.spec).len(), expected);
+        assert_eq!(Exposure::of(&view, &open.spec).missing_in_added_urls(&open.spec).len(), expected);
     }
 }
 

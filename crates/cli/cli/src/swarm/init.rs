@@ -79,7 +79,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
-    arguments.settings.webhook.try_out(context, &request.spec).await;
+    arguments.settings.webhook.send_trial(context, &request.spec).await;
     match arguments.settings.data_path_encryption {
         Some(true) => encryption::wait(context, Goal::Enabled, Output::Quiet).await,
         None if !arguments.force_new_cluster => recommend_encryption(context, &arguments.settings).await,

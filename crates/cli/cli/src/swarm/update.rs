@@ -66,7 +66,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if spec.has_autolock() && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
-    arguments.settings.webhook.try_out(context, &spec).await;
+    arguments.settings.webhook.send_trial(context, &spec).await;
     if arguments.settings.hold_format.is_some() {
         active_format::print(context).await?;
     }

@@ -32,7 +32,7 @@ impl WebhookFlags {
     }
 
     /// Sends a trial if the flags name the receiver. A failure is only a warning, since the settings are stored.
-    pub(super) async fn try_out(&self, context: &mut Context, stored: &SwarmSpec) {
+    pub(super) async fn send_trial(&self, context: &mut Context, stored: &SwarmSpec) {
         if (self.url.is_some() || self.format.is_some())
             && stored.labels.contains_key(label::WEBHOOK_URL.name)
         {

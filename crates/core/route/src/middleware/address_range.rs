@@ -37,7 +37,7 @@ impl AddressRange {
     }
 
     /// Returns `true` if they have all addresses of IPv4 or of IPv6.
-    pub fn are_all(ranges: &[Self]) -> bool {
+    pub fn covers_address_family(ranges: &[Self]) -> bool {
         let [v4, v6] = Self::count(ranges);
         v4 > u128::from(u32::MAX) || v6 == u128::MAX
     }

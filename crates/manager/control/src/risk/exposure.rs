@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use model::{Cluster, LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
 use route::{Middleware, Reference, Route};
 use route_resolution::{
-    Comparison, Exposure, Gap, Loss, Transfer, Write, missing_in_share, restriction_name,
+    Bypass, ChangeSet, Comparison, Exposure, MissingRestriction, ReroutedUrl, missing_in_share,
+    restriction_name,
 };
 use store::{Draft, View};
 
@@ -39,7 +40,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
         return found;
     }
     let mut causes = Vec::new();
-    for Loss { entry, option, service } in after.losses_of_added_urls(&spec) {
+    for MissingRestriction { entry, option, service } in after.missing_in_added_urls(&spec) {
         causes.push(format!("{entry} lacks the option {option} that it had in service '{service}'"));
     }
     if let Some((service, present)) = service.zip(present) {
@@ -47,8 +48,8 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
         causes.extend(removals(&before, &after, comparison));
         causes.extend(removals_of_dependents(view, service, &spec, comparison));
     }
-    let transfers = Write::of(view, &spec).transfers(comparison);
-    causes.extend(transfers.iter().filter(|it| !facts.created.contains(&it.from)).map(describe_transfer));
+    let rerouted = ChangeSet::of(view, &spec).rerouted_urls(comparison);
+    causes.extend(rerouted.iter().filter(|it| !facts.created.contains(&it.from)).map(describe_rerouting));
     found.extend(short_list(causes).map(|text| RiskFinding::new(Risk::RemovedRestriction, text, remedy)));
     found
 }
@@ -62,14 +63,17 @@ pub fn removal_risks(view: &View, removed: &[String], specs: &[&ServiceSpec]) ->
     }
     let specs: Vec<_> = specs.iter().map(|it| with_format(view, it)).collect();
     let written = specs.iter().map(|it| (it.name.as_str(), Some(&**it)));
-    let write = Write { view, specs: names.iter().map(|it| (it.as_str(), None)).chain(written).collect() };
-    let transfers = write.transfers(Comparison::Options).into_iter().filter(|it| names.contains(&it.from));
+    let changes =
+        ChangeSet { view, specs: names.iter().map(|it| (it.as_str(), None)).chain(written).collect() };
+    let rerouted =
+        changes.rerouted_urls(Comparison::Options).into_iter().filter(|it| names.contains(&it.from));
     let remedy = "give that service a route with this URL and option";
-    let finding = |it: &Transfer| RiskFinding::new(Risk::RemovedRestriction, describe_transfer(it), remedy);
-    transfers.take(WARNINGS_MAX).map(|it| (it.from.clone(), finding(&it))).collect()
+    let finding =
+        |it: &ReroutedUrl| RiskFinding::new(Risk::RemovedRestriction, describe_rerouting(it), remedy);
+    rerouted.take(WARNINGS_MAX).map(|it| (it.from.clone(), finding(&it))).collect()
 }
 
-fn describe_transfer(Transfer { from: _, to, url, option }: &Transfer) -> String {
+fn describe_rerouting(ReroutedUrl { from: _, to, url, option }: &ReroutedUrl) -> String {
     format!("service '{to}' gets requests of {url} without its option {option}")
 }
 
@@ -231,7 +235,7 @@ fn ignored_constraint(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Option<Ris
 }
 
 fn open_entry_points(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Vec<RiskFinding> {
-    let describe = |Gap { open, restricted, option }: Gap<'_>| {
+    let describe = |Bypass { open, restricted, option }: Bypass<'_>| {
         let text =
             format!("{open} leads to the same port and path as {restricted}, without its option {option}");
         let remedy = match open.route() {
@@ -259,7 +263,7 @@ fn removals(before: &Exposure<'_>, after: &Exposure<'_>, comparison: Comparison)
         Comparison::Values => "removed or changed",
     };
     let describe =
-        |Gap { open, restricted, option }: Gap<'_>| match open.to_string() == restricted.to_string() {
+        |Bypass { open, restricted, option }: Bypass<'_>| match open.to_string() == restricted.to_string() {
             true => format!("the option {option} of {restricted} is {verb}"),
             false => format!("{open} gets requests of {restricted} without its option {option}"),
         };

@@ -7,11 +7,11 @@ use model::ServiceSpec;
 use route::Route;
 use store::View;
 
-use super::gap::removed_option;
+use super::comparison::removed_option;
 use super::{Comparison, EntryPoint, is_same_url, restriction_name, selection};
 
 /// Creations, updates and removals of services that apply together.
-pub struct Write<'w> {
+pub struct ChangeSet<'w> {
     /// The state before it.
     pub view: &'w View,
     /// The specs after it by the names of their services; `None` for a removal.
@@ -20,7 +20,7 @@ pub struct Write<'w> {
 
 /// Requests of a protected URL that another service with the same image gets without an option.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Transfer {
+pub struct ReroutedUrl {
     pub from: String,
     pub to: String,
     pub url: String,
@@ -29,7 +29,7 @@ pub struct Transfer {
 
 type Routes<'s> = (&'s ServiceSpec, Arc<[Route]>);
 
-impl<'w> Write<'w> {
+impl<'w> ChangeSet<'w> {
     /// Returns the creation or update of one service.
     pub fn of(view: &'w View, spec: &'w ServiceSpec) -> Self {
         Self { view, specs: [(spec.name.as_str(), Some(spec))].into() }
@@ -40,15 +40,15 @@ impl<'w> Write<'w> {
     }
 
     /// Compares the recipients of each request that a written service names before or after the write.
-    pub fn transfers(&self, comparison: Comparison) -> BTreeSet<Transfer> {
+    pub fn rerouted_urls(&self, comparison: Comparison) -> BTreeSet<ReroutedUrl> {
         let written: Vec<&ServiceSpec> = self.specs.values().flatten().copied().collect();
         let named = resolve(self.view, self.replaced().chain(written.iter().copied()));
         let named: Vec<&Route> = named.iter().flat_map(|(_, routes)| routes.iter()).collect();
         let services = self.view.services_with_routes_on(named.iter().map(|it| &it.host));
-        let mut transfers = BTreeSet::new();
+        let mut rerouted = BTreeSet::new();
         // Bound sets apply to any recipient.
         if !services.iter().any(|it| it.spec.routes().iter().any(may_restrict)) {
-            return transfers;
+            return rerouted;
         }
         let before = resolve(self.view, services.iter().map(|it| &it.spec));
         let mut after = resolve(self.view, written.iter().copied());
@@ -61,10 +61,10 @@ impl<'w> Write<'w> {
             for wanted in hidden.chain([route]) {
                 let sides = [&before, &after].map(|it| recipient(it, wanted, route.host.as_str()));
                 let [Some(old), Some(new)] = sides else { continue };
-                transfers.extend(transfer(&old, &new, comparison));
+                rerouted.extend(rerouted_url(&old, &new, comparison));
             }
         }
-        transfers
+        rerouted
     }
 }
 
@@ -86,11 +86,11 @@ fn recipient<'s>(state: &[Routes<'s>], wanted: &Route, host: &str) -> Option<(&'
     Some((*spec, EntryPoint::of_route(selected).into_iter().find(|it| it.host() == own.as_str())?))
 }
 
-fn transfer(
+fn rerouted_url(
     (from, old): &(&ServiceSpec, EntryPoint),
     (to, new): &(&ServiceSpec, EntryPoint),
     comparison: Comparison,
-) -> Option<Transfer> {
+) -> Option<ReroutedUrl> {
     // Another program does not have the protected pages.
     let is_same_program = from.name != to.name && repository(from) == repository(to);
     // An unprotected share is an open entry point.
@@ -99,7 +99,7 @@ fn transfer(
         return None;
     }
     let option = removed_option(new, old, comparison)?;
-    Some(Transfer { from: from.name.clone(), to: to.name.clone(), url: old.to_string(), option })
+    Some(ReroutedUrl { from: from.name.clone(), to: to.name.clone(), url: old.to_string(), option })
 }
 
 /// Returns the image of a service without its tag and digest.

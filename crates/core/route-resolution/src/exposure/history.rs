@@ -7,7 +7,7 @@ use model::{Revision, ServiceSpec};
 use route::Route;
 use store::View;
 
-use super::gap::removed_option;
+use super::comparison::removed_option;
 use super::{Comparison, EntryPoint, Exposure};
 
 /// The limit of the revisions of a stack in which a URL is searched.
@@ -15,7 +15,7 @@ const REVISIONS_MAX: usize = 1000;
 
 /// An option that the requests of an entry point lose, in comparison with a route of the named service.
 #[derive(Debug)]
-pub struct Loss<'e> {
+pub struct MissingRestriction<'e> {
     pub entry: &'e EntryPoint,
     pub option: &'static str,
     pub service: String,
@@ -23,13 +23,13 @@ pub struct Loss<'e> {
 
 impl Exposure<'_> {
     /// Returns the URLs that its `spec` adds without a restriction that they had in their last revision.
-    pub fn losses_of_added_urls(&self, spec: &ServiceSpec) -> Vec<Loss<'_>> {
+    pub fn missing_in_added_urls(&self, spec: &ServiceSpec) -> Vec<MissingRestriction<'_>> {
         let present = self.view.service_by_name(&spec.name).map(|it| it.requested_spec());
         let added = self.entry_points.iter().filter_map(|it| Some((it, it.route()?)));
         let added = added.filter(|(it, route)| {
             !it.is_closed() && present.is_none_or(|spec| !has_url(spec, route)) && self.shares(it).is_empty()
         });
-        let (mut history, mut losses) = (None, Vec::new());
+        let (mut history, mut missing) = (None, Vec::new());
         for (entry, route) in added {
             let specs = history.get_or_insert_with(|| earlier_specs(self.view, spec));
             let Some(last) = specs.iter().find(|it| has_url(it, route)) else { continue };
@@ -37,9 +37,13 @@ impl Exposure<'_> {
             let former = former.iter().filter(|it| it.to_string() == url);
             // Of several routes that differ only in their conditions, an open one counts.
             let option = former.map(|it| removed_option(entry, it, Comparison::Options)).min().flatten();
-            losses.extend(option.map(|option| Loss { entry, option, service: last.name.clone() }));
+            missing.extend(option.map(|option| MissingRestriction {
+                entry,
+                option,
+                service: last.name.clone(),
+            }));
         }
-        losses
+        missing
     }
 }
 
